@@ -129,6 +129,11 @@ export const commandTable: CommandTable = {
     summary: 'move tasks to other sites',
     load: async () => (await import('./commands/job-control.ts')).move,
   },
+  purge: {
+    role: 'user',
+    summary: 'delete the results of finished jobs',
+    load: async () => (await import('./commands/purge.ts')).purge,
+  },
   account: {
     role: 'user',
     summary: 'show your user name, allowance and keys',
@@ -139,6 +144,11 @@ export const commandTable: CommandTable = {
     summary: 'create, list or revoke API tokens',
     aliases: ['tokens'],
     load: async () => (await import('./commands/remote/token.ts')).token,
+  },
+  certificate: {
+    role: 'user',
+    summary: "print the certificate that verifies the site's port",
+    load: async () => (await import('./commands/remote/certificate.ts')).certificate,
   },
   login: {
     role: 'user',

@@ -20,7 +20,7 @@ A job script starts with #! and an interpreter. Before its first command, lines 
 
   Job            --name --array --each
   Resources      --cores --memory --walltime --gpus --licenses
-  Files          --in --image --out --out-to --checkpoint --env
+  Files          --in --image --out --out-to --share --no-share --checkpoint --env
   Scheduling     --queue --priority --after --begin --start-by --start-within --deadline --late
   Placement      --place --sites --max-sites --policy --require --rank
   Cost           --budget --max-price --project --allocation --may-submit --interruptible
@@ -67,8 +67,10 @@ All numbers are integers. Strings are ordered as version numbers, so "gcc-9" < "
 compares them exactly. A site that does not publish a required attribute does not match.
 
 os, arch, kernel and cpu_model describe the daemon's machine unless the administrator overrides
-them. os_version, interconnect and software are published only if configured. GPU models are
-detected from Slurm. gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", matches any
+them, as do libc, distribution, cpu_features and programs. os_version and interconnect are
+published only if configured. software has the newest version of up to 40 modules; the modules that
+a script loads need no expression. GPU models are detected from Slurm.
+gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", matches any
 of a site's models, ignoring case; in other expressions, gpu_model is defined only for sites with
 a single model. gridnode_version is published by version 0.2.0 and later. The embedded executor
 detects the isolation attributes (sandbox through connectivity_out) at startup; for other
@@ -102,7 +104,7 @@ in microcredits, timestamps are milliseconds since the Unix epoch, and sizes are
   submit --wait    {"kind":"submitted","job":...}, then one job event per line
   rent             job, rental, sites, atMost; without --take, the table: plans, sites
   status           a list of job summaries; with one JOB, its details; with several, a list
-  why              the auction rounds, each with one row per site
+  why              wait, scheduling, and the auction rounds, each with one row per site
   explain          understood, options, size, settings, ignored, refused
   logs             {"task":7,"stream":"stdout","text":"..."} per line
   fetch            {"job":...,"directory":...,"files":...,"sizeBytes":...}; with --list, a
@@ -138,7 +140,9 @@ const files = `Files and environment variables
   $REGISTRY_AUTH_FILE                       logins for private registries; also read from the
                                             files of podman, apptainer and docker, and from
                                             $APPTAINER_DOCKER_USERNAME and _PASSWORD
-  $GRIDNODE_SHARE_LOGIN                     registries without a token service whose password
+    $GRIDNODE_SHARE                           entries of --share for all jobs, separated by colons
+  $GRIDNODE_SHARE_BYTES                     size limit for the copied files that a script names
+  $GRIDNODE_SHARE_LOGIN                      registries without a token service whose password
                                             hosts may receive, separated by commas
   $NO_COLOR                                 disables colors
   $GRIDNODE_DEBUG                           prints the stack trace of an unexpected error
@@ -159,7 +163,7 @@ The data directory contains the following. Some entries exist only when they are
   leader/                    with failover: the leader token, whose name identifies the leader
   standby, forced-takeover   with failover: the standby's status; marks a leader that was silent
   snapshots/                 the four most recent ledger snapshots
-  chunks/                    input and result files of jobs, stored by content hash
+  chunks/                    input and result files over 4 KiB, stored by content hash
   secrets/                   the S3 keys, tokens and registry logins of open jobs; not backed up
   spool/                     working directories of running tasks, TRANCHE/TASK/
   embedded/, slurm/, ...     the scheduler driver's records of submitted tasks

@@ -5,7 +5,7 @@
 import { nearest } from '../protocol/base/nearest.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
 import { parseArguments, type Arguments, type OptionTable } from './base/arguments.ts'
-import { siteClient, type Client } from './base/client.ts'
+import { siteClient, type SiteClient } from './base/client.ts'
 import {
   commandAliases,
   helpText,
@@ -76,7 +76,7 @@ async function runLoaded(
   const site = await siteFor(resolved, chosen, terminal)
   // These commands report whether the daemon responds.
   const retries = !['health', 'version', 'start'].includes(resolved.name)
-  let opened: Client | undefined
+  let opened: SiteClient | undefined
   try {
     return await command.run({
       terminal: site.terminal,

@@ -21,6 +21,8 @@ import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { taskTokenIssuer } from './home/task-tokens.ts'
 import { openTicketService, type TicketService } from './home/ticket-service.ts'
+import { PoolKeeper } from './host/accounts/pool-keeper.ts'
+import { withHistory } from './host/accounts/recording-driver.ts'
 import { openBidder } from './host/bidder.ts'
 import {
   openTaskSubmission,
@@ -29,6 +31,8 @@ import {
 } from './host/children/task-submission.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
+import { watchPlatform } from './host/platform/watch-platform.ts'
+import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
 import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
@@ -53,6 +57,7 @@ import type { Driver } from './scheduler/driver.ts'
 import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
 import { membersOf } from './self.ts'
 import { isJobRequest, openServing, type Serving } from './serving.ts'
+import { openJobsSpace, type JobsSpace } from './staging/jobs-space.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
 import { clock } from './system/clock.ts'
@@ -66,12 +71,12 @@ import { openOverview, type Overview } from './views/jobs/overview.ts'
 import { progressOf } from './views/jobs/transfer-progress.ts'
 
 const stagingLanes = 8
-/** Results that are collected concurrently share one sync of their chunk owner. */
 const collectingLanes = 32
 const schedulingLanes = 4
 const cleanupLanes = 2
+/** A removal is a series of short operations, each of which waits for a turn of a busy loop. */
+const removalLanes = 32
 const remoteLanes = 16
-/** Attached results need only the disk. Those that are stored concurrently share one sync. */
 const rentalLanes = 4
 const attachedLanes = 256
 const ticketTimeoutMs = 90_000
@@ -104,6 +109,8 @@ export interface Core extends Phase {
   readonly tally: Tally
   readonly attachmentCounters: Counters
   readonly data: HostData
+  readonly pool: PoolKeeper
+  readonly jobsSpace: JobsSpace
   readonly ticketService: TicketService
   /** Notified when the state machine has queued notifications for users. */
   readonly noticesQueued: Listeners
@@ -117,10 +124,12 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const { directory, config, current, logger, tables, chunks } = parts
   const { site } = parts.self
   const watchers = openWatchers()
+  const jobsDirectory = resolve(directory, config.staging.jobsDirectory)
+  const jobsSpace = openJobsSpace(jobsDirectory)
   const workspace = opened.add(
     withJobAccounts(
       await openWorkspace({
-        spool: resolve(directory, config.staging.jobsDirectory),
+        spool: jobsDirectory,
         store: chunks,
         logger,
       }),
@@ -145,7 +154,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const liveLog = await openLog(parts)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
-  const tasks = opened.add(openTaskAccess({ loop, workspace, driver }), (one) => one.stop())
+  const tasks = opened.add(openTaskAccess({ site, loop, workspace, driver }), (one) => one.stop())
   serving.register({ matches: tasks.handles, handle: tasks.answer })
   // These services need the network. Until they have registered, peers get an empty response.
   for (const matches of [isJobRequest, isProjectRequest]) {
@@ -170,6 +179,17 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
   const noticesQueued = new Listeners()
   const pollRequested = new Listeners()
+  const submitted = new Listeners()
+  const pool = opened.add(
+    new PoolKeeper({
+      ...shared,
+      driver,
+      store: parts.store,
+      config: () => current.config.accounts,
+    }),
+    (one) => one.stop(),
+  )
+  await pool.start()
   const performers: PerformParts = {
     host: {
       ...shared,
@@ -177,6 +197,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       driver,
       workspace,
       data,
+      pool,
+      jobsSpace,
+      refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),
       outputBytesMax: resultBytesMax(config),
       chargeAccount: (owner) =>
@@ -194,6 +217,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     collecting: lanes(collectingLanes),
     scheduling: lanes(schedulingLanes),
     clearing: lanes(cleanupLanes),
+    removals: openRemovals(lanes(removalLanes)),
     remote: lanes(remoteLanes),
     attached: lanes(attachedLanes),
     renting: lanes(rentalLanes),
@@ -206,6 +230,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     connectMembers: () => network.setMembers(membersOf(parts)),
     raiseMark: () => raiseMark(parts, loop),
     pollSoon: () => pollRequested.notify(),
+    pollAfterSubmission: () => submitted.notify(),
     sendNotifications: () => noticesQueued.notify(),
   }
   effects.add((effect) => perform(performers, effect))
@@ -214,8 +239,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     addresses: [...network.addresses()].slice(0, addressesMax),
     ...(parts.leadership?.wasAbandoned && { isForcedTakeover: true }),
   })
-  const watch = opened.add(openWatch(parts, driver, loop, data), (one) => one.stop())
+  const watch = opened.add(openWatch(parts, driver, loop, { data, jobsSpace }), (one) => one.stop())
   pollRequested.add(() => watch.poll())
+  submitted.add(() => watch.pollWhenRested())
   current.reloaded.add(() => {
     bidder.use(current.config.market.bidder)
     driver.trackQueues?.(queuesIn(current.config.prices))
@@ -234,6 +260,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     tally,
     attachmentCounters,
     data,
+    pool,
+    jobsSpace,
     ticketService,
     noticesQueued,
   }
@@ -269,7 +297,7 @@ function openChildren(
   opened: Opened,
   { loop, watchers, network, serving }: Pick<Core, 'loop' | 'watchers' | 'network' | 'serving'>,
 ): TaskSubmission {
-  const handle = taskTokenIssuer({ loop, watchers, secret: keys.network.secretKey })
+  const handle = taskTokenIssuer({ site, loop, watchers, secret: keys.network.secretKey })
   serving.register({ matches: isTaskTokenRequest, handle })
   const submission = openTaskSubmission({
     site,
@@ -287,7 +315,7 @@ function openChildren(
 }
 
 async function startDriver(
-  { directory, config, current, logger, tables, self }: CoreParts,
+  { directory, config, current, logger, tables, self, store }: CoreParts,
   opened: Opened,
   measures: Measurements,
 ): Promise<MeasuredDriver> {
@@ -300,7 +328,7 @@ async function startDriver(
     measures.scheduler,
   )
   const driver = opened.add(
-    withGuestCores(measured, {
+    withGuestCores(withHistory(measured, { store, logger }), {
       stateDirectory: join(directory, config.scheduler.kind, 'guests'),
       logger,
       coresMax: () => current.config.guests?.cores ?? 0,
@@ -390,14 +418,17 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
 }
 
 function openWatch(
-  { directory, config, logger, chunks }: CoreParts,
+  { directory, config, current, logger, chunks }: CoreParts,
   driver: Driver,
   loop: Loop,
-  data: HostData,
+  { data, jobsSpace }: Pick<Core, 'data' | 'jobsSpace'>,
 ): Watch {
   const { scheduler } = config
   const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
-  return watchScheduler({
+  const platform = watchPlatform({ current, logger, onChange: () => watch.poll() })
+  current.reloaded.add(() => platform.expire())
+  const watch = watchScheduler({
+    platform,
     driver,
     loop,
     logger,
@@ -405,10 +436,12 @@ function openWatch(
       scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     allowsChildren: taskProgramOf(config) !== undefined,
     spoolBytesFree: () => space.bytesFree(),
+    jobsSpace,
     // The other federation cannot read this site's cache.
     ...(scheduler.kind !== 'federation' && { dataCapacity: () => data.capacity() }),
     ...config.polling,
   })
+  return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }
 }
 
 function asError(error: unknown): Error {

@@ -75,7 +75,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   const { directory, config, current, logger, keys, store, chunks, self } = parts
   const { loop, driver, network, serving, watchers, measures, overview, tally } = core
   const startedEpochMs = clock.now()
-  const users = openUsers({ self: () => current.self, directory, loop, watchers })
+  const users = openUsers({ self: () => current.self, directory, loop, watchers, chunks })
   const uploads = openUploads({ tables: loop.tables, chunks })
   const requests = jobRequests({
     self,
@@ -102,6 +102,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
         )
   const health = openSiteHealth({
     standby,
+    pool: core.pool,
+    jobsSpace: core.jobsSpace,
     cluster: opened.add(openClusterWatch(current.config, directory), (one) => one.stop()),
     directory,
     self,
@@ -115,8 +117,18 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     restartKeys: () => current.restartKeys,
     configRefusal: (next) => checkConfigUsable(next, driver, directory),
   })
-  const upkeep = opened.add(openUserMaintenance({ users, chunks, directory, logger }), (one) =>
-    one.stop(),
+  const logins = openLogins({
+    ...config.console,
+    loop,
+    watchers,
+    users,
+    site: self.site,
+    links: openLoginLinks(directory),
+    signOnRole: (user) => roleOf(current.config.signOn, user, 'any'),
+  })
+  const upkeep = opened.add(
+    openUserMaintenance({ users, logins, chunks, directory, logger }),
+    (one) => one.stop(),
   )
   const notices = opened.add(
     openNotices({
@@ -178,15 +190,6 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     (one) => one.stop(),
   )
   const trade = openTrade({ tables: loop.tables, store, own: self.site })
-  const logins = openLogins({
-    ...config.console,
-    loop,
-    watchers,
-    users,
-    site: self.site,
-    links: openLoginLinks(directory),
-    signOnRole: (user) => roleOf(current.config.signOn, user),
-  })
   const signOn = openSignOn({
     directory,
     url: config.console.url,
@@ -211,6 +214,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     uploads,
     serving,
     ticketService: core.ticketService,
+    pool: core.pool,
     sourceLookups: sourceLookups(() => current.config.data),
     requests,
     sessions: openSessionRouter({
@@ -250,6 +254,10 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     mailDomains() {
       const { mail, mailDomains } = current.config.notify
       return mail === '' ? [] : mailDomains
+    },
+    exportRules() {
+      const { noExport, exportedSoftware } = current.config.data
+      return { noExport, exportedSoftware }
     },
     sendTestMail: (to) => sendTestMail(self.site, current.config.notify, to),
     info: () => ({

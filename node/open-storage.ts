@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Tables } from '../protocol/base/tables.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
-import { chunkGraceMs, releaseOrphans } from './host/spool-space.ts'
+import { chunkGraceMs, maintainSpool } from './host/spool-space.ts'
 import { get } from './loop/tables.ts'
 import { requireFreePorts } from './net/free-ports.ts'
 import { selfOf } from './self.ts'
@@ -20,7 +20,6 @@ import {
   snapshotsDirectory,
   type SnapshotFiles,
 } from './store/snapshot-files.ts'
-import { messageOf } from './system/failure.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 
@@ -51,26 +50,28 @@ export function openStorage(
   return openPhase(logger, async (opened) => {
     // Reports a port conflict before the database is loaded, which can take long.
     await requireFreePorts(config.network.listen)
-    const store = opened.add(await site.openStore({ signal }), (db) => db.close())
-    const tables = await store.loadAll()
-    await checkMark(join(directory, markName), store, get(tables, 'ledgerHead', 'head'))
+    const database = opened.add(await site.openStore({ signal }), (db) => db.close())
+    const tables = await database.loadAll()
+    await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
     const named = get(tables, 'ledgerMembers', config.site.name)?.keys
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
     const self = selfOf(config, keys, tables)
     const snapshots = openSnapshotFiles(join(directory, snapshotsDirectory))
-    const counting = opened.add(new AbortController(), (controller) => controller.abort())
-    const onError = (error: unknown): void => {
-      if (!counting.signal.aborted)
-        logger.warn('cannot count the chunks', { error: messageOf(error) })
-    }
-    const chunks = await openChunkStore({
-      directory: join(directory, 'chunks'),
-      bytesMax: config.staging.spoolBytesMax,
-      graceMs: chunkGraceMs,
-      ...(site.leadership && { backgroundCount: { signal: counting.signal, onError } }),
-    })
-    await releaseOrphans(tables, chunks)
+    const chunks = opened.add(
+      await openChunkStore({
+        directory: join(directory, 'chunks'),
+        database,
+        bytesMax: config.staging.spoolBytesMax,
+        graceMs: chunkGraceMs,
+        logger,
+        signal,
+      }),
+      (one) => one.close(),
+    )
+    // A step may record that a result has arrived, so its chunks must be durable no later.
+    const store: Store = { ...database, commit: (writes) => chunks.commit(writes) }
+    opened.add(maintainSpool(tables, chunks, logger), (one) => one.stop())
     return { leadership: site.leadership, keys, store, tables, self, snapshots, chunks }
   })
 }

@@ -4,10 +4,11 @@
 
 import { unreachable } from '../protocol/base/assert.ts'
 import type { Hash } from '../protocol/base/ids.ts'
-import { rangesValues } from '../protocol/base/ranges.ts'
+import { rangesSize, rangesValues } from '../protocol/base/ranges.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../protocol/machine/model/messages.ts'
-import { fetchResult, releaseInputs, type HomeParts } from './home/home-work.ts'
+import { hostLossText } from '../protocol/rules/market/lost-work.ts'
+import { fetchResult, releaseInputs, resultsOwner, type HomeParts } from './home/home-work.ts'
 import { mergeInputs } from './home/inherit-inputs.ts'
 import type { Bidder } from './host/bidder.ts'
 import { collectTask } from './host/collect-task.ts'
@@ -20,6 +21,7 @@ import {
   workOf,
   type HostParts,
 } from './host/host-work.ts'
+import type { Removals } from './host/removals.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import { deniedHead, headMessage } from './ledger/head-message.ts'
@@ -28,19 +30,21 @@ import { dropEntries } from './ledger/prune.ts'
 import { readEntries, readPlaces, searchName } from './ledger/read-entries.ts'
 import type { PayerReplays } from './ledger/replay-payer.ts'
 import { historyMessage } from './ledger/send-history.ts'
+import { performSnapshot } from './ledger/write-snapshot.ts'
 import type { Lanes } from './loop/lanes.ts'
 import { get } from './loop/tables.ts'
 import type { Watchers } from './loop/watchers.ts'
 import type { Network } from './net/interface.ts'
 import type { Store } from './store/level.ts'
 import type { SnapshotFiles } from './store/snapshot-files.ts'
+import { withinShare } from './views/site/result-share.ts'
 
 export interface PerformParts {
   readonly host: HostParts
   readonly home: HomeParts
   readonly network: Network
   readonly watchers: Watchers
-  /** Lanes for transfers and files, for scheduler commands, and for cleanup. */
+  /** Lanes for transfers and files, for scheduler commands, and for other background work. */
   readonly staging: Lanes
   readonly scheduling: Lanes
   readonly clearing: Lanes
@@ -52,6 +56,7 @@ export interface PerformParts {
   readonly attached: Lanes
   /** Lanes for the lists of rented machines, for which tasks may be waiting. */
   readonly renting: Lanes
+  readonly removals: Removals
   readonly peerFiles: PeerFiles
   readonly log: LiveLog
   readonly snapshots: SnapshotFiles
@@ -64,6 +69,8 @@ export interface PerformParts {
   raiseMark(): void
   /** Requests a poll, because the scheduler's state has changed. */
   pollSoon(): void
+  /** Requests a poll that may wait, so that a stream of jobs does not cause one each. */
+  pollAfterSubmission(): void
 }
 
 export function perform(parts: PerformParts, effect: Effect): void {
@@ -115,8 +122,16 @@ export function perform(parts: PerformParts, effect: Effect): void {
     }
     case 'storeSnapshot': {
       const { size, text } = effect
-      return clearing.run(`snapshot ${size}`, async () => parts.snapshots.write(size, text))
+      return clearing.run(`snapshot ${size}`, () => parts.snapshots.write(size, text))
     }
+    case 'writeSnapshot':
+      return clearing.run(`snapshot ${effect.size}`, (signal) =>
+        performSnapshot(
+          { ...host, store: parts.ledger, snapshots: parts.snapshots },
+          effect.size,
+          signal,
+        ),
+      )
     case 'dropEntries': {
       const { below } = effect
       return clearing.run('drop entries', async () => {
@@ -153,6 +168,12 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return parts.raiseMark()
     case 'alarm':
       return host.logger.error(effect.detail)
+    case 'logLostWork':
+      return host.logger.warn(
+        `discarded guest work of job ${effect.lost.job}: ${hostLossText(effect.lost)}`,
+      )
+    case 'logArchiving':
+      return host.logger.info('archiving finished jobs', { left: effect.left })
     case 'readPlaces': {
       const { site, places } = effect
       return clearing.run(`places ${places.join()}`, async () => {
@@ -172,17 +193,22 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return parts.bidder.ask(effect.question, effect.about)
     case 'stageTranche': {
       const { tranche } = effect
-      const home = get(host.loop.tables, 'hostTranches', tranche)?.home
+      const known = () => get(host.loop.tables, 'hostTranches', tranche)
+      const home = known()?.home ?? ''
       const name = `stage ${tranche}`
       const defer = (): void =>
         remote.run(name, (signal) => stageTranche(host, tranche, signal), home)
-      return staging.run(name, (signal) => stageTranche(host, tranche, signal, defer), home)
+      return parts.removals.admit(home, tranche, () => {
+        // The tranche may have ended while it waited.
+        if (known()?.phase !== 'staging') return
+        staging.run(name, (signal) => stageTranche(host, tranche, signal, defer), home)
+      })
     }
     case 'submitTranche': {
       const { tranche } = effect
       return scheduling.run(`submit ${tranche}`, async (signal) => {
         await submitTranche(host, tranche, signal)
-        parts.pollSoon()
+        parts.pollAfterSubmission()
       })
     }
     case 'cancelTranche': {
@@ -215,9 +241,9 @@ export function perform(parts: PerformParts, effect: Effect): void {
     }
     case 'removeTranche': {
       const { tranche } = effect
-      return clearing.run(`remove ${tranche}`, async () => {
+      const { home = '', tasks = [] } = get(host.loop.tables, 'hostTranches', tranche) ?? {}
+      return parts.removals.run({ id: tranche, home, tasks: rangesSize(tasks) }, async () => {
         // Staging or collection still in progress would leave its files behind permanently.
-        const tasks = get(host.loop.tables, 'hostTranches', tranche)?.tasks ?? []
         for (const lanes of [staging, parts.collecting, remote]) {
           await lanes.end(`stage ${tranche}`)
           for (const task of rangesValues(tasks)) await lanes.end(`collect ${tranche}/${task}`)
@@ -230,9 +256,9 @@ export function perform(parts: PerformParts, effect: Effect): void {
       // transfer from the first host still hangs.
       const name = `take ${effect.job}/${effect.task} ${effect.tranche}`
       const fetch = (): void =>
-        staging.run(name, (signal) => fetchResult(home, effect, signal), effect.host)
+        staging.run(name, (signal) => takeResult(home, effect, signal), effect.host)
       if (!home.inbox.has(effect.host, effect.tree as Hash)) return fetch()
-      return parts.attached.run(name, (signal) => fetchResult(home, effect, signal, fetch))
+      return parts.attached.run(name, (signal) => takeResult(home, effect, signal, fetch))
     }
     case 'layInputs':
       return staging.run(`inputs ${effect.job}`, (signal) => mergeInputs(home, effect, signal))
@@ -240,6 +266,10 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const { job } = effect
       return clearing.run(`inputs ${job}`, () => releaseInputs(home, job))
     }
+    case 'releaseResults':
+      return clearing.run(`results ${effect.job}`, () =>
+        home.store.release(resultsOwner(effect.job), { discard: true }),
+      )
     case 'giveNotices':
       return parts.sendNotifications()
     case 'answer':
@@ -249,4 +279,14 @@ export function perform(parts: PerformParts, effect: Effect): void {
     default:
       return unreachable(effect)
   }
+}
+
+/** [SHARE-2] The results of a local task are in the spool already, so waiting would free nothing. */
+async function takeResult(...args: Parameters<typeof fetchResult>): Promise<void> {
+  const [{ site, loop, store }, { job, task, tranche, host }] = args
+  if (host === site) return fetchResult(...args)
+  const detail = await withinShare(loop.tables, store.usage(), { job, task }, () =>
+    fetchResult(...args),
+  )
+  if (detail) loop.push({ kind: 'resultFailed', job, task, tranche, here: true, detail })
 }

@@ -17,16 +17,16 @@ export const orders: Readonly<Record<string, string>> = {
     'model',
   'protocol/scripts':
     'explain-rows | interpreter | site-defaults | site-templates → ' +
-    'job-document → container-calls → script-modules → script-warnings | directives → ' +
+    'job-document → node-selection | container-calls → script-modules → script-warnings | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → gateway → api → notify | monitoring | users → ' +
     'views | serving → home | host | site → attachments | config | ledger → ' +
-    'loop → data → http | net | scheduler | staging | store → system',
+    'loop → data → http | net | scheduler | staging → store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
-    'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver',
+    'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver → job-account',
   cli:
     'build | main → command-table → help | completion | man → ' +
     'command-syntax → demo.ts | help-pages → commands → compat | demo → accounting | ' +
@@ -60,6 +60,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/starter-process.ts',
       'cli/demo/',
       'cli/compat/batch/copy-back-helper.ts',
+      'cli/submit/share/pack-layer.ts',
       'cli/compat/drmaa/library.ts',
       'cli/build/archive.ts',
       'cli/commands/start.ts',
@@ -84,7 +85,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['openid-client', ['node/console/sign-on/']],
   ['oidc-provider', ['test/']],
   ['aws4', ['node/data/s3.ts', 'test/']],
-  ['ignore', ['cli/compat/batch/ignore-file.ts']],
+  ['ignore', ['cli/submit/share/ignore-file.ts']],
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/', 'test/fuzz/']],
   ['preact', ['node/console/page/']],
@@ -107,6 +108,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
 
 /** Files that the command line may load only on demand. */
 const lazyForCli = [
+  'node/ledger/spilled-records.ts',
   'node/start.ts',
   'node/service-manager.ts',
   'node/site/enroll.ts',

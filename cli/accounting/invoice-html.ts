@@ -1,7 +1,7 @@
 // Renders an invoice as a printable HTML page.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
-import type { Invoice, InvoiceLine } from '../../protocol/accounting/invoice.ts'
+import { contractText, type Invoice, type InvoiceLine } from '../../protocol/accounting/invoice.ts'
 import { element, type MarkupElement } from '../../protocol/accounting/markup.ts'
 import { instant, plural } from '../base/output.ts'
 import { amountText, customer } from './invoice-text.ts'
@@ -123,7 +123,8 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
         element(
           'span',
           { class: 'sid' },
-          `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
+          (line.items === undefined ? '' : `${contractText(line)} of this day, the last with `) +
+            `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
             (line.grant === '' ? '' : ` paid by allocation ${line.grant}`),
         ),
       ),

@@ -1,7 +1,12 @@
 // Formats an invoice as text or JSON.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
-import type { Invoice, InvoiceLine, InvoiceSums } from '../../protocol/accounting/invoice.ts'
+import {
+  contractText,
+  type Invoice,
+  type InvoiceLine,
+  type InvoiceSums,
+} from '../../protocol/accounting/invoice.ts'
 import { credits, instant, plural, table, type Style } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
@@ -79,7 +84,7 @@ function linesText(lines: readonly InvoiceLine[], layout: TextLayout): string {
       lines.map((line) => [
         String(line.accepted.index),
         instant(line.accepted.at),
-        line.contract.slice(0, 12),
+        contractText(line),
         line.hold.slice(0, 12),
         String(line.used.tasks),
         String(line.used.core_s),

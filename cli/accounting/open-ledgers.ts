@@ -77,7 +77,12 @@ export async function walkLedger(
   onEvent: (event: HistoryEvent, history: History) => void,
 ): Promise<{ readonly history: History; readonly members: ReadonlySet<SiteName> }> {
   const { terminal } = context
-  const history = openHistory(ledger.site)
+  const { openSpill } = await import('../../node/ledger/spilled-records.ts')
+  const spill = openSpill()
+  const history = openHistory(
+    ledger.site,
+    spill.recordsOf('terms', () => true),
+  )
   const members = new Set<SiteName>()
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   try {
@@ -96,6 +101,7 @@ export async function walkLedger(
       return { history, members }
     })
   } finally {
+    spill.close()
     line.clear()
   }
 }

@@ -43,8 +43,8 @@ export interface Arguments {
 
 export interface ParseRules {
   readonly options: OptionTable
-  /** Stops parsing at the first positional argument, as in `submit job.sh --script-option`. */
-  readonly stopAtWord: boolean
+  /** Stops parsing at the first positional argument, as in `submit job.sh --script-option`, or at the second. */
+  readonly stopAtWord: boolean | 2
   /** The command name used in error messages. */
   readonly command: string
   /** Error messages for options of a similar command, by name. */
@@ -103,7 +103,7 @@ export function parseArguments(args: readonly string[], rules: ParseRules): Argu
     }
     if (token.kind === 'positional') {
       words.push(token.value)
-      if (!rules.stopAtWord) continue
+      if (words.length !== Number(rules.stopAtWord)) continue
       words.push(...args.slice(token.index + 1))
       break
     }

@@ -18,6 +18,7 @@ import {
 } from './exchange.ts'
 import { hasCode, isUnreachable } from './failure.ts'
 import { requestSigner } from './identify.ts'
+import { openReconnection, type Reconnection } from './reconnect.ts'
 import type { SelectedSite } from './site-selection.ts'
 import { socketTransport } from './socket-transport.ts'
 import type { Terminal } from './terminal.ts'
@@ -31,15 +32,17 @@ export interface Client {
   /** Sends an object as JSON and a string as plain text. */
   post<Result>(path: string, body: object | string): Promise<Result>
   /** Returns the response body without parsing it. */
-  postForBytes(path: string, body: object, signal: AbortSignal): Promise<Uint8Array>
+  postForBytes(path: string, body: object, signal?: AbortSignal): Promise<Uint8Array>
   put(path: string, bytes: Uint8Array): Promise<void>
   /** Yields the values of a JSON Lines stream until the daemon closes it. */
   lines<Line>(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Line>
-  /** At a remote site, the download of a file resumes after a broken connection. */
+  /** At a remote site or after `awaitJob`, the download of a file resumes where it broke. */
   bytes(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /** Opens a WebSocket as a byte stream. `signal` aborts only the handshake. */
   upgrade(path: string, query?: Query, signal?: AbortSignal): Promise<Duplex>
 }
+
+export type SiteClient = Client & Pick<Reconnection, 'awaitJob' | 'tolerates'>
 
 /** Refusals of the gateway that the same command would not get on the leader's machine. */
 const needsSocket = ['local_only', 'not_admin', 'no_login', 'unproven']
@@ -50,7 +53,19 @@ export function openClient(directory: string): Client {
 }
 
 /** @param retries whether to wait for a remote site that does not respond */
-export function siteClient(site: SelectedSite, { retries } = { retries: true }): Client {
+export function siteClient(site: SelectedSite, { retries } = { retries: true }): SiteClient {
+  const reconnection = openReconnection(site, retries)
+  const { awaitJob, tolerates, isAwaitingJob } = reconnection
+  const send = siteTransport(site, reconnection, retries)
+  const resumes = (): boolean => site.remote !== undefined || isAwaitingJob()
+  return { ...clientOver(send, resumes), remote: site.remote, awaitJob, tolerates }
+}
+
+function siteTransport(
+  site: SelectedSite,
+  reconnection: Reconnection,
+  retries: boolean,
+): Transport {
   const { directory, terminal, remote } = site
   const local = socketTransport(directory, {
     name: nameOf(terminal),
@@ -59,15 +74,18 @@ export function siteClient(site: SelectedSite, { retries } = { retries: true }):
   })
   const hasLeader = (): boolean => site.isLocal && existsSync(join(directory, 'leader'))
   if (!remote) {
-    return clientOver((call, exchange) =>
-      local(call, exchange).catch(async (error: unknown) => {
-        if (!isUnreachable(error) || error instanceof ConnectionLost || !hasLeader()) throw error
-        const { awaitLeader, ledElsewhere } = await import('./remote/leader.ts')
-        if (!retries) throw (await ledElsewhere(directory)) ?? error
-        if (!(await awaitLeader(site, call.signal))) throw error
-        return local(call, exchange)
-      }),
-    )
+    return (call, exchange) =>
+      reconnection.repeat(call, (progress) =>
+        local(call, exchange).catch(async (error: unknown) => {
+          progress.isSent = error instanceof ConnectionLost
+          if (!isUnreachable(error) || progress.isSent || !hasLeader()) throw error
+          const { awaitLeader, ledElsewhere } = await import('./remote/leader.ts')
+          if (!retries || reconnection.isAwaitingJob())
+            throw (await ledElsewhere(directory)) ?? error
+          if (!(await awaitLeader(site, call.signal))) throw error
+          return local(call, exchange)
+        }),
+      )
   }
   const prove = async (send: Transport): Promise<void> => {
     const { proveSharedLogin } = await import('./login-proof.ts')
@@ -75,11 +93,11 @@ export function siteClient(site: SelectedSite, { retries } = { retries: true }):
     await proveSharedLogin(clientOver(send), terminal, shared)
   }
   let loading: Promise<Transport> | undefined
-  return clientOver(async (call, exchange) => {
+  return async (call, exchange) => {
     loading ??= import('./remote/transport.ts').then(({ remoteTransport }) =>
       remoteTransport(
         { ...site, remote },
-        { retries, prove, local: site.isLocal ? local : undefined },
+        { reconnection, prove, local: site.isLocal ? local : undefined },
       ),
     )
     return (await loading)(call, exchange).catch(async (error: unknown) => {
@@ -87,12 +105,11 @@ export function siteClient(site: SelectedSite, { retries } = { retries: true }):
       const { ledElsewhere } = await import('./remote/leader.ts')
       throw (await ledElsewhere(directory)) ?? error
     })
-  }, remote)
+  }
 }
 
-function clientOver(send: Transport, remote?: RemoteSite): Client {
+function clientOver(send: Transport, resumes = (): boolean => false): Client {
   return {
-    remote,
     async get(path, query) {
       return jsonOf(await send({ method: 'GET', path: withQuery(path, query) }, requestBody))
     },
@@ -111,7 +128,7 @@ function clientOver(send: Transport, remote?: RemoteSite): Client {
     },
     async *bytes(path, query, signal) {
       const call = { ...streamCall(path, query, signal), isPooled: true }
-      if (remote) yield* (await import('./remote/resume.ts')).resumedDownload(send, call)
+      if (resumes()) yield* (await import('./resume.ts')).resumedDownload(send, call)
       else yield* chunksOf(await send(call, requestStream))
     },
     upgrade: (path, query, signal) => send(streamCall(path, query, signal), requestUpgrade),

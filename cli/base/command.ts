@@ -2,7 +2,7 @@
 // the command's option table, which both the parser and the help use.
 
 import { aliasesOf, type Arguments, type OptionSpec, type OptionTable } from './arguments.ts'
-import type { Client } from './client.ts'
+import type { SiteClient } from './client.ts'
 import type { Style } from './output.ts'
 import type { SiteTerminal } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
@@ -21,7 +21,7 @@ export interface Context {
    */
   suggest(command: string, ...words: readonly string[]): string
   /** Creates the client on first use. The daemon need not be running. */
-  client(): Client
+  client(): SiteClient
   /** All commands, by name, in the order in which the help lists them. */
   readonly commands: CommandTable
 }
@@ -33,7 +33,7 @@ export interface Command {
   readonly options: OptionTable
   /** Error messages for options that a similar command has, by name. */
   readonly rejectedOptions?: Readonly<Record<string, string>>
-  readonly stopAtWord?: boolean
+  readonly stopAtWord?: boolean | 2
   /** Maps the standard name of a subcommand to its released name, which `run` receives. */
   readonly renamedSubcommands?: Readonly<Record<string, string>>
   readonly examples: readonly (readonly [command: string, what: string])[]

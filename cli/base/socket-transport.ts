@@ -112,7 +112,7 @@ async function sendRequest<Result>(
         prefix: '',
         headers: {
           ...(agent ? {} : { connection: 'close' }),
-          ...(user && call.method === 'POST' ? { 'x-gridnode-user': user } : {}),
+          ...(user ? { 'x-gridnode-user': user } : {}),
           ...(caller ? { 'x-gridnode-caller': caller } : {}),
         },
         options: { socketPath: join(directory, socket), agent: agent ?? false },

@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import type { AccountResponse, KeyRow } from '../../node/http/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { formatBytes } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -29,7 +30,8 @@ export const account: Command = {
     'claim @SITE --ssh FILE',
   ],
   about:
-    'Shows your user name, remaining allowance and registered keys at a site. No sign-up is ' +
+    'Shows your user name, remaining allowance and registered keys at a site, and your share ' +
+    'of its open jobs and stored results. No sign-up is ' +
     'required: your first command generates a key, which is verified through your login on ' +
     'this machine. All keys of a user control the same jobs. An SSH key added to your account ' +
     'can authorize new keys on other machines and at other sites. ' +
@@ -143,8 +145,14 @@ async function show(
     await terminal.out.write(jsonText(response))
     return exitCodes.done
   }
-  const { user, site, keys, allowances } = response
+  const { user, site, keys, allowances, share } = response
   await terminal.out.write(`${user} at ${site}, ${plural(keys.length, 'key')}\n`)
+  if (!isAboutKeys && share && share.openJobs + share.resultBytes > 0) {
+    await terminal.out.write(
+      `open jobs: ${share.openJobs} of ${share.openJobsMax}; ` +
+        `results: ${formatBytes(share.resultBytes)} of ${formatBytes(share.resultBytesMax)}\n`,
+    )
+  }
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
       .filter((row) => row.nearlySpent)

@@ -43,6 +43,11 @@ export const alter: Command = {
       value: 'CREDITS',
       help: 'total budget; at least the amount spent or reserved',
     },
+    'may-submit': {
+      kind: 'value',
+      value: 'CREDITS',
+      help: 'total budget of the children of a job submitted with --may-submit',
+    },
     'at-once': {
       kind: 'value',
       value: 'N',
@@ -139,6 +144,7 @@ async function changeOf(context: Context): Promise<JobChange> {
     priority: one('priority', count(2_047), 'a number from 0 to 2047'),
     walltime_seconds: one('walltime', walltimeSeconds, 'a time such as 90m or 1:30:00'),
     budget: one('budget', parseCredits, 'credits such as 12.50'),
+    may_submit: one('may-submit', parseCredits, 'credits such as 50'),
     tasks_at_once: one('at-once', count(limits.tasksPerJob), 'a number, or 0 for no limit'),
     begin_ms: one(
       'begin',

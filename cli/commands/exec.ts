@@ -1,10 +1,12 @@
 // `gridnode exec` and `gridnode shell`: start a process in the environment of a running task.
 
+import type { Readable } from 'node:stream'
 import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
+import type { Sink } from '../base/terminal.ts'
 import { freshNonce } from '../base/user-key.ts'
 import { homeOf, requestFromTask, type JobHome } from '../jobs/job-home.ts'
 import { selectTask } from '../jobs/select-task.ts'
@@ -15,10 +17,10 @@ const task: OptionTable = {
 }
 
 export const exec: Command = {
-  usage: ['[options] JOB -- COMMAND [ARG...]'],
+  usage: ['[options] JOB [--] COMMAND [ARG...]'],
   about:
     'Runs a command in the working directory, environment and resource allocation of a running ' +
-    'task. Standard output and standard error are merged. The exit code is that of the command.',
+    'task. Its standard output, standard error and exit code become those of gridnode.',
   options: {
     ...task,
     input: { kind: 'flag', short: 'i', shownAs: 'stdin', help: 'forward standard input' },
@@ -26,43 +28,54 @@ export const exec: Command = {
   examples: [
     ['gridnode exec 3f2a -- ps ax', "list the task's processes"],
     ['gridnode exec 3f2a --task 7 -- kill -USR1 42', 'signal a process of task 7'],
+    ['gridnode exec 3f2a -- tar cf - out | tar xf -', 'copy a directory from the task'],
   ],
   notes:
     'The command is terminated when the task finishes, when you press Ctrl-C, or when the ' +
-    'connection is lost. Only the owner of the job can run commands. With ' +
+    'connection is lost, as when a daemon restarts. Only the owner of the job can run commands. With ' +
     'some schedulers, startup takes about a second.',
+  stopAtWord: 2,
   run: runExec,
 }
 
 export const shell: Command = {
-  usage: ['[options] JOB'],
+  usage: ['[options] JOB [COMMAND...]'],
   about:
     'Opens an interactive shell in the environment of a running task. The session lasts until ' +
     'you exit the shell or the task finishes. All keys, including Ctrl-C, are sent to the ' +
-    'shell.',
+    'shell. As with ssh, the shell runs COMMAND instead if one is given, without a terminal.',
   options: task,
-  examples: [['gridnode shell 3f2a', "open a shell in the job's running task"]],
+  examples: [
+    ['gridnode shell 3f2a', "open a shell in the job's running task"],
+    ["rsync -a -e 'gridnode shell' 3f2a:out .", 'update a copy of a directory of the task'],
+  ],
+  stopAtWord: 2,
   run: runShell,
 }
 
 async function runExec(context: Context): Promise<number> {
   const { words, rest = [] } = context.args
   const [jobArg, ...more] = words
-  if (more.length > 0 || rest.length === 0) {
-    throw usageFailure("expected a job, '--' and a command, such as 3f2a -- ps ax")
+  const command = [...more, ...rest]
+  if (command.length === 0) {
+    throw usageFailure('expected a job and a command, such as 3f2a -- ps ax')
   }
   const home = await homeOf(context, jobArg)
   const number = selectTask(context, home)
   const forwardsInput = context.args.flag('input')
-  return runSession(context, home, { task: number, command: rest, terminal: 0, forwardsInput })
+  return runSession(context, home, { task: number, command, terminal: 0, forwardsInput })
 }
 
 async function runShell(context: Context): Promise<number> {
   const { args, terminal } = context
   const [jobArg, ...more] = args.words
-  if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length} arguments`)
   const home = await homeOf(context, jobArg)
   const number = selectTask(context, home)
+  const line = [...more, ...(args.rest ?? [])].join(' ')
+  if (line !== '') {
+    const command = ['/bin/sh', '-c', line]
+    return runSession(context, home, { task: number, command, terminal: 0, forwardsInput: true })
+  }
   const isTyped = terminal.keyboard?.tty === true
   terminal.keyboard?.raw(isTyped)
   try {
@@ -119,6 +132,7 @@ async function runSession(
         if (!(error instanceof TooOld)) throw error
       },
     )
+    if (!session?.version && options.terminal === 0) await warnOfMergedOutput(context)
     if (session) return await copyStreams(context, session, options)
   } catch (error) {
     if (stopping.signal.aborted) return exitCodes.interrupted
@@ -127,6 +141,17 @@ async function runSession(
     removeStopListener()
   }
   return poll(context, home, { ...options, session: start.session })
+}
+
+async function warnOfMergedOutput({ terminal }: Context): Promise<void> {
+  if (terminal.out.tty) return
+  await terminal.err.write(
+    'warning: a site runs an older version, so the output includes standard error\n',
+  )
+}
+
+async function copy(from: Readable, to: Sink): Promise<void> {
+  for await (const bytes of from) await to.write(bytes as Uint8Array)
 }
 
 async function copyStreams(
@@ -146,7 +171,7 @@ async function copyStreams(
   )
   if (!keyboard) stream.end()
   try {
-    for await (const bytes of stream) await terminal.out.write(bytes as Uint8Array)
+    await Promise.all([copy(stream, terminal.out), copy(session.errors, terminal.err)])
     return session.exit()?.code ?? exitCodes.failed
   } finally {
     stopReading?.()

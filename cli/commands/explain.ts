@@ -12,6 +12,7 @@ import {
 } from '../../protocol/scripts/explain-rows.ts'
 import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
 import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
+import { planSelection } from '../../protocol/scripts/node-selection.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import {
   formatDirectiveError,
@@ -25,6 +26,7 @@ import { jsonText, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
 import { pinsText } from '../submit/data/data-text.ts'
 import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
+import { ownDistribution } from '../submit/job-request.ts'
 import {
   checkExpressions,
   mergedOptions,
@@ -33,6 +35,9 @@ import {
   type Work,
 } from '../submit/job-script.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
+import { sharePolicy } from '../submit/share/share-settings.ts'
+import { shareJson, shareTable } from '../submit/share/share-table.ts'
+import { planSubmitShare } from '../submit/share/submit-share.ts'
 import { jobOptionTable } from './submit.ts'
 
 export const explain: Command = {
@@ -41,7 +46,7 @@ export const explain: Command = {
     'Shows the options with which a script would be submitted, and the line that sets each ' +
     'one. Defaults are marked. Ignored directives are listed with the reason, and unsupported ' +
     'directives with an alternative. Remote inputs and images are resolved, and their pins are ' +
-    'shown. A running daemon is required only to determine the ' +
+    'shown. The software and files that would be sent are listed, with the reasons that keep the job at this site. A running daemon is required only to determine the ' +
     "default budget and, for scripts that request whole nodes, the node size. '-' reads the " +
     'script from standard input.',
   options: jobOptionTable,
@@ -81,6 +86,20 @@ async function runExplain(context: Context): Promise<number> {
   const { directives, script, fallbackName } = work
   const explained = await explainedOf(context, { directives, script, fallbackName })
   await checkExpressions(explained.options.merged)
+  const { merged } = explained.options
+  const selection =
+    merged.nodeSelection && planSelection(merged, await sharePolicy(context, merged))
+  if (selection && !selection.ok) {
+    const refusal = {
+      reason: 'bad_script',
+      faults: selection.refusal,
+      understood: directives,
+    } as const
+    await terminal.out.write(
+      await refusedText(context, file, new ScriptRefused(file, script, refusal)),
+    )
+    return exitCodes.failed
+  }
   const variable = tokenVariableOfScript(directives.options)
   if (variable !== undefined) {
     await terminal.err.write(
@@ -93,15 +112,19 @@ async function runExplain(context: Context): Promise<number> {
       : { options: explained.options.merged, local: [] }
   const { data } = inputs
   data?.localImage?.close()
-  const { rows, notes } = await withSiteRules(context, explained, inputs.options)
+  const planned = await planSubmitShare(context, work, inputs)
+  const { rows, notes } = await withSiteRules(context, explained, planned.options, script)
   await printNotes(context, notes)
   await terminal.out.write(
     json
       ? jsonText({
           ...jsonOf(file, explained, rows),
           ...(data && { data: { ...data.list, origins: data.origins } }),
+          share: shareJson(planned),
         })
-      : acceptedText(context, file, explained, rows) + (data ? pinsText(context, data) : ''),
+      : acceptedText(context, file, explained, rows) +
+          (data ? pinsText(context, data) : '') +
+          shareTable(context, planned),
   )
   return exitCodes.done
 }
@@ -116,21 +139,28 @@ async function withSiteRules(
   context: Context,
   explained: Explained,
   merged: JobOptions,
+  script: string,
 ): Promise<{ readonly rows: readonly ExplainRow[]; readonly notes: Preflight['notes'] }> {
   const { fallbackName } = explained
   const draft = jobDocument({
     // Variables do not affect the price, and may be unset here.
     options: { ...merged, environment: [] },
+    distribution: ownDistribution(),
     fallbackName,
-    script: '',
+    script,
     args: [],
-    env: {},
+    env: context.terminal.env,
     inputs: { treeHash: '', sizeBytes: 0 },
     nonce: '00'.repeat(16),
     user: { name: userName(context.terminal), publicKeyHex: '00'.repeat(32) },
   })
   const checked = draft.ok ? await preflightIfRunning(context, draft.value, merged) : undefined
-  const rows = explainRows(explained).map((row) => {
+  const { options } = explained
+  const placed = {
+    ...options,
+    merged: { ...options.merged, ...(merged.place && { place: merged.place }) },
+  }
+  const rows = explainRows({ ...explained, options: placed }).map((row) => {
     if (row.what !== 'budget' || row.from !== 'default') return row
     const value = checked ? formatCredits(checked.document.budget) : `${row.value} or more`
     return { ...row, value }

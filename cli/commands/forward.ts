@@ -8,13 +8,14 @@ import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { homeOf, type JobHome } from '../jobs/job-home.ts'
+import { copyConnection } from '../jobs/port-connection.ts'
 import { selectTask } from '../jobs/select-task.ts'
 import { noPort, openTaskPort, type TaskPort } from '../jobs/task-port.ts'
 
 export const forward: Command = {
   usage: ['[options] JOB [LOCAL:]PORT...'],
   about:
-    'Forwards a port of this machine to a TCP port on the loopback interface of a running task, ' +
+    'Forwards a port of this machine to a TCP port on which a running task listens, ' +
     'at any site. Waits until the task runs and listens, then prints the local address. ' +
     'Without LOCAL, the local port is PORT, or a free port if PORT is in use.',
   options: {
@@ -34,9 +35,8 @@ export const forward: Command = {
   ],
   notes:
     'Only your own account can connect to the local port, and only a listener of the ' +
-    "task's account is reached. The command continues when a daemon restarts or the task is " +
-    'rescheduled, and exits when the task finishes. Closing either direction of a connection ' +
-    'closes both.',
+    'task itself is reached. The command continues when a daemon restarts or the task is ' +
+    'rescheduled, and exits when the task finishes.',
   run: runForward,
 }
 
@@ -202,17 +202,16 @@ async function serve(
   socket.once('close', () => {
     clearTimeout(timeout)
     signal.removeEventListener('abort', reset)
-    closing.abort()
+    // After a regular close, the last of the input may still be on its way to the task.
+    if (!socket.readableEnded || !socket.writableFinished) closing.abort()
   })
   try {
     if (!(await isOwnAccount(socket.remotePort ?? 0, socket.localPort ?? 0))) {
       throw failure('not_allowed', 'it came from another account')
     }
-    const stream = await remote.connect(closing.signal)
+    const session = await remote.connect(closing.signal)
     clearTimeout(timeout)
-    // A reset tells the client that the data is incomplete.
-    stream.on('error', reset).once('end', () => socket.destroySoon())
-    socket.pipe(stream).pipe(socket)
+    copyConnection(socket, session, { reset, note })
   } catch (error) {
     if (!closing.signal.aborted && !signal.aborted) note(`closed a connection: ${messageOf(error)}`)
     reset()

@@ -4,10 +4,22 @@
 import type { GuestRow, GuestsEnded, GuestsResponse } from '../../node/http/api/guests.ts'
 import type { BlockRow } from '../../node/http/api/relations.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
+import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { age, clockText, credits, day, jsonText, plural, printable, table } from '../base/output.ts'
+import {
+  age,
+  clockText,
+  credits,
+  day,
+  instant,
+  jsonText,
+  plural,
+  printable,
+  table,
+} from '../base/output.ts'
+import { showHistory, straysText } from './guests/history.ts'
 import { requestStatement } from './ledger/statements.ts'
 
 export const guests: Command = {
@@ -17,6 +29,7 @@ export const guests: Command = {
     'block [USER@]SITE --reason TEXT',
     'unblock [USER@]SITE',
     'blocked',
+    'who ACCOUNT|ID|USER@SITE [--at TIME]',
   ],
   about:
     'Lists jobs from other sites with their home, owner, cores in use, age, local scheduler ' +
@@ -26,13 +39,22 @@ export const guests: Command = {
     "home places the tasks elsewhere, the owner sees the reason in 'status' and 'why', and " +
     'this site starts no tasks of the job for one day. ID is the job id or the local scheduler ' +
     "id. 'block' cancels and refuses all jobs of a site or user until 'unblock'; a blocked " +
-    "site's allocations are also refused. 'blocked' lists the current blocks.",
+    "site's allocations are also refused. 'blocked' lists the current blocks. " +
+    'The list also shows stray jobs: scheduler jobs of pool accounts that the daemon did not ' +
+    'submit, and the work that was lost in outages. ' +
+    "'who' shows who held a pool account and whose each scheduler job was, for the " +
+    'period accounts.history.',
   renamedSubcommands: { cancel: 'end' },
   options: {
     reason: {
       kind: 'value',
       value: 'TEXT',
       help: "cancel, block: reason shown to the job's owner",
+    },
+    at: {
+      kind: 'value',
+      value: 'TIME',
+      help: "who: the state at this time, such as '2026-03-14 09:30' (local time) or 2026-03-14T08:30Z",
     },
     limit: {
       kind: 'value',
@@ -45,6 +67,8 @@ export const guests: Command = {
     ['gridnode guests', 'list the guest jobs on this cluster'],
     ['gridnode guests cancel 48213 --reason "it fills /scratch"', 'cancel by local job id'],
     ['gridnode guests block eve@b.example --reason "mining"', 'refuse all jobs of one user'],
+    ['gridnode guests who gridjob1 --at 2026-03-14T09:30', 'who had this account at that time'],
+    ['gridnode guests who 48213', 'whose scheduler job this was'],
   ],
   run: runGuests,
 }
@@ -53,6 +77,8 @@ async function runGuests(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [action, id, ...more] = args.words
   const reason = args.value('reason')
+  if (action === 'who') return showHistory(context)
+  if (args.value('at') !== undefined) throw usageFailure("--at is valid only with 'who'")
   if (action === 'block' || action === 'unblock') return changeBlock(context, action)
   if (action === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
   if (action !== undefined) {
@@ -67,8 +93,20 @@ async function runGuests(context: Context): Promise<number> {
   if (reason !== undefined) throw usageFailure("--reason is valid only with 'cancel' and 'block'")
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
   const response = await context.client().get<GuestsResponse>('/v1/guests', { limit })
-  await terminal.out.write(json ? jsonText(response) : listText(context, response))
+  await terminal.out.write(
+    json
+      ? jsonText(response)
+      : listText(context, response) + straysText(context, response.strays) + lostText(response),
+  )
   return exitCodes.done
+}
+
+function lostText({ lost = [] }: GuestsResponse): string {
+  if (lost.length === 0) return ''
+  const lines = lost.map(
+    (one) => `  ${instant(one.epochMs)}  job ${one.job}: ${hostLossText(one)}\n`,
+  )
+  return `\nWork that was discarded without payment in the last week:\n${lines.join('')}`
 }
 
 function changeBlock(context: Context, action: 'block' | 'unblock'): Promise<number> {

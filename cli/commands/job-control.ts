@@ -6,6 +6,7 @@ import { nearest } from '../../protocol/base/nearest.ts'
 import { signalNames, type JobAction, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Command } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { rescanHeld } from '../compat/batch/rescan.ts'
 import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
@@ -36,11 +37,18 @@ export const hold = controlCommand(
   ],
 )
 
-export const release = controlCommand(
-  'release',
-  "Releases a job hold set by 'gridnode hold' or 'gridnode submit --hold'.",
-  [['gridnode release 3f2a', 'release all held tasks of a job']],
-)
+export const release: Command = {
+  ...controlCommand(
+    'release',
+    "Releases a job hold set by 'gridnode hold' or 'gridnode submit --hold'.",
+    [['gridnode release 3f2a', 'release all held tasks of a job']],
+  ),
+  run: (context) =>
+    runControl(context, 'release', context.args.words, {}, async ({ site, job, detail }) => {
+      // Only a scheduler script can come from the batch commands, which send a directory.
+      if (site === '' && detail.streams) await rescanHeld(context, job)
+    }),
+}
 
 export const suspend = controlCommand(
   'suspend',

@@ -90,6 +90,7 @@ async function oneTask(
     isInterrupted = true
     stop.abort(new Error('interrupted'))
   })
+  if (request.follow) context.client().awaitJob(stop.signal)
   const read = (one: Stream) => job.log({ ...request, stream: one }, stop.signal)
   try {
     if (stream === 'both') await printBoth(context, read, request.follow)
@@ -188,6 +189,7 @@ async function printFile(
   }: { task: number; path: string; first: Extract<PeekResponse, { kind: 'file' }> },
 ): Promise<number> {
   const { args, terminal } = context
+  if (args.flag('follow')) context.client().awaitJob()
   let response: PeekResponse = first
   for (let offset = 0; ;) {
     if (response.kind !== 'file') throw failure('conflict', `${path} is now a directory`)

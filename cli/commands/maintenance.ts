@@ -2,9 +2,11 @@
 
 import { resolve } from 'node:path'
 import type { BackupResponse, ReloadResponse } from '../../node/http/api/site.ts'
+import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { jsonText, plural } from '../base/output.ts'
+import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
+import { inLocalTime, jsonText, plural } from '../base/output.ts'
+import { futureTime } from '../submit/constraints.ts'
 
 export const reload: Command = {
   usage: ['[options]'],
@@ -43,7 +45,7 @@ export const backup: Command = {
   about:
     'Backs up a running site to DIR, which must be a new directory. The backup contains a ' +
     'consistent snapshot of the database, the configuration and the keys. It does not contain ' +
-    'job inputs and results, or the root key, which must be stored separately.',
+    'input and result files over 4 KiB, or the root key, which must be stored separately.',
   options: {},
   examples: [['gridnode backup /backup/$(date +%F)', 'create a nightly backup from cron']],
   notes:
@@ -57,16 +59,29 @@ async function runBackup(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
-  const response = await context
-    .client()
-    .post<BackupResponse>('/v1/backup', { directory: resolve(terminal.cwd, named) })
+  const response = await requestBackup(context, resolve(terminal.cwd, named))
   await terminal.out.write(
     json
       ? jsonText(response)
       : `${plural(response.records, 'record')} copied to ${response.directory}\nnot included: ` +
-          'keys/root.key, job inputs and results\n',
+          'keys/root.key, job inputs and results over 4 KiB\n',
   )
   return exitCodes.done
+}
+
+/** Each request waits for ten minutes, so this allows a day. */
+const backupRequestsMax = 144
+
+/** The daemon continues a backup after a timeout, and a repeated request waits for it. */
+async function requestBackup(context: Context, directory: string): Promise<BackupResponse> {
+  for (let requests = 1; ; requests++) {
+    try {
+      return await context.client().post<BackupResponse>('/v1/backup', { directory })
+    } catch (error) {
+      const isLate = error instanceof CommandFailure && error.code === 'timeout'
+      if (!isLate || requests === backupRequestsMax) throw error
+    }
+  }
 }
 
 export const drain: Command = {
@@ -75,11 +90,21 @@ export const drain: Command = {
     'Drains the site, for example before maintenance. The site stops bidding and accepts no ' +
     'new tasks, including those of local users. Tasks that it has already accepted run to ' +
     'completion, and booked rentals still take place. ' +
-    "The site remains drained across restarts, until 'gridnode undrain'.",
+    "The site remains drained across restarts, until 'gridnode undrain'. " +
+    'With --until, the homes of running guest tasks wait for the site until then, even if its ' +
+    'daemon is stopped.',
   options: {
     reason: { kind: 'value', value: 'TEXT', help: 'reason shown to other operators of the site' },
+    until: {
+      kind: 'value',
+      value: 'WHEN',
+      help: 'end of a downtime, within 7 days: now+2hours, 16:00, 2030-01-20T12:00',
+    },
   },
-  examples: [['gridnode drain --reason "new disks on Monday"', 'stop accepting new tasks']],
+  examples: [
+    ['gridnode drain --reason "new disks on Monday"', 'stop accepting new tasks'],
+    ['gridnode drain --until now+4hours', 'announce that the daemon may be down for four hours'],
+  ],
   run: (context) => setDrained(context, 1),
 }
 
@@ -95,8 +120,20 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
   const { args, terminal, json } = context
   if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const reason = drained === 1 ? (args.value('reason') ?? '') : ''
-  const body = { drain: drained, reason }
+  const until = drained === 1 ? args.value('until') : undefined
+  const now = terminal.nowEpochMs()
+  const body = {
+    drain: drained,
+    reason,
+    ...(until !== undefined && { until_ms: endOf(until, now) }),
+  }
   const response = await context.client().post<{ readonly detail: string }>('/v1/drain', body)
-  await terminal.out.write(json ? jsonText(response) : `${response.detail}\n`)
+  await terminal.out.write(json ? jsonText(response) : `${inLocalTime(response.detail, now)}\n`)
   return exitCodes.done
+}
+
+function endOf(text: string, nowEpochMs: number): number {
+  const read = readSlurmBegin(text)
+  if (!read.ok) throw usageFailure(`--until: ${read.refusal.detail}`)
+  return futureTime('until', read.value.begin ?? { kind: 'in', seconds: 0 }, nowEpochMs)
 }

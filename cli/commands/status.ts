@@ -40,6 +40,8 @@ export const status: Command = {
     ["gridnode status --json | jq -r '.[] | .job'", 'print the job ids for a script'],
   ],
   notes:
+    "The details of a pending job include its position in the home's queue and its priority " +
+    'points. A job may start before its turn in a slot that the jobs before it cannot use. ' +
     'CPU time and memory usage are shown if the sites have measured them; short tasks may ' +
     'finish before their memory is sampled. Failed tasks are grouped by the last line of their ' +
     'standard error, and the end of that log is shown. At a shared site, the list contains only ' +

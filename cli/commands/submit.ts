@@ -5,7 +5,8 @@ import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
-import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { jobIdOf, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { isArchivePath, isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { OptionTable } from '../base/arguments.ts'
@@ -103,6 +104,17 @@ export const jobOptionTable: OptionTable = {
         'tasks share it); an http(s) or s3 URL, optionally followed by ,name=PATH ,sha256=HEX ' +
         ",bytes=A-B or ,token=VARIABLE; or a site's data set, data:NAME[/PATH]. {task} is " +
         'replaced by the task number',
+    },
+    share: {
+      kind: 'list',
+      value: 'PATH[,readonly]',
+      help:
+        'a directory that the job sees at its own path (repeatable): the files that the job names ' +
+        'are sent, and results return to it; with ,readonly, it is sent whole, once per site',
+    },
+    'no-share': {
+      kind: 'flag',
+      help: 'do not send the software and files that the script uses',
     },
     image: {
       kind: 'value',
@@ -277,7 +289,7 @@ export const submit: Command = {
     'Exit codes: 0 the job was submitted or, with --wait, succeeded; 2 usage error; 3 the ' +
     'daemon is not running; 130 interrupted during --wait (the job keeps running). With ' +
     '--wait, a failed job returns the exit code of its first failed task, or 1. If the daemon ' +
-    'restarts during --wait, the command retries for up to five minutes.',
+    'restarts during --wait, the command waits for it for up to 30 minutes.',
   run: runSubmit,
 }
 
@@ -305,9 +317,16 @@ async function runSubmit(context: Context): Promise<number> {
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
+  const { returning } = prepared
+  const copyBack = returning && (await import('../compat/batch/root-results.ts'))
+  const post = () =>
+    postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets })
   const { response, sentBytes } = await uploadAndPost(snapshot, context.client(), line, () =>
-    postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets }),
+    copyBack
+      ? copyBack.withRecord(context, { ...returning, job: jobIdOf(sid), document }, post)
+      : post(),
   )
+
   data?.localImage?.close()
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
@@ -323,18 +342,22 @@ async function runSubmit(context: Context): Promise<number> {
   if (json) await terminal.out.write(waits ? '' : jsonText(response))
   else if (args.flag('quiet')) await terminal.out.write(`${response.job}\n`)
   else {
-    const files = snapshot.manifest.files.filter(({ path }) => path !== dataListPath)
+    const files = snapshot.manifest.files.filter(
+      ({ path }) => path !== dataListPath && !isRootPath(path) && !isArchivePath(path),
+    )
     const sizeBytes = totalBytes(files)
     const sent = { files: files.length, sizeBytes, bytes: sentBytes, choice }
     await terminal.out.write(submittedText(context, response, { ...document, ...signed }, sent))
   }
   if (!waits) return exitCodes.done
-  return watchJob(context, {
+  const code = await watchJob(context, {
     job: response.job,
     fetchInto: args.value('fetch'),
     announce: json,
     quiet: args.flag('quiet'),
   })
+  await copyBack?.finishCopyBack(context, response.job)
+  return code
 }
 
 function submittedText(

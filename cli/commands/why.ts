@@ -1,13 +1,27 @@
 // `gridnode why`: shows the auctions of a job, with each site's bid or its reason for not bidding.
 
 import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
+import {
+  noRoundYetText,
+  revisionText,
+  schedulingFacts,
+} from '../../node/http/api/scheduling-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { age, credits, inLocalTime, jsonText, plural, printable, table } from '../base/output.ts'
+import {
+  age,
+  clockText,
+  credits,
+  inLocalTime,
+  jsonText,
+  plural,
+  printable,
+  table,
+} from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
 import { timeLeftText } from '../jobs/rental-text.ts'
@@ -16,7 +30,8 @@ import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
 export const why: Command = {
   usage: ['[options] JOB'],
   about:
-    "Explains the placement of a job. For each auction, it shows the bids ranked by the job's " +
+    'Explains the placement of a job. For a pending job, it shows what the job waits for, its ' +
+    "position and its priority. For each auction, it shows the bids ranked by the job's " +
     'policy, the awards, and the reason of each site that did not bid.',
   options: {
     round: {
@@ -67,19 +82,26 @@ function whyText(context: Context, response: WhyResponse): string {
   const head = [
     ...wrap(`job ${response.job}: ${note}`, width),
     ...adviceLines(response.wait, width),
+    ...schedulingFacts(response.scheduling, (at) => clockText(at, now)).flatMap(([label, text]) =>
+      wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
+    ),
   ]
   const parts = [`${head.join('\n')}\n${returnedTasksText(context, response.givenBack)}`]
   const hidden = Math.max(0, response.rounds.length - roundsShown)
   if (hidden > 0) parts.push(`${plural(hidden, 'earlier round')} not shown (--round N)\n`)
-  if (response.rounds.length === 0) parts.push('no auction was held\n')
+  if (response.rounds.length === 0) {
+    const text = `no auction was held${response.scheduling ? ` yet: ${noRoundYetText}` : ''}`
+    parts.push(`${wrap(text, width).join('\n')}\n`)
+  }
   for (const round of response.rounds.slice(-roundsShown)) {
     const length =
       round.closedEpochMs === undefined
         ? 'still open'
         : `open for ${age(round.openedEpochMs, round.closedEpochMs)}`
     const title = style.bold(`round ${round.round}`)
+    const purpose = round.isRevision ? listed(`this round ${revisionText}`, width) : ''
     parts.push(
-      `${title}, ${round.policy}, ${length}\n${rowsText(context, round.rows)}` +
+      `${title}, ${round.policy}, ${length}\n${purpose}${rowsText(context, round.rows)}` +
         unnamedText(context, round),
     )
   }

@@ -15,13 +15,20 @@ export const compatNotes = [
     '(disable it with GRIDNODE_BATCH_HELPER=off); squeue, sacct, qstat and bjobs also copy files ' +
     'back. Until then, the job is shown as running or completing. At most 4 GiB ' +
     '(GRIDNODE_SHARE_BYTES) and 100,000 files are sent; data that a site already has is not sent ' +
-    'again. File times and symbolic links are preserved. Files that cannot be sent are reported ' +
+    'again. File times, modes (without setuid, setgid and sticky bits) and symbolic links are ' +
+    'preserved. Results appear in the order in which the task wrote them, after its directories ' +
+    'and links. Files that cannot be sent are reported ' +
     'on standard error. Top-level files named stdout or stderr are not sent.',
-  'Files in other directories. Your files in other directories are sent if the script ' +
-    'references them, as workflow steps do (Nextflow links its inputs this way). They must share ' +
-    'a parent directory with the job that you own, that is not your home directory, and that ' +
-    'contains no installed software. Otherwise, set the top-level directory explicitly, with an ' +
-    'empty .gridnodeignore file or with GRIDNODE_SHARE.',
+  'Software and other directories. The environments, programs and files that the script and its ' +
+    'helper scripts use are sent too, and tasks see them at the same paths. Software and ' +
+    'reference data are read-only, and are sent once per site. Results in other directories are ' +
+    'copied back. Keys, credentials and shell start-up files are never sent. If something cannot ' +
+    "be sent, the job runs at this site, and a line says why. 'gridnode explain' lists these " +
+    'paths. To add others, use #GRID --share, or set GRIDNODE_SHARE to a list such as ' +
+    '$SCRATCH/reads:/proj/ref,readonly.',
+  'Earlier results. Files that match .gridnoderesults, which has the format of .gridnodeignore, ' +
+    'are sent only if the job names them, and are always copied back. Of a directory that exceeds ' +
+    'the limits, a job gets what it names and 8 MiB of the smallest entries.',
   'Images and remote data. sbatch --container-image (pyxis) and --container run the job in an ' +
     'image. All batch commands honor #GRID --image, --in URL, --in data:NAME, --each and --out-to. ' +
     'The directory of such a job is not rescanned. With per-task or read-only files or --out-to, ' +
@@ -29,14 +36,17 @@ export const compatNotes = [
     'are copied back.',
   'Pilot jobs. Long jobs that run many small ones, such as parsl and dask workers, see files ' +
     'as they were when the long job started, and their files are copied back when it finishes. ' +
-    'Return values are not affected. The workers connect back to the client over the network. ' +
-    'Only the execute permission of a file is preserved, so parsl requires encrypted=False.',
+    'Return values are not affected. The workers connect back to the client over the network.',
   'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
     'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
     'quotes, a comment after the pattern, a leading ./) is rejected with a suggested fix. The ' +
     'file also marks the top-level directory: a job submitted anywhere below it is sent the ' +
-    'entire tree. GRIDNODE_SHARE overrides the top-level directory. A site that runs your job ' +
+    "entire tree. So is a directory in GRIDNODE_SHARE that contains the job's. A site that runs your job " +
     'can read and modify every file that is sent.',
+  'Appending. What a task appends to a file is appended to the local file when the task finishes, ' +
+    'so tasks and jobs can share a log or a table. If the file does not exist at submission, the ' +
+    'job script or a shell script that it runs must name it after >> or tee -a; otherwise create ' +
+    'it first. A file that the script overwrites with > is never joined.',
   "Conflicts. A file that was modified locally in the meantime is not overwritten. The task's " +
     'version is saved next to it as NAME.gridnode-ID, with a message on standard error. If ' +
     'several tasks write the same file, the first task to finish keeps the name, and the next 16 ' +
@@ -44,14 +54,15 @@ export const compatNotes = [
     "more versions. 'gridnode fetch' downloads the results of every task.",
   'Dependencies. A job that depends on other jobs (--dependency, -W depend, -hold_jid, -w) ' +
     'also sees their changes to the directory, wherever they ran, even before those are copied ' +
-    'back. If two of them changed a file independently, it sees both versions. As a result, ' +
+    'back. It sees all lines that they appended to a file. If two of them otherwise changed ' +
+    'a file independently, it sees both versions. As a result, ' +
     "'snakemake --immediate-submit' works.",
   'Environment. sbatch and bsub export your environment as usual, except for variables ' +
     'specific to this login or machine and names that look like secrets (*TOKEN*, *PASSWORD*, ' +
     '*_KEY* and similar). To export such a variable, list it explicitly.',
   'Defaults. GRIDNODE_BATCH_OPTIONS sets gridnode submit options for all jobs, for example ' +
     "'--walltime=24h --budget=50'; the script and the command line override them. If it includes " +
-    "--require, scripts with cluster-specific options are accepted unchanged. The site's " +
+    "--require, scripts with cluster-specific options may run at any site. The site's " +
     'job-defaults file has the lowest precedence. SBATCH_ACCOUNT and similar variables override ' +
     'the script, and the command line overrides them. The script overrides sge_request files, ' +
     'LSB_DEFAULTQUEUE and LSB_DEFAULTPROJECT. PBS_DPREFIX sets the prefix of PBS directives. ' +
@@ -63,10 +74,21 @@ export const compatNotes = [
     'and memory of each task; sacct reports jobs but not job steps. A job that was killed at a ' +
     'limit or cancelled by its owner never reports success: 0:15, 271, 137. For a finished job, ' +
     'OpenPBS qstat exits with 35, and qstat -x shows the job.',
-  'Output files. Output files are written when a task finishes. sbatch --open-mode=append, ' +
+  'Output files. Output files are created when a task starts and grow within seconds, so tail -f ' +
+    'works. At most 16 tasks are polled per second, so the delay is longer if hundreds are running. ' +
+    'With GRIDNODE_BATCH_HELPER=off they grow only while a command waits for the job. A named pipe ' +
+    'is written when the task finishes. If both streams go to one file, they are interleaved, and ' +
+    "'gridnode logs' shows them as standard output. sbatch --open-mode=append, " +
     'bsub -o and -e, and Grid Engine qsub append to an existing file; otherwise the file is ' +
     'replaced. Options that are accepted but ignored are reported on standard error, except with ' +
     'sbatch --quiet.',
+  'Limits and umask. A task has your umask, or that of qsub -W umask. sbatch also propagates your ' +
+    'limits on the stack, core files and open files, and a soft limit on memory, CPU time or file ' +
+    'size that is below its hard limit. sbatch --propagate selects the limits instead. If the host ' +
+    'cannot grant a limit, the task gets the highest possible one, and a notice in its error file. ' +
+    'Hosts that run version 0.3.0 or earlier apply their own limits and umask.',
+  'Held jobs. When you release a job of which no task has been placed, the job ' +
+    'receives the current contents of its directory.',
   'DRMAA. If drmaa_wd contains $drmaa_incr_ph$, the directory above the placeholder is sent ' +
     'with every task. An exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If ' +
     "drmaa_v_env is a copy of the client's environment, its unchanged variables are filtered as " +
@@ -76,6 +98,7 @@ export const compatNotes = [
     'licenses, and holds, releases, requeues, suspends and resumes jobs. -M with site names ' +
     'selects those sites; any other cluster name selects the entire federation, with a warning. ' +
     "sshare and sacctmgr list your own projects. squeue --start shows begin times and the hosts' " +
-    'estimates. Torque and Grid Engine jobs start in the submission directory, never in the home ' +
+    "estimates, and then lists jobs in the order of the home's queue. If the site has priorities, " +
+    '%Q is the priority points plus a constant. Torque and Grid Engine jobs start in the submission directory, never in the home ' +
     "directory. Without -o, LSF would email the output; use 'gridnode logs' instead.",
 ].join('\n\n')

@@ -68,26 +68,38 @@ interface ControlResult {
   readonly now: JobDetail
 }
 
-/** Sends one request per job. A rejected request does not prevent the others. */
+/** Sends a request for each job that the arguments or the filter options select. */
 export async function runControl(
   context: Context,
   verb: JobRequest['verb'],
   words: readonly string[],
   params: RequestParams = {},
+  prepare?: ControlRequest['prepare'],
+): Promise<number> {
+  const selected = await selectJobs(context, words)
+  if (selected.length > 0) {
+    return sendControl(context, verb, selected, { params, prepare, isList: words.length !== 1 })
+  }
+  await context.terminal.out.write(context.json ? jsonText([]) : 'no matching unfinished jobs\n')
+  return exitCodes.done
+}
+
+/** Sends one request per job. A rejected request does not prevent the others. */
+export async function sendControl(
+  context: Context,
+  verb: JobRequest['verb'],
+  selected: readonly string[],
+  options: Partial<Pick<ControlRequest, 'params' | 'prepare'>> & { readonly isList?: boolean } = {},
 ): Promise<number> {
   const { terminal, json } = context
+  const { params = {}, prepare, isList = selected.length > 1 } = options
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
   const untilMs = terminal.nowEpochMs() + seconds * 1_000
   const results: ControlResult[] = []
   let firstRefusal: CommandFailure | undefined
-  const selected = await selectJobs(context, words)
-  if (selected.length === 0) {
-    await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
-    return exitCodes.done
-  }
   for (const word of selected) {
     try {
-      results.push(await requestOne(context, { verb, word, params, untilMs }))
+      results.push(await requestOne(context, { verb, word, params, untilMs, prepare }))
       if (!json) await terminal.out.write(resultText(context, results.at(-1)!))
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
@@ -96,7 +108,7 @@ export async function runControl(
         await terminal.err.write(`job ${word}: ${printable(error.message)}\n`)
     }
   }
-  const shown = words.length === 1 ? results[0] : results
+  const shown = isList ? results : results[0]
   if (json && results.length > 0) await terminal.out.write(jsonText(shown))
   if (firstRefusal && selected.length === 1) throw firstRefusal
   const isRefused = results.some(({ sites }) => sites.some(({ state }) => state === 'refused'))
@@ -108,14 +120,17 @@ interface ControlRequest {
   readonly word: string
   readonly params: RequestParams
   readonly untilMs: number
+  /** Runs before a request of the job's owner. */
+  readonly prepare: ((home: JobHome) => Promise<void>) | undefined
 }
 
 async function requestOne(
   context: Context,
-  { verb, word, params, untilMs }: ControlRequest,
+  { verb, word, params, untilMs, prepare }: ControlRequest,
 ): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
   const home = await homeOf(context, word, isOperator)
+  if (!isOperator) await prepare?.(home)
   const nonce = freshNonce()
   const { tasks } = home.name
   const response = await requestControl(context, home, {

@@ -12,6 +12,7 @@ import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
+import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
 import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
@@ -70,9 +71,7 @@ export async function fetchResults(
   let done = 0
   try {
     await mkdir(directory, { recursive: true })
-    for (const { path } of listed.filter((file) => file.directory)) {
-      if (!pathErrorOf(path)) await mkdir(join(directory, path), { recursive: true })
-    }
+    await createDirectories(directory, listed)
     const onBytes = (more: number): void => {
       done += more
       line.show(transferText('fetching', done, sizeBytes))
@@ -119,6 +118,27 @@ export async function fetchResults(
   // Two streams with the same target count as one file.
   const written = new Set(files.map(({ target }) => target))
   return { directory, files: written.size, sizeBytes, ...(uploads && { uploads }) }
+}
+
+/** Creates the empty directories and those whose modes are known. Existing ones are unchanged. */
+async function createDirectories(top: string, listed: readonly ResultFile[]): Promise<void> {
+  const create = async (path: string, mode: number | undefined): Promise<void> => {
+    const isNew = (await mkdir(join(top, path), { recursive: true })) !== undefined
+    if (isNew && mode !== undefined) setDirectoryMode(join(top, path), mode)
+  }
+  for (const { path, directory, mode, url, parentModes = [] } of listed) {
+    if (pathErrorOf(path) || url !== undefined) continue
+    for (const [at, parentMode] of parentModes.entries()) {
+      await create(
+        path
+          .split('/')
+          .slice(0, at - parentModes.length)
+          .join('/'),
+        parentMode,
+      )
+    }
+    if (directory) await create(path, mode)
+  }
 }
 
 /** Returns a line that states where the uploaded files are, or '' if there are none. */
@@ -216,7 +236,7 @@ async function fetchFile(
   // Uses the top directory, so that no subdirectory is created for a file that fails to download.
   const part = join(directory, `.part-${process.pid}-${(partNumber += 1)}`)
   try {
-    const handle = await open(part, 'wx', file.executable ? 0o777 : 0o666)
+    const handle = await open(part, 'wx', resultMode(file))
     let size = 0
     async function* received(): AsyncIterable<Uint8Array> {
       for await (const chunk of job.resultFile(file.path, signal)) {
@@ -231,6 +251,7 @@ async function fetchFile(
     if (size !== file.sizeBytes) {
       throw truncatedError(file, size)
     }
+    if (file.mode !== undefined) setMode(part, resultMode(file))
     await mkdir(dirname(target), { recursive: true })
     if (file.isAppended) await writeFile(target, createReadStream(part), { flag: 'a' })
     else await rename(part, target)

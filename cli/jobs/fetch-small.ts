@@ -11,6 +11,7 @@ import {
 } from '../../node/http/api/chunk-bundle.ts'
 import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
+import { resultMode, setMode } from '../base/file-modes.ts'
 import type { JobReader } from './job-home.ts'
 
 export interface SmallResult extends ResultFile {
@@ -66,12 +67,7 @@ export async function fetchSmall(
     const target = join(directory, file.target)
     if (!created.has(dirname(target))) mkdirSync(dirname(target), { recursive: true })
     created.add(dirname(target))
-    writeAtomically(
-      `${join(directory, '.part')}-${process.pid}-small`,
-      target,
-      bytes,
-      file.executable,
-    )
+    writeAtomically(`${join(directory, '.part')}-${process.pid}-small`, target, bytes, file)
   }
   return true
 }
@@ -83,14 +79,10 @@ export function truncatedError({ path, sizeBytes }: ResultFile, receivedBytes: n
   return failure('cut_short', detail)
 }
 
-function writeAtomically(
-  part: string,
-  target: string,
-  bytes: Uint8Array,
-  executable: boolean,
-): void {
+function writeAtomically(part: string, target: string, bytes: Uint8Array, file: ResultFile): void {
   try {
-    writeFileSync(part, bytes, { flag: 'wx', mode: executable ? 0o777 : 0o666 })
+    writeFileSync(part, bytes, { flag: 'wx', mode: resultMode(file) })
+    if (file.mode !== undefined) setMode(part, resultMode(file))
     renameSync(part, target)
   } catch (error) {
     rmSync(part, { force: true })

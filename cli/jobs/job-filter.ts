@@ -6,7 +6,7 @@ import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Query } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
-import { usageFailure } from '../base/failure.ts'
+import { CommandFailure, usageFailure } from '../base/failure.ts'
 
 export interface Filter {
   readonly name?: string | undefined
@@ -53,14 +53,32 @@ const pageSize = 1_000
 /** Returns all jobs that match `query`, newest first. */
 export async function allJobs(context: Context, query: Query): Promise<readonly JobSummary[]> {
   const found = new Map<string, JobSummary>()
-  for (let skip = 0; ; skip += pageSize) {
-    const jobs = await context.client().get<readonly JobSummary[]>('/v1/jobs', {
-      ...query,
-      limit: pageSize,
-      ...(skip > 0 && { skip }),
-    })
-    // Jobs submitted in the meantime shift the pages, so a job may be returned twice.
+  const page = (more: Query): Promise<readonly JobSummary[]> =>
+    context.client().get('/v1/jobs', { ...query, limit: pageSize, ...more })
+  let jobs = await page({})
+  for (let skip = pageSize; ; skip += pageSize) {
+    // With `skip`, jobs submitted in the meantime shift the pages, so a job may be returned twice.
     for (const job of jobs) found.set(job.job, job)
-    if (jobs.length < pageSize) return [...found.values()]
+    // A page lacks the jobs that were purged while it was read, so a short one may not be the last.
+    if (jobs.length < pageSize / 2) return [...found.values()]
+    jobs = await orWithEarlierVersion(page({ before: cursorAt(jobs.at(-1)!) }), () =>
+      page({ skip }),
+    )
   }
+}
+
+/** Returns the value of `before` for the page that follows this job. */
+export function cursorAt({ job, submittedEpochMs }: JobSummary): string {
+  return `${submittedEpochMs}-${job}`
+}
+
+/** A daemon of an earlier version rejects a query parameter that it does not know. */
+export function orWithEarlierVersion<T>(
+  response: Promise<T>,
+  otherwise: () => Promise<T>,
+): Promise<T> {
+  return response.catch((error: unknown) => {
+    if (error instanceof CommandFailure && error.code === 'malformed') return otherwise()
+    throw error
+  })
 }

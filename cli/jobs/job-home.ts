@@ -25,7 +25,7 @@ import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.
 import type { Client, Query } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
-import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
+import { CommandFailure, exitCodes, failure, hasCode } from '../base/failure.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { jobName, type JobName } from './job-name.ts'
 
@@ -65,6 +65,9 @@ export type RequestParams = Partial<
 >
 
 const followMs = 1_000
+const outageMsMin = 60_000
+/** A note is valid for ten minutes, so this covers the longest outage that a command waits for. */
+const renewalsMax = 3
 
 /**
  * Locates the home of a job and fetches the job's status from it.
@@ -155,9 +158,18 @@ export async function signForHome(
 
 /** Signs and sends a request. Throws if it is rejected. */
 async function sendSigned(context: Context, request: HomeRequest): Promise<AskResponse> {
-  const { note, home } = await signForHome(context, request)
-  const body: AskBody = { site: home, note, args: request.args ?? {} }
-  return context.client().post<AskResponse>('/v1/ask', body)
+  for (let renewals = 0; ; renewals++) {
+    const startEpochMs = context.terminal.nowEpochMs()
+    const { note, home } = await signForHome(context, request)
+    const body: AskBody = { site: home, note, args: request.args ?? {} }
+    try {
+      return await context.client().post<AskResponse>('/v1/ask', body)
+    } catch (error) {
+      // The note may have expired during an outage. A wrong clock is refused at once.
+      const hasWaited = context.terminal.nowEpochMs() - startEpochMs > outageMsMin
+      if (!hasWaited || !hasCode(error, 'conflict') || renewals === renewalsMax) throw error
+    }
+  }
 }
 
 export async function requestValue<T>(context: Context, request: HomeRequest): Promise<T> {
@@ -217,7 +229,7 @@ export function localJob(client: Client, id: string): JobReader {
     smallFiles: (paths, signal) => client.postForBytes(`${path}/results/files`, { paths }, signal),
     log({ task, stream, follow }, signal) {
       const query = { task, stream, follow: follow ? 1 : 0 }
-      if (client.remote) return resumedLog(client, { path: `${path}/log/lines`, query, signal })
+      if (client.remote || follow) return resumedLog(client, { path: `${path}/log`, query, signal })
       return client.bytes(`${path}/log`, query, signal)
     },
   }
@@ -228,16 +240,24 @@ async function* resumedLog(
   client: Client,
   { path, query, signal }: { path: string; query: Query; signal: AbortSignal | undefined },
 ): AsyncIterable<Uint8Array> {
-  const { resumed } = await import('../base/remote/resume.ts')
-  let position: Query = {}
-  yield* resumed(async function* () {
-    for await (const line of client.lines<LogLine>(path, { ...query, ...position }, signal)) {
+  const { resumed } = await import('../base/resume.ts')
+  let position: Query | undefined
+  const read = async function* (): AsyncIterable<Uint8Array> {
+    const lines = client.lines<LogLine>(`${path}/lines`, { ...query, ...position }, signal)
+    for await (const line of lines) {
       if (line.kind === 'end') return
       position = { tranche: line.tranche || undefined, offset: line.next }
       yield Buffer.from(line.bytes, 'base64')
     }
     throw new ConnectionLost()
-  })
+  }
+  try {
+    yield* resumed(read, () => !signal?.aborted)
+  } catch (error) {
+    // A daemon before 0.3 has only the route without positions.
+    if (position || client.remote || !hasCode(error, 'not_found')) throw error
+    yield* client.bytes(path, query, signal)
+  }
 }
 
 /** Returns a reader for a job with a remote home. */

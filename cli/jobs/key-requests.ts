@@ -6,7 +6,7 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signKeyRequest, type KeyAction } from '../../protocol/rules/jobs/users/key-request.ts'
 import { decodeLoginKey, tokenSecondsMax } from '../../protocol/rules/jobs/users/token.ts'
-import { signVouch } from '../../protocol/rules/jobs/users/vouch.ts'
+import { signVouch, vouchOutlastsMs } from '../../protocol/rules/jobs/users/vouch.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
@@ -65,7 +65,8 @@ async function vouch(context: KeyContext, to: string, login: KeyInfo): Promise<v
   const from = toHex(signer.key.publicKey)
   if (from === to) return
   const latestMs = context.terminal.nowEpochMs() + tokenSecondsMax * 1_000
-  const until_ms = Math.min(login.untilEpochMs ?? latestMs, latestMs)
+  const outlastsMs = to === login.addedBy ? vouchOutlastsMs : 0
+  const until_ms = Math.min(login.untilEpochMs ?? latestMs, latestMs) + outlastsMs
   const note = signVouch({ user, home: login.site as SiteName, from, to, until_ms }, signer)
   await requestKeys(context, { kind: 'vouch', notes: [note] })
 }

@@ -3,7 +3,7 @@
 // Invariants: every frame after the request is signed. At most one window of input is in transit,
 // and output is acknowledged only when it has been read, so neither side buffers without limit.
 
-import { Duplex } from 'node:stream'
+import { Duplex, Readable } from 'node:stream'
 import { readFrames } from '../../node/http/api/session.ts'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
@@ -12,6 +12,7 @@ import {
   firstPosition,
   parseFrame,
   sessionBounds,
+  sessionVersion,
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import type { Context } from '../base/command.ts'
@@ -28,6 +29,10 @@ export interface Session {
    * with a CommandFailure if the session breaks; destroying it terminates the process.
    */
   readonly stream: Duplex
+  /** The process's standard error, which must be read too. It ends with the session. */
+  readonly errors: Readable
+  /** The host's session version. At 0, standard error is part of the output [STREAM-3]. */
+  readonly version: number
   resize(size: { readonly rows: number; readonly columns: number }): void
   /** Returns undefined while the process is running. */
   exit(): { readonly code: number; readonly detail: string } | undefined
@@ -52,7 +57,7 @@ export async function openSession(
   start: SessionStart,
   signal: AbortSignal,
 ): Promise<Session> {
-  const exec = { ...start, input: '', before: 0, end: 0 }
+  const exec = { ...start, input: '', before: sessionVersion, end: 0 }
   const { note, via } = await signForHome(context, { ...home, verb: 'exec', params: { exec } })
   const connection = await context
     .client()
@@ -102,6 +107,8 @@ export function startSession(
   }
   const acknowledge = (): void => {
     if (output.received - output.acknowledged < windowBytes / 4) return
+    // Both outputs share the window, so the slower reader sets the pace.
+    if (stream.readableLength + errors.readableLength >= windowBytes / 2) return
     output.acknowledged = output.received
     send({ kind: 'ack', bytes: output.acknowledged })
   }
@@ -109,10 +116,14 @@ export function startSession(
     clearTimeout(silence)
     signal.removeEventListener('abort', onAbort)
     connection.destroy()
+    errors.push(null)
   }
+  // A stream calls `read` before it removes the data that its reader has requested.
+  const read = (): void => queueMicrotask(acknowledge)
+  const errors = new Readable({ read })
   const stream = new Duplex({
     writableHighWaterMark: dataBytes,
-    read: acknowledge,
+    read,
     write: (bytes: Uint8Array, _, done) => write(bytes, done),
     writev: (parts, done) => write(Buffer.concat(parts.map(({ chunk }) => chunk as Buffer)), done),
     final(done) {
@@ -130,11 +141,12 @@ export function startSession(
   const silence = setTimeout(() => fail(broken('the host stopped responding')), silenceMs)
 
   const onFrame = (frame: SessionFrame): void => {
-    if (frame.kind === 'data') {
+    if (frame.kind === 'data' || frame.kind === 'stderr') {
+      const target = frame.kind === 'data' ? stream : errors
       output.received += frame.bytes.length
       // The host pauses the process only after a read has exceeded the window.
-      if (stream.readableLength > 4 * windowBytes) fail(invalid('the output exceeds the window'))
-      else if (stream.push(frame.bytes)) acknowledge()
+      if (target.readableLength > 4 * windowBytes) fail(invalid('the output exceeds the window'))
+      else if (target.push(frame.bytes)) acknowledge()
     } else if (frame.kind === 'ack') {
       input.acknowledged = Math.min(frame.bytes, input.sent)
       resumeInput()
@@ -142,7 +154,7 @@ export function startSession(
       send({ kind: 'ack', bytes: output.acknowledged })
     } else if (frame.kind === 'started') {
       const resize: Session['resize'] = (size) => send({ kind: 'resize', ...size })
-      started.resolve({ stream, resize, exit: () => exit })
+      started.resolve({ stream, errors, version: frame.version ?? 0, resize, exit: () => exit })
     } else if (frame.kind === 'exit') {
       exit = { code: frame.code, detail: printable(frame.detail) }
       started.reject(invalid('the process exited before it started'))
@@ -167,7 +179,8 @@ export function startSession(
     },
     ({ detail }) => fail(invalid(detail)),
   )
-  const onClose = (): void => fail(broken('the connection was lost'))
+  const onClose = (): void =>
+    fail(broken('the connection was lost; a daemon may have restarted, or your key was revoked'))
   connection.on('error', onClose).on('end', onClose).on('close', onClose)
   signal.addEventListener('abort', onAbort)
   if (signal.aborted) onAbort()

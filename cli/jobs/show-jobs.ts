@@ -8,6 +8,7 @@ import {
   type TaskRow,
   type UsedRow,
 } from '../../node/http/api/jobs.ts'
+import { recallText, schedulingFacts } from '../../node/http/api/scheduling-text.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
@@ -36,6 +37,7 @@ import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
 import { adviceLines, paintState, returnedTasksText, tasksText } from './job-text.ts'
 import { timeLeftText } from './rental-text.ts'
+import { silenceTexts } from './silence-text.ts'
 import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
 
@@ -103,6 +105,8 @@ function detailText(context: Context, detail: JobDetail): string {
     lines.push(...more.map((line) => `${' '.repeat(13)}${line}`))
   }
   fact('tasks', tasksText(detail.tasks))
+  if (detail.isPurged) fact('results', 'purged')
+  for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)
   fact(
     'per task',
     `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
@@ -122,6 +126,8 @@ function detailText(context: Context, detail: JobDetail): string {
     const history = detail.preempted ? `; ${preemptionText(detail.preempted)}` : ''
     fact('capacity', `interruptible${history}`)
   }
+  for (const text of silenceTexts(detail, now)) fact('outage', text)
+  if (detail.token !== undefined) fact('token', detail.token)
   if (detail.parent !== undefined) fact('parent', detail.parent)
   if (detail.children) {
     const { jobs, unfinished, spent, budget } = detail.children
@@ -261,8 +267,9 @@ function taskRowsText(context: Context, detail: JobDetail): string {
   )
 }
 
-function detailOf({ detail, preempted }: TaskRow): string {
-  return detail ?? (preempted ? preemptionText(preempted) : '')
+function detailOf({ detail, preempted, recalled }: TaskRow): string {
+  const text = detail ?? (preempted && preemptionText(preempted))
+  return [text, recalled && recallText(recalled)].filter(Boolean).join('; ')
 }
 
 function tasksCell(tasks: readonly number[]): string {

@@ -4,7 +4,6 @@
 // ends with the task, so the job's status is polled only while there is none. A session that cannot
 // be opened is retried until the task has finished, wherever it runs by then [PORT-3].
 
-import type { Duplex } from 'node:stream'
 import { parsePortReply, type PortCommand, type PortReply } from '../../node/http/api/session.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
@@ -28,7 +27,7 @@ export interface TaskPort {
   /** Waits until the task runs, and checks the port without connecting to it. */
   probe(): Promise<PortReply>
   /** Aborting `signal` closes the connection. @throws CommandFailure `no_port` */
-  connect(signal: AbortSignal): Promise<Duplex>
+  connect(signal: AbortSignal): Promise<Session>
 }
 
 /** A session that is open or being opened. */
@@ -90,7 +89,7 @@ export function openTaskPort(context: Context, options: TaskPortOptions): TaskPo
         const session = await taken.session
         // None of the connection's bytes have been sent, so another session can take over.
         const reply = await send(session, 'connect').catch(ignoreTemporary)
-        if (reply?.state === 'ok') return session.stream
+        if (reply?.state === 'ok') return session
         taken.close()
         if (reply) throw noPort(options.port, reply)
       }
@@ -101,9 +100,12 @@ export function openTaskPort(context: Context, options: TaskPortOptions): TaskPo
 export function noPort(port: number, { state, listening }: PortReply): CommandFailure {
   const problem =
     state === 'foreign'
-      ? `port ${port} on the task's node belongs to another account`
-      : `nothing in this task listens on port ${port}`
-  const others = listening.length > 0 ? `; the task listens on ${listening.join(', ')}` : ''
+      ? `port ${port} on the task's node belongs to another account or task`
+      : listening.includes(port)
+        ? `the task listens on port ${port}, but not at an address that can be reached; use 127.0.0.1`
+        : `nothing in this task listens on port ${port}`
+  const ports = listening.filter((one) => one !== port)
+  const others = ports.length > 0 ? `; the task listens on ${ports.join(', ')}` : ''
   return failure('no_port', problem + others)
 }
 
@@ -132,6 +134,8 @@ async function openWhenRunning(
     let reason: string
     try {
       const session = await openSession(context, home, start, signal)
+      // The last of it is also in the exit frame.
+      session.errors.resume()
       await send(session, 'probe')
       return session
     } catch (error) {

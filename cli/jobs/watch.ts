@@ -6,9 +6,11 @@ import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { exitCodes, isUnreachable, messageOf } from '../base/failure.ts'
+import { ConnectionLost } from '../base/exchange.ts'
+import { exitCodes, messageOf } from '../base/failure.ts'
 import { credits, inLocalTime, plural, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
+import { resumed } from '../base/resume.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { fetchResults } from './fetch-results.ts'
 import { localJob } from './job-home.ts'
@@ -25,8 +27,6 @@ export interface Watch {
   readonly quiet: boolean
 }
 
-const reconnectSecondsMax = 300
-const retryEveryMs = 1_000
 /** Minimum interval between two lines about the same state. */
 const progressIntervalMs = 2_000
 
@@ -35,6 +35,7 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   const { terminal, json } = context
   const interrupted = new AbortController()
   const undo = terminal.onInterrupt(() => interrupted.abort(new Error('interrupted')))
+  context.client().awaitJob(interrupted.signal)
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const display: Display = {
     watch,
@@ -116,39 +117,29 @@ async function follow(
   signal: AbortSignal,
 ): Promise<JobSummary> {
   const { terminal, json } = context
-  const { watch, line } = display
+  const { watch } = display
   const awards = new Set<string>()
   let state = ''
-  let lostEpochMs: number | undefined
-  for (;;) {
-    let loss: unknown = new Error(`the daemon did not report the final state of job ${watch.job}`)
-    try {
-      const events = context.client().lines<JobEvent>(`/v1/jobs/${watch.job}/events`, {}, signal)
-      // After a reconnection, the daemon first repeats the job's current awards and state.
-      let isReplay = lostEpochMs !== undefined
-      for await (const event of events) {
-        lostEpochMs = undefined
-        const text = JSON.stringify(event)
-        const isRepeated = isReplay && (text === state || awards.has(text))
-        if (event.kind === 'award') awards.add(text)
-        else if (event.kind === 'state') [state, isReplay] = [text, false]
-        if (isRepeated) continue
-        if (json) await terminal.out.write(`${text}\n`)
-        else if (!watch.quiet) await showEvent(context, event, display)
-        if (event.kind === 'end') return event.summary
-      }
-    } catch (error) {
-      if (signal.aborted || !isUnreachable(error)) throw error
-      loss = error
+  let connections = 0
+  const read = async function* (): AsyncIterable<JobEvent> {
+    // After a reconnection, the daemon first repeats the job's current awards and state.
+    let isReplay = connections++ > 0
+    const events = context.client().lines<JobEvent>(`/v1/jobs/${watch.job}/events`, {}, signal)
+    for await (const event of events) {
+      const text = JSON.stringify(event)
+      const isRepeated = isReplay && (text === state || awards.has(text))
+      if (event.kind === 'award') awards.add(text)
+      else if (event.kind === 'state') [state, isReplay] = [text, false]
+      if (!isRepeated) yield event
     }
-    const now = terminal.nowEpochMs()
-    if (lostEpochMs === undefined && !json && !watch.quiet) {
-      line.print('lost the connection to the daemon; retrying (the job is not affected)')
-    }
-    lostEpochMs ??= now
-    if (now - lostEpochMs > reconnectSecondsMax * 1_000) throw loss
-    await terminal.sleep(retryEveryMs, signal)
+    throw new ConnectionLost()
   }
+  for await (const event of resumed(read, () => !signal.aborted)) {
+    if (json) await terminal.out.write(`${JSON.stringify(event)}\n`)
+    else if (!watch.quiet) await showEvent(context, event, display)
+    if (event.kind === 'end') return event.summary
+  }
+  throw new ConnectionLost()
 }
 
 async function showEvent(context: Context, event: JobEvent, display: Display): Promise<void> {
@@ -249,7 +240,8 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     const shown = isOutputShown ? withoutLogTails(detail) : detail
     if (!json) await terminal.err.write(failedTasksText(context, shown))
   }
-  if ((summary.tasksIncomplete || summary.checkpointsLost || summary.hasUploads) && !json) {
+  const { tasksIncomplete, checkpointsLost, hasUploads, lostWork } = summary
+  if ((tasksIncomplete || checkpointsLost || hasUploads || lostWork) && !json) {
     const latest = detail ?? (await job.status())
     const uploads =
       watch.quiet || !latest.uploads?.files ? '' : `${printable(uploadedText(latest.uploads))}\n`

@@ -20,6 +20,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   credit: 'credit limit reached; contact your administrator',
   account: 'your jobs are not allowed there; contact your administrator',
   busy: 'slots and queue are full, or the pricing program declined',
+  backlog: 'no free slot; other tasks of your site are queued there first',
   spool: 'the site has too little spool space for the inputs',
   draining: 'the site is not accepting new tasks',
   unreachable: 'the site is not responding',
@@ -42,6 +43,8 @@ export function reasonsHelp(): string {
   return `Why a site does not run a job\n
 'gridnode why JOB' shows one of these for each site that did not bid or win:\n
 ${rows.join('')}
-If no site can currently run a job, it remains pending and is retried.
+A job that no site can run now remains pending at its home. It calls for bids
+when a site has capacity that the jobs before it cannot use, so it may have had
+no auction yet. 'gridnode status JOB' shows its position and priority.
 `
 }

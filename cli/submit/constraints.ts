@@ -76,7 +76,7 @@ async function post(
 ): Promise<SubmitResponse> {
   const client = context.client()
   if (JSON.stringify(secrets).length > secretsBytesMax) {
-    throw usageFailure("the job's tokens and URL queries exceed 1 MiB in total")
+    throw usageFailure("the job's tokens and URL queries exceed 6 MiB in total; split the job")
   }
   const extra = secrets.length > 0 ? { secrets } : undefined
   const plain = extra ? { job: note, ...extra } : note

@@ -16,7 +16,7 @@ import {
   statSync,
   type Stats,
 } from 'node:fs'
-import { open, realpath, stat, type FileHandle } from 'node:fs/promises'
+import { open, realpath, type FileHandle } from 'node:fs/promises'
 import { basename, isAbsolute, join, normalize, resolve } from 'node:path'
 import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -24,7 +24,10 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import type { DataEntry } from '../../protocol/rules/jobs/data/data-list.ts'
 import {
+  directoryModeOf,
   epochUsOf,
+  fileModeOf,
+  type DirectoryMode,
   isBelowLink,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -43,7 +46,7 @@ import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
 import { readLink } from './links.ts'
-import { withDirectoriesAbove } from './path-warnings.ts'
+import { resolveLinks, withDirectoriesAbove } from './local-paths.ts'
 
 /** An input, and the directory to which its path is relative. */
 export interface PlacedInput extends InputOption {
@@ -72,13 +75,18 @@ interface FoundFile {
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly modifiedEpochUs?: number
+  readonly mode?: number
 }
 
 interface Found {
   readonly files: FoundFile[]
   readonly directories: string[]
   readonly links: ManifestLink[]
+  readonly directoryModes: DirectoryMode[]
 }
+
+/** Decides by its real path whether to leave out a file of an input directory, and reports it. */
+export type Withholds = (real: string, source: string) => boolean
 
 /** Small files are cached in memory up to this total, so that they are read only once. */
 const cachedBytesMax = 32 * 1024 * 1024
@@ -88,20 +96,24 @@ export async function takeSnapshot(
   inputs: readonly PlacedInput[],
   line: LiveLine,
   checkSize?: (sizeBytes: number) => Promise<void>,
+  withholds?: Withholds,
 ): Promise<Snapshot> {
   if (inputs.length === 0) {
     const manifest = { files: [], directories: [] }
     return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
   }
-  const found = await findInputs(inputs)
+  const found = await findInputs(inputs, withholds)
   await checkSize?.(totalBytes(found.files))
   const chunks = new Map<Hash, ChunkLocation>()
   return packSnapshot({ ...found, files: await hashInputs(found.files, chunks, line) }, chunks)
 }
 
 /** Lists the files of the inputs without reading them. */
-export async function findInputs(inputs: readonly PlacedInput[]): Promise<Found> {
-  const found: Found = { files: [], directories: [], links: [] }
+export async function findInputs(
+  inputs: readonly PlacedInput[],
+  withholds: Withholds = () => false,
+): Promise<Found> {
+  const found: Found = { files: [], directories: [], links: [], directoryModes: [] }
   const sources = new Map(
     inputs
       .filter((input) => !input.mayRepeat)
@@ -109,7 +121,7 @@ export async function findInputs(inputs: readonly PlacedInput[]): Promise<Found>
   )
   for (const input of inputs) {
     if (input.mayRepeat && isIncluded(input, sources)) continue
-    await findInput(input, found)
+    await findInput(input, found, withholds)
   }
   checkUnique(found)
   return found
@@ -202,26 +214,7 @@ export function nameOf(input: PlacedInput): string {
   return isAbsolute(plain) || plain.startsWith('..') ? basename(plain) : plain
 }
 
-/**
- * Throws if the command is a program in the current directory that is not among the inputs.
- *
- * @param names the paths of all inputs in the job's directory
- */
-export async function requireProgram(
-  program: string,
-  cwd: string,
-  names: readonly string[],
-): Promise<void> {
-  const path = normalize(program)
-  if (!program.includes('/') || isAbsolute(path) || path.startsWith('..')) return
-  if (names.some((name) => name === '' || name === path || path.startsWith(`${name}/`))) return
-  if (!(await stat(resolve(cwd, path)).catch(() => undefined))?.isFile()) return
-  throw usageFailure(
-    `${program} is not among the inputs; to include it, use: submit --in ${path} -- ${program}`,
-  )
-}
-
-async function findInput(input: PlacedInput, found: Found): Promise<void> {
+async function findInput(input: PlacedInput, found: Found, withholds: Withholds): Promise<void> {
   const source = resolve(input.from, input.path)
   const status = statusOf(source, input.path)
   const name = nameOf(input)
@@ -234,8 +227,11 @@ async function findInput(input: PlacedInput, found: Found): Promise<void> {
         `--in ${input.path}=NAME`,
     )
   }
-  if (status.isDirectory()) return findInDirectory(source, name, await realpath(source), found)
-  addFile(source, name, status, found)
+  if (!status.isDirectory()) return addFile(source, name, status, found)
+  const root = await realpath(source)
+  const isWithheld = (path: string, isLink: boolean): boolean =>
+    withholds(isLink ? resolveLinks(path).real : root + path.slice(source.length), path)
+  return findInDirectory(source, name, { root, isWithheld }, found)
 }
 
 /** Uses synchronous calls, which are many times faster than the thread pool for small files. */
@@ -266,19 +262,22 @@ function statusOf(source: string, shown: string): Stats {
 async function findInDirectory(
   directory: string,
   name: string,
-  root: string,
+  input: { readonly root: string; isWithheld(path: string, isLink: boolean): boolean },
   found: Found,
 ): Promise<void> {
   const entries = readdirSync(directory, { withFileTypes: true })
   if (entries.length === 0 && name !== '') found.directories.push(name)
+  const mode = directoryModeOf(statusOf(directory, directory).mode)
+  if (name !== '') found.directoryModes.push({ path: name, mode })
   for (const entry of entries) {
     const source = join(directory, entry.name)
     const path = name === '' ? entry.name : `${name}/${entry.name}`
     // [CHILD-2] In a task, this directory has the files of the host, including the task's token.
     if (entry.name === reservedName && existsSync(join(source, 'token'))) continue
+    if (input.isWithheld(source, entry.isSymbolicLink())) continue
     if (entry.isDirectory()) {
-      await findInDirectory(source, path, root, found)
-    } else if (!entry.isSymbolicLink() || addLink(source, path, root, found)) {
+      await findInDirectory(source, path, input, found)
+    } else if (!entry.isSymbolicLink() || addLink(source, path, input.root, found)) {
       addFile(source, path, statusOf(source, source), found)
     }
   }
@@ -312,7 +311,8 @@ function addFile(source: string, path: string, status: Stats, found: Found): voi
   }
   const executable = (status.mode & 0o100) === 0 ? 0 : 1
   const modifiedEpochUs = epochUsOf(status.mtimeMs)
-  found.files.push({ source, path, executable, sizeBytes: status.size, modifiedEpochUs })
+  const mode = fileModeOf(status.mode)
+  found.files.push({ source, path, executable, sizeBytes: status.size, modifiedEpochUs, mode })
 }
 
 function checkUnique(found: Found): void {

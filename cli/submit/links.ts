@@ -1,9 +1,10 @@
 // Decides how a symbolic link among a job's inputs is sent.
 
 import { readlinkSync, realpathSync } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
-import { isInside, statusOf, systemDirectories } from './path-warnings.ts'
+import { isInside, systemDirectories } from '../../protocol/rules/jobs/roots.ts'
+import { statusOf } from './local-paths.ts'
 
 export interface FoundLink {
   /**
@@ -30,7 +31,7 @@ export function readLink(link: string, root: string): FoundLink {
   if (!status) {
     const place =
       next !== undefined ? 'inside' : systemSoftware.test(content) ? 'system' : 'outside'
-    return { place, kind: 'missing', target: content, real: content }
+    return { place, kind: 'missing', target: content, real: resolve(parent, content) }
   }
   const real = realpathSync(link)
   const kind = status.isFile() ? 'file' : status.isDirectory() ? 'directory' : 'other'

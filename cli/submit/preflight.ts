@@ -6,7 +6,6 @@ import type { Microcredits } from '../../protocol/base/units.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
-import { loadedModules } from '../../protocol/scripts/script-modules.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
@@ -23,15 +22,11 @@ export async function preflight(
   options: JobOptions,
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
-  // The daemon needs only the modules that the script loads. An image does not use a site's modules.
-  const script = loadedModules(options.image === undefined ? document.script : '')
-    .map((name) => `module load ${name}\n`)
-    .join('')
   try {
     const { budget, parent, notes } = await context
       .client()
       .post<PreflightResponse>('/v1/preflight', {
-        job: unshape({ ...document, script, args: [], environment: [] }),
+        job: unshape({ ...document, script: '', args: [], environment: [] }),
         wishes: {
           ...(notify && { notify }),
           ...(notifyTo !== undefined && { notify_to: notifyTo }),

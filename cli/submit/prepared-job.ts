@@ -5,6 +5,7 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { OptionLayers } from '../../protocol/scripts/explain-rows.ts'
@@ -12,19 +13,24 @@ import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { jsonText } from '../base/output.ts'
+import { jsonText, printable } from '../base/output.ts'
 import { liveLine, type LiveLine } from '../base/progress.ts'
 import { freshNonce, openUser, userName, type User } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
 import { summaryText } from './data/data-text.ts'
 import { readInputTree } from './data/input-tree.ts'
-import { inputNames, resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
-import { warnOfInputs } from './input-warnings.ts'
-import { requireProgram, type Snapshot } from './inputs.ts'
+import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
+import { warnOfCopies } from './input-warnings.ts'
+import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
-import { checkExpressions, directorySeen, type Work } from './job-script.ts'
+import { checkExpressions, type Work } from './job-script.ts'
 import { preflight, preflightIfRunning, printNotes, type Preflight } from './preflight.ts'
+import { withPropagatedLimits } from './resource-limits.ts'
 import { carriedScript } from './script-text.ts'
+import type { JobShare } from './share/job-share.ts'
+import { withShellSetup } from './share/send-layers.ts'
+import { shareLines } from './share/share-text.ts'
+import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
 import { beginEpochMs, resolveDependencies } from './start-conditions.ts'
 import { reportVariables } from './variables.ts'
 
@@ -34,6 +40,8 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly snapshot: Snapshot
   readonly line: LiveLine
   readonly constraints: JobChange | undefined
+  /** Set if results return to directories outside the job's own. `manifest` lists the files sent from them. */
+  readonly returning: { readonly planned: JobShare; readonly manifest: Manifest } | undefined
   describe(user: JobRequest['user'], nonce: string): JobDocument
 }
 
@@ -53,22 +61,31 @@ export async function prepareJob(
   const { args, terminal, json } = context
   const { directives } = work
   await checkExpressions(layers.merged)
-  const seenAt = directorySeen(layers.merged.workDirectory, terminal.cwd)
+
   if (!json && !args.flag('quiet')) {
     await warnOfIgnored(context, directives)
     await warnOfScriptOptions(context, command)
   }
-  await reportVariables(terminal, layers.merged, { root: seenAt })
+  await reportVariables(terminal, layers.merged)
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const inputs = await resolveWorkInputs(context, work, layers)
-  const { options: merged, data } = inputs
-  // The program may be an output of a job that this one depends on.
-  const [program] = merged.dependencies || seenAt !== undefined ? [] : (args.rest ?? [])
-  if (program !== undefined) await requireProgram(program, terminal.cwd, inputNames(inputs))
-  const snapshot = await readInputTree(context, inputs, line)
+  const { data } = inputs
   const dry = args.flag('dry-run')
+  const given = await readInputTree(context, inputs, line)
+  const planned = await planSubmitShare(context, work, inputs)
+  const {
+    snapshot,
+    manifest,
+    options: merged,
+    seenAt,
+    roots,
+  } = await withShare(context, planned, given, dry ? undefined : line)
+  // Nothing may leave unannounced, so these lines also accompany JSON.
+  for (const text of shareLines(planned)) {
+    await terminal.err.write(`${printable(text.startsWith('warning') ? text : `note: ${text}`)}\n`)
+  }
   if (!json && !args.flag('quiet')) {
-    await warnOfInputs(context, { work, layers, inputs, snapshot })
+    await warnOfCopies(context, inputs, snapshot.manifest)
     const tasks = merged.array ? rangesSize(merged.array.tasks) : 1
     // The standard output of a dry run is the job document.
     const sink = dry ? terminal.err : terminal.out
@@ -79,9 +96,9 @@ export async function prepareJob(
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
   const describe = (user: JobRequest['user'], nonce: string): JobDocument =>
     jobDocument({
-      options: merged,
+      options: withPropagatedLimits(merged),
       fallbackName: work.fallbackName,
-      script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
+      script: carriedScript({ text: withShellSetup(work.script, planned), isUtf8: work.isUtf8 }),
       args: work.args,
       inputs: snapshot,
       data: snapshot.data,
@@ -92,8 +109,10 @@ export async function prepareJob(
       after,
       beginEpochMs: beginsEpochMs,
       seenAt,
+      roots,
     })
-  return { options: merged, data, snapshot, line, constraints, describe }
+  const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
+  return { options: merged, data, snapshot, line, constraints, returning, describe }
 }
 
 /** Creates the user's document, with the budget and the notes from the daemon. */

@@ -9,12 +9,15 @@ import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
 import { measureInputTree, readInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs } from './data/job-inputs.ts'
+import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import { checkExpressions, directorySeen, mergedOptions, readWorkOrFail } from './job-script.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
+import { sendLayers } from './share/send-layers.ts'
+import { planSubmitShare, withShare } from './share/submit-share.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Hashing more would make a quote slow, so no site is assumed to have such inputs. */
@@ -27,8 +30,12 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const layers = await mergedOptions(context, work.directives)
   await checkExpressions(layers.merged)
   const inputs = await resolveWorkInputs(context, work, layers)
-  const merged = inputs.options
-  const { sizeBytes, data } = await measureInputTree(inputs)
+  const { data, ...measured } = await measureInputTree(inputs)
+  const planned = await planSubmitShare(context, work, inputs)
+  const { options: merged, roots, archives, unpackedBytes } = await sendLayers(context, planned)
+  const sizeBytes =
+    measured.sizeBytes + planned.draft.selection.bytes + totalBytes(archives) + unpackedBytes
+
   const user = openUser(terminal)
   const draft = jobDocument({
     options: merged,
@@ -42,11 +49,13 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     env: terminal.env,
     dialect: work.directives.dialect,
     beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
-    seenAt: directorySeen(merged.workDirectory, terminal.cwd),
+    seenAt: roots ? planned.share.root : directorySeen(merged.workDirectory, terminal.cwd),
+    roots,
   })
   const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
-  const tree = isIdentified ? await readInputTree(context, inputs, line) : undefined
+  const given = isIdentified ? await readInputTree(context, inputs, line) : undefined
+  const tree = given && (await withShare(context, planned, given)).snapshot
   inputs.data?.localImage?.close()
   const pieces = tree && piecesOf({ ...tree, dataList: inputs.data?.list, owner: draft.key })
   const constraints = constraintsOf(merged, terminal.nowEpochMs()) ?? {}

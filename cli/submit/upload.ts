@@ -24,8 +24,8 @@ const parallelUploads = 8
 const hashesPerRequest = 4_096
 
 /**
- * Uploads the inputs, then calls `post`. A remote site that restarts in between no longer knows
- * which chunks this user has uploaded, so they are sent once more.
+ * Uploads the inputs, then calls `post`. A site that restarts in between may have lost the latest
+ * chunks, or its record of who uploaded them, so the missing ones are sent once more.
  */
 export async function uploadAndPost<Response>(
   snapshot: Snapshot,
@@ -37,7 +37,7 @@ export async function uploadAndPost<Response>(
   try {
     return { response: await post(), sentBytes }
   } catch (error) {
-    const mayBeLost = client.remote && error instanceof CommandFailure && error.code === 'conflict'
+    const mayBeLost = error instanceof CommandFailure && error.code === 'conflict'
     if (!mayBeLost || (await uploadSnapshot(snapshot, client, line)) === 0) throw error
     return { response: await post(), sentBytes }
   }
@@ -137,7 +137,7 @@ async function sendLarge(
   }
 }
 
-async function missingChunks(
+export async function missingChunks(
   hashes: readonly Hash[],
   client: Client,
 ): Promise<{ readonly missing: Hash[]; readonly bytesFree: number }> {

@@ -1,6 +1,6 @@
 // Finds exported ledgers and reads their files.
 
-import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
+import { closeSync, constants, createReadStream, fstatSync, openSync, readSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
@@ -17,6 +17,10 @@ export function directoryFiles(directory: string): LogFiles {
       } catch (error) {
         return ignoreMissing(error)
       }
+    },
+    async *text(path) {
+      const file = join(directory, path)
+      if ((await stat(file)).isFile()) yield* createReadStream(file, 'utf8')
     },
   }
 }

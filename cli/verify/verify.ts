@@ -8,16 +8,16 @@ import {
   type VerifyReport,
 } from '../../protocol/accounting/verify/verify.ts'
 import { openSignaturePool, threadsFor } from './signature-pool.ts'
-import { openSpill } from './spilled-records.ts'
 
 /**
  * @param options `threads` is the number of signature threads; the default depends on the ledger
  * size
  */
-export function verifyLogs(
+export async function verifyLogs(
   inputs: readonly LogFiles[],
   { threads, ...options }: VerifyOptions & { readonly threads?: number } = {},
 ): Promise<VerifyReport> {
+  const { openSpill } = await import('../../node/ledger/spilled-records.ts')
   return verifyWith(inputs, {
     openPool: (entries) => openSignaturePool(threads ?? threadsFor(entries)),
     openSpill: () => openSpill(),

@@ -17,6 +17,7 @@ import {
 import type { JobData } from '../../protocol/rules/jobs/data/job-data.ts'
 import { summarizeList, type ListedData } from '../../protocol/rules/jobs/data/list-summary.ts'
 import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
+import { withoutVariant, withVariant } from '../../protocol/rules/jobs/data/source-variant.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import {
@@ -33,6 +34,7 @@ import type { DraftData } from '../http/api/drafts.ts'
 import { refused, type ApiRefusal } from '../http/refusal.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { joinChunks, loadTree } from '../staging/stored-tree.ts'
+import { entropy } from '../system/entropy.ts'
 import type { DataOptionError } from '../views/jobs/job-draft.ts'
 import { inputTreeOf, type InputTree } from './input-trees.ts'
 
@@ -61,6 +63,8 @@ const inputsMax = 32
 const rowsMax = 20
 /** Parsing a larger list would block the daemon for too long. It also fits in one chunk. */
 const listBytesMax = 2 ** 20
+/** [DATA-14] Keeps hosts from testing guesses of a query. The daemon has no key of the user. */
+const variantSalt = entropy.randomBytes(32)
 
 const needsCommand = (
   option: DataOptionError['option'],
@@ -165,14 +169,16 @@ async function inputOf(lookups: Lookups, { path, name, source }: InputOption): R
   const { origins } = pinned.value
   if (search === '') return ok({ entry, origins })
   // [DATA-8] A query may grant access, so it is not part of the list.
+  const variant = sha256Hex(variantSalt, url + search).slice(0, 32)
   const secret = {
     kind: 'query',
-    name: `query-${sha256Hex(origin + search).slice(0, 8)}`,
+    name: `query-${variant}`,
     origin,
     query: search.slice(1),
   } as const
   const note = `the query of a URL is passed unchanged to the site that runs the job, for requests to ${origin}`
-  return ok({ entry: { ...entry, secret: secret.name }, origins, secret, note })
+  const listed = entry.sha256 ? url : withVariant(url, variant)
+  return ok({ entry: { ...entry, url: listed, secret: secret.name }, origins, secret, note })
 }
 
 const plainName = (name: string): string => name.replace(/^(\.\/)+|\/$/g, '')
@@ -298,6 +304,6 @@ function rowOf(
 ): DraftData['inputs'][number] {
   const { path } = entry
   return entry.kind === 'source'
-    ? { path, source: entry.url, sizeBytes: entry.size_bytes }
+    ? { path, source: withoutVariant(entry.url), sizeBytes: entry.size_bytes }
     : { path, source: datasetPrefix + posix.join(entry.name, entry.subpath) }
 }

@@ -7,17 +7,18 @@
 
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
-import { compareBytes, parseHash, parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
+import { parseHash, parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
-import { noMemberText } from '../../protocol/machine/links/directory.ts'
-import { mayBeReachable, type LinkContext } from '../../protocol/machine/links/reach.ts'
+import type { LinkContext } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
+import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
 import {
   isJobAction,
   readRequest,
+  readSigned,
   requestBytesMax,
   type JobRequest,
 } from '../../protocol/rules/jobs/request.ts'
@@ -26,37 +27,43 @@ import { taskRequestPrefix } from '../host/task-access.ts'
 import type { AskArgs, AskBody, AskResponse } from '../http/api/requests.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
-import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
+import { refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
 import { requestReasons } from '../loop/refusals.ts'
-import { get, viewOf } from '../loop/tables.ts'
+import { get } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
 import { jobRequestPrefix, type Serving } from '../serving.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import { checkMayWrite } from '../users/task-entry.ts'
 import type { Users } from '../users/users.ts'
 import { withFailures } from '../views/jobs/failures.ts'
+import { listJobs } from '../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
 import { fileBytes, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
-import { jobDetail, jobSummary, whyResponse } from '../views/jobs/job-view.ts'
-import { isOwn } from '../views/jobs/visibility.ts'
+import { jobDetail, whyResponse } from '../views/jobs/job-view.ts'
+import { schedulingOf, type QueueSource } from '../views/site/queue-order.ts'
 import { logAdminAction } from './admin-log.ts'
-import { isTaskOver, jobFor, runningTask, selectTask } from './request-target.ts'
+import { forwardToHome, requestTimeoutMs, searchMembers } from './request-forwarding.ts'
+import { checkNotPurged, isTaskOver, jobFor, runningTask, selectTask } from './request-target.ts'
 import type { Uploads } from './uploads.ts'
 
 export interface RequestParts {
-  readonly self: LinkContext['self']
+  readonly self: LinkContext['self'] & QueueSource['self']
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly uploads: Uploads
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
-  readonly users: Pick<Users, 'handleRequest' | 'nearlySpentFor' | 'checkMembership'>
+  readonly users: Pick<
+    Users,
+    'handleRequest' | 'nearlySpentFor' | 'checkMembership' | 'checkNotRevoked'
+  >
   /** Returns operator names by hexadecimal public key. Operators may control every job. */
   operators(): ReadonlyMap<string, string>
 }
@@ -64,25 +71,19 @@ export interface RequestParts {
 type RequestResult = Reply<AskResponse>
 
 export interface JobRequests {
-  /** Handles a request from the local API. `isAdmin` is true on the admin socket. */
+  /** Handles a request from a Unix socket. `isAdmin` is true on the admin socket. */
   request(body: AskBody, isAdmin: boolean): RequestResult
-  /** Handles a request from a remote login or token, which must have signed it [GATE-3]. */
+  /** Handles a request from a browser, remote login or token, which must have signed it [GATE-3]. */
   requestFrom(viewer: Viewer, body: AskBody): RequestResult
   /** Handles a request from another site. Request and response are strings. */
   respond(from: SiteName, incoming: string): Promise<string>
-  /** Whether the config names this user key under `[operators]`. */
+  /** Whether the config names this user key under `[operators]`, and the key is not revoked. */
   isOperator(key: string): boolean
 }
 
 const bytesMax = 256 * 1024
 const scriptCharactersMax = 64 * 1024
-const requestTimeoutMs = 30_000
 const peekTimeoutMs = 10_000
-const locateTimeoutMs = 5_000
-const locateConcurrency = 8
-const locateMax = 256
-/** Lower than `locateMax`, because each of these sites needs a new connection. */
-const locateFarMax = 32
 const requestsPerMinute = 1_200
 const messageBytesMax = 2 * requestBytesMax
 
@@ -107,24 +108,13 @@ export function logPartsOf({
 export function jobRequests(parts: RequestParts): JobRequests {
   const { self } = parts
   const rate = openRate(requestsPerMinute, limits.sitesMax)
-  const requests: JobRequests = {
-    isOperator: (key) => parts.operators().has(key),
+  return {
+    isOperator: (key) => operatorName(parts, key) !== undefined,
 
     async request({ site, note, args }, isAdmin) {
-      if (site === self.site) return handleLocally(parts, { note, args, from: self.site, isAdmin })
-      if (site === '') return locate(parts, note)
-      const home = checkReachable(parts, site)
-      if (!home.ok) return home
-      const to = home.value
-      const response = await forward(parts, to, { note, args }, requestTimeoutMs)
-      // `unproven` would make the command prove its login here, which the other site ignores.
-      return response.ok || response.refusal.reason !== 'unproven'
-        ? response
-        : refused(
-            'no_proof',
-            `${to} does not know your key; prove it with an SSH key registered there: gridnode ` +
-              `account claim @${to} --ssh FILE`,
-          )
+      return site === self.site
+        ? handleLocally(parts, { note, args, from: self.site, isAdmin, isRemote: false })
+        : sendElsewhere(parts, { site, note, args })
     },
 
     async requestFrom(viewer, { site, note, args }) {
@@ -138,7 +128,7 @@ export function jobRequests(parts: RequestParts): JobRequests {
       if (token && home !== from) {
         return refused('not_allowed', `the token ${token.name} is valid only for jobs of ${from}`)
       }
-      if (!token && site !== from) return requests.request({ site, note, args }, false)
+      if (!token && site !== from) return sendElsewhere(parts, { site, note, args })
       // Only the admin socket can create an administrator's key, or bind a key without proof.
       const isAdmin = viewer.isAdmin && read.value.verb !== 'account' && read.value.verb !== 'claim'
       return handleLocally(parts, { note, args, from, isAdmin, isRemote: true })
@@ -150,12 +140,16 @@ export function jobRequests(parts: RequestParts): JobRequests {
       const result = await handleLocally(parts, {
         ...parseIncoming(incoming),
         from,
+        isAdmin: false,
         isRemote: true,
       })
       return JSON.stringify(result)
     },
   }
-  return requests
+}
+
+function sendElsewhere(parts: RequestParts, body: AskBody): RequestResult {
+  return body.site === '' ? locate(parts, body.note) : forwardToHome(parts, body)
 }
 
 function parseIncoming(incoming: string): { note: string; args: AskArgs } {
@@ -169,97 +163,24 @@ function parseIncoming(incoming: string): { note: string; args: AskArgs } {
   }
 }
 
-async function forward(
-  parts: RequestParts,
-  to: SiteName,
-  incoming: { note: string; args: AskArgs },
-  timeoutMs: number,
-): RequestResult {
-  try {
-    const text = jobRequestPrefix + JSON.stringify(incoming)
-    const response: unknown = JSON.parse(await parts.network.request(to, text, { timeoutMs }))
-    return parseResponse(to, response)
-  } catch (error) {
-    return refused('peer_down', `${to} did not respond: ${messageOf(error)}`)
-  }
-}
-
-/** Validates the response of another site, which is untrusted input. */
-function parseResponse(from: SiteName, response: unknown): Outcome<AskResponse, ApiRefusal> {
-  const result = (response ?? {}) as {
-    ok?: unknown
-    value?: AskResponse
-    refusal?: { reason?: unknown; detail?: unknown }
-  }
-  if (result.ok === true && result.value?.kind === 'value') return ok(result.value)
-  if (result.ok === true && result.value?.kind === 'bytes') return ok(result.value)
-  const { reason, detail } = result.refusal ?? {}
-  const isKnown = typeof reason === 'string' && Object.hasOwn(apiStatus, reason)
-  if (!isKnown || typeof detail !== 'string')
-    return refused('peer_down', `invalid response from ${from}`)
-  return refused(reason as ApiReason, detail.slice(0, 1_000))
-}
-
-type SiteParts = Pick<RequestParts, 'self' | 'loop'>
-
-/** Checks that a request can be forwarded to another site. */
-export function checkReachable(parts: SiteParts, site: string): Outcome<SiteName, ApiRefusal> {
-  const to = parseSiteName(site)
-  if (!to || !get(parts.loop.tables, 'members', to)) {
-    return refused('not_found', noMemberText(viewOf(parts.loop.tables), site))
-  }
-  if (!isReachable(parts, to)) {
-    return refused('peer_down', `${to} is not connected; try again later`)
-  }
-  return ok(to)
-}
-
-function isReachable({ self, loop }: SiteParts, site: SiteName): boolean {
-  return mayBeReachable({ view: viewOf(loop.tables), self, now: clock.now() }, site)
-}
-
-/**
- * Finds a job's home by querying members a few at a time, connected ones first. Only the home
- * confirms the job, and only to its owner.
- */
+/** Finds a job's home. Only the home confirms the job, and only to its owner. */
 async function locate(parts: RequestParts, note: string): RequestResult {
-  const here = await handleLocally(parts, { note, args: {}, from: parts.self.site })
-  if (here.ok || here.refusal.reason !== 'not_found') return here
-  const members = [...(parts.loop.tables.get('members')?.keys() ?? [])] as SiteName[]
-  const others = members.filter((site) => site !== parts.self.site)
-  const up = parts.network.peersUp()
-  const far: SiteName[] = []
-  for (const site of others) {
-    if (far.length === locateFarMax) break
-    if (!up.includes(site) && isReachable(parts, site)) far.push(site)
+  const read = readSigned(note)
+  if (read.ok && read.value.verb !== 'locate') {
+    return refused('conflict', `a request to ${read.value.verb} must name the job's home in site`)
   }
-  const sites = [...up.slice(0, locateMax), ...far]
-  let found: AskResponse | undefined
-  const next = async (): Promise<void> => {
-    for (let site = sites.shift(); site && !found; site = sites.shift()) {
-      const response = await forward(parts, site, { note, args: {} }, locateTimeoutMs)
-      if (response.ok) found = response.value
-    }
-  }
-  const queried = sites.length
-  await Promise.all(Array.from({ length: locateConcurrency }, next))
-  if (found) return ok(found)
-  const skipped =
-    queried < others.length ? `; ${others.length - queried} other sites were not queried` : ''
-  return refused(
-    'not_found',
-    `no job of yours with that id was found here or at the ${queried} sites queried${skipped}; use ` +
-      'JOB@SITE to query its home directly',
-  )
+  const incoming = { note, args: {}, from: parts.self.site, isAdmin: false, isRemote: true }
+  const here = await handleLocally(parts, incoming)
+  return here.ok || here.refusal.reason !== 'not_found' ? here : searchMembers(parts, note)
 }
 
 interface IncomingRequest {
   readonly note: string
   readonly args: AskArgs
   readonly from: SiteName
-  readonly isAdmin?: boolean
+  readonly isAdmin: boolean
   /** Whether the request comes from another machine. */
-  readonly isRemote?: boolean
+  readonly isRemote: boolean
 }
 
 async function handleLocally(parts: RequestParts, incoming: IncomingRequest): RequestResult {
@@ -268,16 +189,16 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
   const read = readRequest(incoming.note, { site, from: incoming.from, nowMs: clock.now() })
   if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
   const request = read.value
-  const operator = operatorOf(parts, request, incoming.isAdmin === true)
+  const operator = operatorOf(parts, request, incoming.isAdmin)
   if (!operator.ok) return operator
   if (request.verb === 'account' || request.verb === 'claim') {
-    const result = await parts.users.handleRequest(request, incoming.isAdmin === true)
+    const result = await parts.users.handleRequest(request, incoming.isAdmin)
     return result.ok ? ok(value(result.value)) : result
   }
-  if (request.verb === 'list') return ok(value(listOf(parts, request, incoming.args)))
-  const job = jobFor(tables, request, operator.value !== undefined)
+  if (request.verb === 'list') return ok(value(await listOf(parts, request, incoming.args)))
+  const job = await jobFor(tables, request, operator.value !== undefined)
   if (!job.ok) {
-    const isSilent = operator.value === undefined && parts.operators().has(request.key)
+    const isSilent = operator.value === undefined && operatorName(parts, request.key) !== undefined
     return isSilent ? refused('not_found', `${job.refusal.detail}; did you mean --operator?`) : job
   }
   if (isJobAction(request.verb)) {
@@ -304,14 +225,19 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
         ),
       )
     case 'why':
-      return ok(value(whyResponse(tables, job.value)))
+      return ok(
+        value({
+          ...whyResponse(tables, job.value),
+          ...schedulingOf({ tables, self: parts.self }, job.value, clock.now()),
+        }),
+      )
     case 'peek':
     case 'exec':
       return taskPiece(parts, job.value, request, incoming)
     case 'logs':
-      return logPiece(parts, job.value, incoming.args)
+      return checkNotPurged(job.value) ?? logPiece(parts, job.value, incoming.args)
     default:
-      return resultPiece(parts, job.value, incoming.args)
+      return checkNotPurged(job.value) ?? resultPiece(parts, job.value, incoming.args)
   }
 }
 
@@ -321,18 +247,22 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
  * job exists.
  */
 function operatorOf(
-  { self, operators }: RequestParts,
+  parts: RequestParts,
   { verb, operator, key, user }: JobRequest,
   isAdmin: boolean,
 ): Outcome<string | undefined, ApiRefusal> {
-  if (operator !== 1) return ok(isJobAction(verb) ? undefined : operators().get(key))
-  const name = operators().get(key) ?? (isAdmin ? user : undefined)
+  if (operator !== 1) return ok(isJobAction(verb) ? undefined : operatorName(parts, key))
+  const name = operatorName(parts, key) ?? (isAdmin ? user : undefined)
   if (name !== undefined) return ok(name)
   return refused(
     'not_admin',
-    `${user} is not an operator of ${self.site}; its administrator can add the user key under ` +
+    `${user} is not an operator of ${parts.self.site}; its administrator can add the user key under ` +
       `[operators] in the config: ${user} = "${key}"`,
   )
+}
+
+function operatorName({ users, operators }: RequestParts, key: string): string | undefined {
+  return users.checkNotRevoked(key) ? undefined : operators().get(key)
 }
 
 function value(of: unknown): AskResponse {
@@ -340,11 +270,12 @@ function value(of: unknown): AskResponse {
 }
 
 /** Returns a job's details with the script truncated, because the response size is limited. */
-function shortDetail({ loop: { tables }, users }: RequestParts, job: Job, tasks?: string) {
+function shortDetail({ loop: { tables }, self, users }: RequestParts, job: Job, tasks?: string) {
   const only = tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
   const detail = jobDetail(tables, job, only)
   return {
     ...detail,
+    ...schedulingOf({ tables, self }, job, clock.now()),
     script: detail.script.slice(0, scriptCharactersMax),
     ...users.nearlySpentFor(job),
   }
@@ -355,13 +286,7 @@ function listOf(
   { key }: JobRequest,
   { state = 'all', limit }: AskArgs,
 ) {
-  return [...(tables.get('jobs')?.keys() ?? [])]
-    .filter((id) => isOwn(tables, id, key))
-    .map((id) => get(tables, 'jobs', id)!)
-    .filter((job) => state === 'all' || (job.state.kind === 'ended') === (state === 'ended'))
-    .sort((a, b) => b.submittedEpochMs - a.submittedEpochMs || compareBytes(a.id, b.id))
-    .slice(0, limit ?? listMax)
-    .map((job) => jobSummary(tables, job))
+  return listJobs(tables, { state, ownedBy: key, limit: limit ?? listMax })
 }
 
 const verbReasons: Readonly<Record<string, ApiReason>> = {
@@ -384,6 +309,11 @@ async function applyCommand(
   const inputs = parseHash(command.change?.inputs ?? '')
   if (inputs && (await retainInputs(chunks, job.id, inputs)) > 0) {
     return refused('conflict', 'some inputs are missing; upload them first')
+  }
+  // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.
+  const { files = [] } = inputs ? (await loadTree(chunks, inputs)).manifest : {}
+  if (files.some(({ path }) => path === inheritedListPath)) {
+    return refused('malformed', `the inputs must not contain ${inheritedListPath}; remove it`)
   }
   const response = await watchers.request((request) =>
     loop.push({

@@ -6,7 +6,10 @@ import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
 import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
-import { defaultBudget, eligibleOffers } from '../../protocol/machine/home/prices/default-budget.ts'
+import {
+  defaultBudget,
+  sitesWithoutPlatform,
+} from '../../protocol/machine/home/prices/default-budget.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import { constraintsShape, type NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
@@ -18,7 +21,6 @@ import {
   inheritedSettingsOf,
   type InheritedSettings,
 } from '../../protocol/rules/jobs/users/task-token.ts'
-import { loadedModules, moduleWarning } from '../../protocol/scripts/script-modules.ts'
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 import type { DraftResponse } from '../http/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
@@ -51,7 +53,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
       ...(hasBudget ? [] : budgetNotes({ budget, needed })),
       ...projectNotes(site, job),
       ...mailNotes(site, request.wishes),
-      ...moduleNotes(site, job),
+      ...platformNotes(site, job),
       ...parentNotes(site, job),
     ],
   }
@@ -117,13 +119,15 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
   })
 }
 
-function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
-  if (loadedModules(job.script).length === 0) return []
-  const foreign = eligibleOffers({ self, view: viewOf(tables), now: clock.now() }, job).map(
-    ({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }),
+function platformNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
+  const [first, ...others] = sitesWithoutPlatform(
+    { self, view: viewOf(tables), now: clock.now() },
+    job,
   )
-  const text = moduleWarning(job.script, foreign)
-  return text === undefined ? [] : [{ code: 'missing_module', text }]
+  if (!first) return []
+  const more = others.length > 0 ? `; 'gridnode why' lists ${others.length} more` : ''
+  const text = `the job runs here, because no other site can run it (${first.site}: ${first.detail}${more})`
+  return [{ code: 'runs_at_home', text }]
 }
 
 function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints): PreflightNote[] {
@@ -132,8 +136,8 @@ function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints
     const text = 'this site sends no notifications, so no mail is sent about the job'
     return notify && site.self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
   }
-  const why = 'no event is selected; add --notify, --mail-type, -m or -N'
-  return notify ? addressNotes(site, to) : [noMail(to.split(','), why)]
+  // Schedulers silently accept an address without events, and many scripts have one.
+  return notify ? addressNotes(site, to) : []
 }
 
 /** @param to comma-separated addresses */

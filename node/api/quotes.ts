@@ -37,7 +37,7 @@ export interface Quotes {
     search: RentalSearch & { readonly take: number | undefined },
   ): Reply<RentalQuoteResponse>
   /** Returns the newest cached quote with this key, but only to the `owner` who requested it. */
-  cached(key: Hash, owner?: string): Reply<QuoteResponse>
+  cached(key: Hash, owner: string | undefined): Reply<QuoteResponse>
 }
 
 interface QuotedJob {

@@ -8,9 +8,10 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import { refused, type ApiRefusal } from '../http/refusal.ts'
+import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import { get } from '../loop/tables.ts'
-import { entryVouches } from '../users/task-entry.ts'
+import { checkMayWrite, entryVouches } from '../users/task-entry.ts'
+import { jobsWithPrefix } from '../views/jobs/archived-jobs.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
 
 export interface RunningTask {
@@ -22,18 +23,13 @@ export interface RunningTask {
 }
 
 /** [ASK-3] Resolves a job id prefix among the jobs that the requester may access. */
-export function jobFor(
+export async function jobFor(
   tables: Tables,
   { job: prefix, key }: JobRequest,
   isOperator: boolean,
-): Outcome<Job, ApiRefusal> {
-  // Any member can send this request with any key, so the search avoids the cost of sorting.
-  const mine: Job[] = []
-  for (const id of tables.get('jobs')?.keys() ?? []) {
-    if (prefix === '' || !id.startsWith(prefix)) continue
-    if (!isOperator && !isOwn(tables, id, key)) continue
-    mine.push(get(tables, 'jobs', id)!)
-  }
+): Reply<Job> {
+  const found = prefix === '' ? [] : await jobsWithPrefix(tables, prefix)
+  const mine = found.filter(({ id }) => isOperator || isOwn(tables, id, key))
   const [only] = mine
   if (mine.length > 1) {
     return refused(
@@ -42,6 +38,11 @@ export function jobFor(
     )
   }
   return only ? ok(only) : refused('not_found', `job ${prefix} not found, or not accessible to you`)
+}
+
+/** [ARCHIVE-4] Purged results must not look like a job that had none. */
+export function checkNotPurged({ id, isPurged }: Job): Outcome<never, ApiRefusal> | undefined {
+  return isPurged && refused('not_found', `the results and output of job ${id} have been purged`)
 }
 
 /** Validates a task number. Without one, returns the job's only task. */
@@ -69,8 +70,8 @@ export function runningTask(
   request: JobRequest,
   peeked?: number,
 ): Outcome<RunningTask, ApiRefusal | { readonly reason: 'not_running'; readonly detail: string }> {
-  const vouches = request.verb === 'exec' ? entryVouches(tables, request.key, job.id) : ok([])
-  if (!vouches.ok) return vouches
+  const readOnly = request.verb === 'exec' && checkMayWrite(tables, request.key)
+  if (readOnly) return readOnly
   const selected = selectTask(tables, job, request.exec?.task ?? peeked)
   if (!selected.ok) return selected
   const task = selected.value
@@ -79,6 +80,9 @@ export function runningTask(
     const detail = `task ${task} of job ${job.id} is not running (state: ${row?.state ?? 'waiting'})`
     return refuse({ reason: 'not_running', detail })
   }
+  const target = { job: job.id, isAtHome: row.host === request.home }
+  const vouches = request.verb === 'exec' ? entryVouches(tables, request.key, target) : ok([])
+  if (!vouches.ok) return vouches
   return ok({ host: row.host, tranche: row.tranche, task, vouches: vouches.value })
 }
 

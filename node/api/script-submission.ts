@@ -21,6 +21,8 @@ import { get } from '../loop/tables.ts'
 import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
+import { missingVouches } from '../users/task-entry.ts'
+import { jobWithNonce } from '../views/jobs/archived-jobs.ts'
 import { readScriptJob } from '../views/jobs/script-job.ts'
 import { signFor, type Bearer } from './bearer.ts'
 import { draftContext } from './draft-context.ts'
@@ -45,20 +47,27 @@ export async function submitScript(
   const nonce = documentNonce(request, bearer.signer)
   const prefix = nonce.slice(0, halfDigits)
   while (inProgress.has(prefix)) await inProgress.get(prefix)
-  for (const id of node.tables.get('jobNotes')?.keys() ?? []) {
-    const { document } = get(node.tables, 'jobNotes', id)!
-    if (document.key !== bearer.viewer.key || !document.nonce.startsWith(prefix)) continue
-    return document.nonce === nonce
-      ? ok({ job: id, already: true })
-      : refused(
-          'conflict',
-          `this nonce was used for job ${id} with a different request; use a new nonce`,
-        )
-  }
-  const created = create(node, request, bearer, nonce)
+  const created = createOnce(node, request, bearer, nonce)
   const finish = () => inProgress.delete(prefix)
   inProgress.set(prefix, created.then(finish, finish))
   return created
+}
+
+async function createOnce(
+  node: Services,
+  request: ScriptRequest,
+  bearer: Bearer,
+  nonce: string,
+): Reply<SubmitResponse> {
+  const id = await jobWithNonce(node.tables, { key: bearer.viewer.key, nonce })
+  const known = id && get(node.tables, 'jobNotes', id)
+  if (!id || !known) return create(node, request, bearer, nonce)
+  return known.document.nonce === nonce
+    ? ok({ job: id, already: true })
+    : refused(
+        'conflict',
+        `this nonce was used for job ${id} with a different request; use a new nonce`,
+      )
 }
 
 /**
@@ -87,7 +96,10 @@ async function create(
   nonce: string,
 ): Reply<SubmitResponse> {
   const { viewer, signer } = bearer
-  const { defaultsError, ...context } = await draftContext(node, viewer)
+  const { defaultsError, ...context } = await draftContext(node, viewer, {
+    script: request.script,
+    options: request.options ?? [],
+  })
   if (defaultsError !== undefined) {
     return refused(
       'conflict',
@@ -125,6 +137,9 @@ async function create(
   const alter =
     Object.keys(change).length > 0 &&
     signFor(node, bearer, { verb: 'alter', job: jobIdOf(sid), change })
+  const vouches = missingVouches(node.loop.tables, node.self.site, signer.key)
+  // A refusal means that a key has just ended. The next submission then tries again.
+  if (vouches.length > 0) await node.users.send({ kind: 'keysVouched', user: viewer.user, vouches })
   const submitted = await submit(
     { ...node, mustProve: true, viewer },
     { job: note, ...(alter && { alter }) },

@@ -3,9 +3,11 @@
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { DataConfig } from '../config/data.ts'
 import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
 import type { TicketService } from '../home/ticket-service.ts'
+import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { TodayResponse } from '../http/api/console.ts'
 import type { NodeInfo } from '../http/api/jobs.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
@@ -47,6 +49,7 @@ export interface Services {
   readonly serving: Serving
   readonly ticketService: TicketService
   readonly sourceLookups: SourceLookups
+  readonly pool: Pick<PoolKeeper, 'strays' | 'inspectSoon'>
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly sessions: SessionRouter
@@ -74,6 +77,8 @@ export interface Services {
   readonly reload: Reload
   /** Returns the currently configured domains in which job owners may receive mail. */
   mailDomains(): readonly string[]
+  /** Returns the current `data.no_export` and `data.export_software`. */
+  exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware'>
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
   info(): Omit<NodeInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>

@@ -11,6 +11,7 @@ import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { readRequest, readSigned } from '../../protocol/rules/jobs/request.ts'
 import {
   encodeFrame,
+  isWithinShare,
   parseFrame,
   sessionBounds,
   type SessionFrame,
@@ -27,7 +28,8 @@ import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Users } from '../users/users.ts'
-import { checkReachable, type RequestParts } from './job-requests.ts'
+import type { RequestParts } from './job-requests.ts'
+import { checkReachable } from './request-forwarding.ts'
 import { jobFor, runningTask } from './request-target.ts'
 
 export interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> {
@@ -38,7 +40,10 @@ export interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> 
 
 export interface SessionRouter {
   /** Serves a user's connection. A remote caller, `viewer`, must have signed the request. */
-  accept(stream: Duplex, params: { readonly job: string; readonly viewer?: Viewer }): void
+  accept(
+    stream: Duplex,
+    params: { readonly job: string; readonly viewer: Viewer | undefined },
+  ): void
 }
 
 type Routed = Promise<Outcome<undefined, { readonly reason: string; readonly detail: string }>>
@@ -48,7 +53,7 @@ const connectMs = 30_000
 const lingerMs = 10_000
 /** Limit on the streams from each other site, and on those of all users together. */
 const streamsPerSource = 2 * sessionBounds.perHost
-const streamsMax = 8 * sessionBounds.perHost
+const streamsMax = 4 * sessionBounds.perHost
 const requestsPerMinute = 6_000
 
 export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
@@ -56,14 +61,14 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
   const { site } = self
   const rate = openRate(requestsPerMinute, limits.sitesMax)
   const counts = new Map<SiteName, number>()
+  /** The streams of this site's users, by name or, for an unregistered key, by key. */
+  const userCounts = new Map<string, number>()
   let total = 0
 
   function serve(from: SiteName, stream: Duplex, route: (first: SessionFrame) => Routed): void {
     const count = (change: number): void => {
       total += change
-      const now = (counts.get(from) ?? 0) + change
-      if (now > 0) counts.set(from, now)
-      else counts.delete(from)
+      addCount(counts, from, change)
     }
     if (stream.destroyed) return
     if (total >= streamsMax || (counts.get(from) ?? 0) >= streamsPerSource || !rate.allow(from)) {
@@ -79,6 +84,7 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
     const onFrame = async (bytes: Uint8Array): Promise<void> => {
       stopReading()
       timeout.stop()
+      if (stream.destroyed) return
       const first = parseFrame(bytes)
       const routed = first.ok ? await route(first.value) : first
       if (!routed.ok) refuseSession(stream, routed.refusal)
@@ -88,6 +94,19 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
       (bytes) => void onFrame(bytes).catch(() => stream.destroy()),
       (refusal) => refuseSession(stream, refusal),
     )
+  }
+
+  /** [STREAM-2] Counts the stream toward the user's share, unless that is exhausted. */
+  function checkShare(stream: Duplex, key: string): ApiRefused | undefined {
+    const user = get(loop.tables, 'keys', key)?.user ?? key
+    const own = userCounts.get(user) ?? 0
+    const others = (counts.get(site) ?? 1) - 1
+    if (!isWithinShare({ own, used: others, limit: streamsPerSource })) {
+      return refused('busy', `too many sessions (${own} of yours, ${others} at ${site}); close one`)
+    }
+    addCount(userCounts, user, 1)
+    stream.once('close', () => addCount(userCounts, user, -1))
+    return undefined
   }
 
   async function forward(stream: Duplex, to: SiteName, first: SessionFrame): Routed {
@@ -106,7 +125,7 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
     const read = readRequest(note, { site, from, nowMs: clock.now() })
     if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
     if (read.value.verb !== 'exec') return refused('malformed', 'expected an exec request')
-    const job = jobFor(loop.tables, read.value, false)
+    const job = await jobFor(loop.tables, read.value, false)
     const found = job.ok ? runningTask(loop.tables, job.value, read.value) : job
     if (!found.ok) return found
     const { host, tranche, task, vouches } = found.value
@@ -140,6 +159,8 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
         const foreign = checkSigner(viewer, read.value)
         if (foreign) return foreign
         if (read.value.job !== job) return refused('malformed', 'the request is for another job')
+        const exhausted = checkShare(stream, read.value.key)
+        if (exhausted) return exhausted
         if (read.value.home === site) return toHost(site, stream, first.note)
         if (viewer?.token) {
           const detail = `the token ${viewer.token.name} is valid only for jobs of ${site}`
@@ -149,6 +170,12 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
         return home.ok ? forward(stream, home.value, first) : home
       }),
   }
+}
+
+function addCount<Key>(counts: Map<Key, number>, key: Key, change: number): void {
+  const count = (counts.get(key) ?? 0) + change
+  if (count > 0) counts.set(key, count)
+  else counts.delete(key)
 }
 
 function unexpected({ kind }: SessionFrame): ApiRefused {

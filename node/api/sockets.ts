@@ -11,6 +11,7 @@ import type { Logger } from '../system/logger.ts'
 import type { Opened } from '../system/opened.ts'
 import { createProofDirectory } from '../users/users.ts'
 import { adminLogger } from './admin-log.ts'
+import { callerWatch } from './caller-watch.ts'
 import { endpoints } from './endpoints/table.ts'
 import type { Services } from './services.ts'
 
@@ -36,7 +37,7 @@ export async function openSockets(
       await startServer({
         socketPath: path,
         socketMode: mode,
-        gate: socketGate({ isAdmin }),
+        gate: socketGate({ isAdmin, watch: callerWatch(node) }),
         endpoints,
         node,
         logger,

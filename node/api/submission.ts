@@ -96,7 +96,7 @@ export async function submit(
       return stagingRefusal(error)
     }
   }
-  const pieces = inputs && (await loadPieces(chunks, inputs, document.key))
+  const pieces = inputs && (await loadPieces(chunks, inputs, document))
   const push = () =>
     watchers.request((request) =>
       loop.push({

@@ -15,12 +15,11 @@ import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused } from '../http/refusal.ts'
 import { stagingRefusal } from '../loop/refusals.ts'
-import { get } from '../loop/tables.ts'
 import { graceMsDefault, type ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadPackedTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
-import { isOwn } from '../views/jobs/visibility.ts'
+import { hasJobWithInputs } from '../views/jobs/archived-jobs.ts'
 
 type Uploader = Pick<Viewer, 'user' | 'key'> | undefined
 
@@ -146,7 +145,7 @@ export function openUploads({
       const uploaded = await chunksIn(tree, isKnown)
       if (uploaded.ok && uploaded.value.every(isKnown)) return undefined
       if (!uploaded.ok && uploaded.refusal.reason !== 'conflict') return uploaded
-      if (!isOwnInputs(tables, tree, viewer.key)) {
+      if (!(await hasJobWithInputs(tables, viewer.key, tree))) {
         return refused('conflict', 'some input chunks are missing; upload them first')
       }
       const own = await chunksIn(tree, () => true)
@@ -176,17 +175,6 @@ function overLimit(user: string, { chunks, bytes }: Unused, bytesMax: number): S
       `limit is ${formatBytes(bytesMax)} (a tenth of staging.spool_max) in ${unusedChunksMax} ` +
       'chunks. Unused chunks stop counting after an hour.',
   )
-}
-
-/** Returns whether a job that this key controls has these inputs. */
-function isOwnInputs(tables: Tables, tree: Hash, key: string): boolean {
-  for (const job of tables.get('jobs')?.keys() ?? []) {
-    const isSame =
-      get(tables, 'jobNotes', job)?.document.inputs === tree ||
-      get(tables, 'jobOrders', job)?.changed.inputs === tree
-    if (isSame && isOwn(tables, job, key)) return true
-  }
-  return false
 }
 
 /** At its limit, the record drops the older half of the key that has the most chunks. */

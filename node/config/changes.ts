@@ -11,6 +11,7 @@ const liveSections = new Set([
   'market',
   'credit',
   'attributes',
+  'platform',
   'accounts',
   'operators',
   'sign_on',
@@ -33,6 +34,7 @@ const liveKeys = new Set([
   'ledger.usage_records',
   'limits.default_budget',
   'site.time_zone',
+  'site.fair_share',
 ])
 
 /** Returns whether a reload applies a new value of `section.key`. */

@@ -15,18 +15,19 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
-import type { AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { accountsConfig, type AccountsConfig } from './accounts.ts'
 import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { buildData, dataIssues, type DataConfig } from './data.ts'
 import type { FailoverConfig } from './failover.ts'
 import { describe, isTable, type ListenAddress, type Machine } from './fields.ts'
+import type { PlatformConfig } from './platform.ts'
 import { buildPolling, type Polling } from './polling.ts'
 import { buildGuests, buildPrices, priceIssues } from './prices.ts'
 import { buildQueues, queueIssues } from './queues.ts'
@@ -139,9 +140,10 @@ export interface Config {
   }
   readonly data: DataConfig
   /** Mapping of jobs to local accounts, and rules for exporting local jobs. */
-  readonly accounts: AccountRules & { readonly shared?: boolean | undefined }
+  readonly accounts: AccountsConfig
   /** Operator names by user key. Operators may control every job of this site from any site. */
   readonly operators: ReadonlyMap<string, string>
+  readonly platform: PlatformConfig
   readonly failover: FailoverConfig
   readonly limits: {
     readonly jobsOpenMax: number
@@ -439,7 +441,7 @@ function build(read: ConfigRead): Config {
       peersMax: read.metrics.peers,
     },
     attributes: new Map(read.attributes),
-    accounts: read.accounts,
+    accounts: accountsConfig(read.accounts),
     operators: new Map(read.operators.map(([name, key]) => [key, name])),
     queues: buildQueues(read),
     people: buildUsers(read),
@@ -449,6 +451,7 @@ function build(read: ConfigRead): Config {
       jobsDirectory: staging.jobs,
     },
     data: buildData(read),
+    platform: read.platform,
     failover: { afterSeconds: read.failover.after },
     limits: {
       jobsOpenMax: read.limits.jobs_open,

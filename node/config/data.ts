@@ -2,6 +2,7 @@
 // data sets in `[dataset.NAME]`.
 
 import { isIP } from 'node:net'
+import { isAbsolute, resolve } from 'node:path'
 import * as v from 'valibot'
 import { encode } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -38,6 +39,8 @@ export interface DataConfig {
   /** Undefined means a quarter of the file system of `staging.jobs`. */
   readonly cacheBytesMax: number | undefined
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
+  readonly noExport: readonly string[]
+  readonly exportedSoftware: readonly string[]
   readonly datasets: ReadonlyMap<string, DatasetConfig>
 }
 
@@ -69,6 +72,13 @@ function parseNetwork(text: string): Parsed {
   if (family !== 0 && Number(bits) <= (family === 4 ? 32 : 128)) return ok(text)
   return refuse({
     detail: `expected a network such as "192.0.2.0/24", got ${fields.describe(text)}`,
+  })
+}
+
+function parsePath(text: string): Parsed {
+  if (isAbsolute(text) && !/[*?\0]/.test(text)) return ok(resolve(text))
+  return refuse({
+    detail: `expected an absolute path without wildcards, got ${fields.describe(text)}`,
   })
 }
 
@@ -151,6 +161,19 @@ export const dataSections = {
       fields.word('auto', 'bubblewrap', 'apptainer', 'none'),
       'auto',
     ),
+    no_export: key(
+      'Files and directories that must not leave this site, such as "/proj/patients". A job that ' +
+        'uses one runs here. The commands that submit jobs enforce this, to prevent mistakes; a ' +
+        'user who can read a file can still copy it.',
+      fields.lines('absolute paths', parsePath),
+      [],
+    ),
+    export_software: key(
+      "Directories of this site's software whose licenses allow copies at other sites, such as " +
+        '"/apps/free". A job that names other software of the site by its path runs here.',
+      fields.lines('absolute paths', parsePath),
+      [],
+    ),
   }),
   dataset: requiredKey(
     'Data sets: local directories that jobs can request with --in data:NAME, each defined in a ' +
@@ -180,6 +203,8 @@ export function buildData({ data, dataset }: DataRead): DataConfig {
     proxyResolves: data.proxy_resolves,
     cacheBytesMax: data.cache_max,
     images: data.images,
+    noExport: data.no_export,
+    exportedSoftware: data.export_software,
     datasets: new Map(
       dataset.map(([name, { path, version = '', homes }]) => [name, { path, version, homes }]),
     ),

@@ -10,6 +10,8 @@ import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey } from './fields.ts'
 import { parseOffset, zoneNamed, type NamedZone } from './time-zone.ts'
 
+/** A user with a sixth of the usage loses as many points as a job gains by waiting for a week. */
+const fairPointsDefault = 10_000
 const yearSeconds = 366 * 86_400
 const count = (description: string, max: number): fields.Field<number> =>
   key(`${description} 0 means no limit.`, fields.integer({ min: 0, max }), 0)
@@ -39,6 +41,14 @@ export const timeZoneKey = key(
     "'gridnode init' sets it to the machine's time zone.",
   fields.textAs('a time zone name such as "Europe/Berlin"', zoneNamed),
   'UTC',
+)
+
+/** Not a key of `[queues]`, so that this section can be appended to the file that `init` writes. */
+export const fairShareKey = key(
+  "Whether users and projects with less usage go first; see queues.fair_points. 'gridnode init' " +
+    'turns it on.',
+  fields.flag(),
+  false,
 )
 
 export interface ZoneRead {
@@ -83,6 +93,11 @@ export const queueSchema = v.strictObject({
     [],
     { otherwise: 'always' },
   ),
+  urgent_after: optionalKey(
+    'Time after which a job that is still waiting to be placed becomes urgent.',
+    fields.seconds({ min: 1, max: yearSeconds }),
+    { otherwise: 'never', example: '"2d"' },
+  ),
 })
 
 export const queuesSections = {
@@ -97,11 +112,14 @@ export const queuesSections = {
       fields.integer({ min: 0, max: 1_000_000 }),
       10,
     ),
-    fair_points: key(
-      'Fair-share weight: priority points deducted from a user who accounts for all recent ' +
-        'usage. Other users lose points in proportion to their share.',
+    fair_points: optionalKey(
+      'Fair-share weight: priority points deducted from a user who accounts for all recent and ' +
+        'current usage. Other users and projects lose points in proportion to their share.',
       fields.integer({ min: 0, max: 1_000_000 }),
-      0,
+      {
+        otherwise: `${fairPointsDefault} with site.fair_share, otherwise 0`,
+        example: String(fairPointsDefault),
+      },
     ),
     fair_half_life: key(
       'Half-life of past usage in the fair-share calculation.',
@@ -141,7 +159,7 @@ export const queuesSections = {
   }),
   queue: requiredKey(
     "Queues for this site's own jobs, each defined in a [queue.NAME] section. If there are " +
-      'none, all jobs have equal priority and are placed in submission order.',
+      'none and fair share is off, jobs are placed in submission order.',
     fields.tableOf(
       'queues',
       {
@@ -155,13 +173,15 @@ export const queuesSections = {
 }
 
 interface QueuesRead extends ZoneRead {
+  readonly site: ZoneRead['site'] & { readonly fair_share: boolean }
   readonly queues: v.InferOutput<typeof queuesSections.queues>
   readonly queue: readonly (readonly [string, v.InferOutput<typeof queueSchema>])[]
 }
 
-/** Returns undefined if no queue is configured, in which case all jobs have equal priority. */
+/** Returns undefined without queues and fair share, in which case all jobs have equal priority. */
 export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | undefined {
-  if (queue.length === 0) return undefined
+  const fairPoints = queues.fair_points ?? (site.fair_share ? fairPointsDefault : 0)
+  if (queue.length === 0 && fairPoints === 0) return undefined
   return {
     byDefault: queues.default,
     queues: queue.map(([name, read]): QueueRule => ({
@@ -176,10 +196,11 @@ export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | u
       coresPerTask: read.cores_per_task,
       walltimeSeconds: read.walltime ?? 0,
       hours: read.hours.flatMap(({ spans }) => spans),
+      ...(read.urgent_after !== undefined && { urgentAfterSeconds: read.urgent_after }),
     })),
     owners: new Map(queues.owners as readonly (readonly [string, number])[]),
     agePoints: queues.age_points,
-    fairPoints: queues.fair_points,
+    fairPoints,
     fairHalfLifeSeconds: queues.fair_half_life,
     urgent: queues.urgent,
     urgentSeconds: queues.urgent_for,

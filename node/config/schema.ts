@@ -7,13 +7,8 @@
 import * as v from 'valibot'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
-import {
-  accountPattern,
-  parseExportRule,
-  parseMapRule,
-} from '../../protocol/rules/jobs/users/account-map.ts'
+import { accountsSchema } from './accounts.ts'
 import { billingSchema } from './billing.ts'
 import { consoleSchema } from './console.ts'
 import { dataSections } from './data.ts'
@@ -21,8 +16,9 @@ import { failoverSchema } from './failover.ts'
 import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import { notifySchema } from './notify.ts'
+import { platformSchema } from './platform.ts'
 import { guestsSection, priceSections } from './prices.ts'
-import { queuesSections, timeZoneKey } from './queues.ts'
+import { queuesSections, fairShareKey, timeZoneKey } from './queues.ts'
 import { gatewayKeys, routeKeys } from './remote.ts'
 import { rentalsSection } from './rentals.ts'
 import { schedulerSchema, type SchedulerRead } from './scheduler.ts'
@@ -72,11 +68,6 @@ const reservedAttributes = new Set([
   'network_info',
 ])
 
-function parseAccount(text: string): Outcome<string, { readonly detail: string }> {
-  if (accountPattern.test(text) && text !== 'root') return ok(text)
-  return refuse({ detail: `expected an account other than root, got ${JSON.stringify(text)}` })
-}
-
 /**
  * Number of attributes reserved for those that the daemon detects, in addition to the configured
  * ones.
@@ -102,6 +93,7 @@ export const sections = {
       fields.siteName(),
     ),
     time_zone: timeZoneKey,
+    fair_share: fairShareKey,
   }),
   network: v.object({
     listen: requiredKey(
@@ -176,7 +168,9 @@ export const sections = {
       '30s',
     ),
     lease: key(
-      'Time without contact from a host after which its tasks are placed again.',
+      "Minimum time without contact from a host before the tasks of this site's jobs are placed " +
+        "again. It is longer for tasks that have run for long. The home's value applies, not " +
+        "the host's. A shorter value does not shorten the leases that are already granted.",
       fields.seconds({ min: 10, max: 30 * daySeconds }),
       '10m',
     ),
@@ -333,35 +327,7 @@ export const sections = {
     ),
     { example: 'arch = "x86_64"' },
   ),
-  accounts: v.object({
-    map: key(
-      'Rules that select the local account under which a job runs, such as "a.example ada * = ' +
-        'grid_ada". The first matching rule applies. The right side is an account, {user} for ' +
-        "the user's own name, pool for a pool account, or none. Without rules, all jobs run " +
-        "under the daemon's account. Project names are case-insensitive.",
-      fields.lines('rules HOME USER PROJECT = ACCOUNT', parseMapRule),
-      [],
-    ),
-    shared: optionalKey(
-      "Whether tasks may run under the daemon's account without a sandbox, where they can read " +
-        "the site's keys and other tasks' files. If false, such a site accepts no guest jobs, " +
-        'and no jobs at all if its socket is shared. scheduler.sandbox = "none" implies true. ' +
-        "'gridnode init' sets it to false.",
-      fields.flag(),
-      { otherwise: 'allowed, with a health warning', example: 'true' },
-    ),
-    pool: key(
-      'Pool accounts for map. Each is assigned to one job owner at a time.',
-      fields.lines('account names', parseAccount),
-      [],
-    ),
-    export: key(
-      'Rules that determine at which sites the jobs of local users may run. The first matching ' +
-        'rule applies. The right side is a site, * or none.',
-      fields.lines('rules USER PROJECT = SITE', parseExportRule),
-      ['* * = *'],
-    ),
-  }),
+  accounts: accountsSchema,
   operators: requiredKey(
     'Names and user keys of the operators, who may control all jobs of this site from any site ' +
       '(--operator).',
@@ -401,11 +367,13 @@ export const sections = {
   ...queuesSections,
   notify: notifySchema,
   ...usersSections,
+  platform: platformSchema,
   failover: failoverSchema,
   limits: v.object({
     jobs_open: key(
-      'Maximum number of open jobs of all users of this site.',
-      fields.integer({ min: 1, max: limits.jobsOpen }),
+      'Maximum number of open jobs of all users of this site. One user can take at most nine ' +
+        'tenths of what the others leave.',
+      fields.integer({ min: 1, max: limits.jobsOpenMax }),
       limits.jobsOpen,
     ),
     default_budget: key(
@@ -416,14 +384,16 @@ export const sections = {
       '100 cr',
     ),
     api_connections: key(
-      "Maximum number of concurrent connections to the daemon's socket.",
+      "Maximum number of concurrent connections to the daemon's socket. If the socket is " +
+        'shared, a user gets at most half of what the others leave.',
       fields.integer({ min: 4, max: 10_000 }),
-      256,
+      2_048,
     ),
     console_connections: key(
-      'Maximum number of concurrent connections to the web console. An open page uses one or two.',
+      'Maximum number of concurrent connections to the web console. An open page uses one or ' +
+        'two. A user gets at most half of what the others leave.',
       fields.integer({ min: 4, max: 10_000 }),
-      64,
+      2_048,
     ),
   }),
   log: v.object({
@@ -471,6 +441,7 @@ export function schemaFor(kind: unknown, machine: Machine) {
     people: optional(sections.people),
     person: optional(sections.person),
     project: optional(sections.project),
+    platform: optional(sections.platform),
     failover: optional(sections.failover),
     limits: optional(sections.limits),
     log: optional(sections.log),

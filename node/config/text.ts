@@ -30,6 +30,7 @@ export function configText(initial: InitialConfig, machine: Machine): string {
     ['data.from', '["public"]'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],
+    ['site.fair_share', 'true'],
     ['limits.default_budget', '"5000 cr"'],
   ])
   if (initial.scheduler === 'embedded') {

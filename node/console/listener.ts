@@ -10,6 +10,7 @@ import { isIPv4, isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { adminLogger } from '../api/admin-log.ts'
+import { callerWatch } from '../api/caller-watch.ts'
 import { endpoints } from '../api/endpoints/table.ts'
 import type { Services } from '../api/services.ts'
 import type { SignOn } from '../api/sign-on.ts'
@@ -58,7 +59,7 @@ export async function openConsole(
     endpoints,
     node,
     logger,
-    gate: gateOf(node.logins, openPages(frames), url, remote, node.signOn),
+    gate: gateOf(node.logins, callerWatch(node), openPages(frames), url, remote, node.signOn),
     bounds: { connectionsMax: config.limits.consoleConnectionsMax, requestMs: uploadMs },
     logAction: adminLogger(node),
   }
@@ -79,6 +80,7 @@ export async function openConsole(
 /** Creates the access check that authenticates browser requests and serves static files. */
 export function gateOf(
   logins: Pick<Services['logins'], 'viewerOf' | 'useTicket'>,
+  watch: Gate['watch'],
   pages: Pages,
   url: string,
   authenticateRemote?: ProxiedAuthenticator,
@@ -87,6 +89,7 @@ export function gateOf(
   return {
     headers,
     isPublic: true,
+    watch,
     admit(request) {
       const host = request.headers.host ?? ''
       const path = (request.url ?? '/').replace(/^\/+/, '')

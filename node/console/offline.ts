@@ -46,7 +46,7 @@ export async function openOffline(directory: string): Promise<OfflinePage> {
       readable: true,
       linesPerSecondMax: 10,
     }),
-    gate: gateOf(noLogins, openPages([]), ''),
+    gate: gateOf(noLogins, () => undefined, openPages([]), ''),
   })
   return { socketPath, stop: () => server.stop() }
 }

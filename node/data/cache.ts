@@ -7,9 +7,10 @@ import { appendFile, mkdir, rm } from 'node:fs/promises'
 import { join, resolve as resolvePath } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
+import { openDiskReserve } from '../staging/disk-reserve.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import * as disk from './cache-directory.ts'
 import { createCacheIndex } from './cache-index.ts'
@@ -34,6 +35,7 @@ interface Fill {
 
 const partialLifetimeMs = 24 * 3_600_000
 const maintenanceEveryMs = 120_000
+const spaceCheckMs = 20
 
 export async function openDataCache(options: DataCacheOptions): Promise<DataCache> {
   const { counters, logger } = options
@@ -165,7 +167,12 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       await Promise.all([deletions.get(name), evict(usedBytes() - bytesMax())])
       await createPartial(path)
       const content = join(path, 'content')
-      await request.fill(content, signal, onBytes)
+      await whileSpaceIsFree(path, signal, (stop, check) =>
+        request.fill(content, stop, (bytesDone) => {
+          check()
+          onBytes(bytesDone)
+        }),
+      )
       const limits = { name, bytesMax: sizeBytes, nowEpochMs: clock.now() }
       const entry = await disk.publish(directory, content, limits)
       if (!entry)
@@ -294,5 +301,37 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       await Promise.allSettled([...fills.values()].map(({ done }) => done))
       await Promise.all([emptied, synced, journal, ...deletions.values()])
     },
+  }
+}
+
+/**
+ * Runs a fill until it reaches the reserve of free space, which the database may depend on. Its
+ * size cannot be claimed beforehand: that of an image is an estimate, and part of a file may exist.
+ * @throws ENOSPC
+ */
+async function whileSpaceIsFree(
+  directory: string,
+  signal: AbortSignal,
+  fill: (signal: AbortSignal, check: () => void) => Promise<void>,
+): Promise<void> {
+  const reserve = await openDiskReserve(directory)
+  const full = new AbortController()
+  const measure = async (): Promise<void> => {
+    if ((await reserve.bytesFree().catch(() => Infinity)) > 0) return
+    full.abort(new Failure('ENOSPC', 'only the reserve of disk space is free'))
+  }
+  let measuring: Promise<void> | undefined
+  const check = (): void => void (measuring ??= measure().finally(() => (measuring = undefined)))
+  await measure()
+  full.signal.throwIfAborted()
+  // Unpacking an image reports no progress.
+  const timer = clock.every(spaceCheckMs, check)
+  try {
+    await fill(AbortSignal.any([signal, full.signal]), check)
+  } catch (error) {
+    full.signal.throwIfAborted()
+    throw error
+  } finally {
+    timer.stop()
   }
 }

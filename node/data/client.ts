@@ -138,7 +138,7 @@ function routeOf(url: URL, options: HttpClientOptions): Route {
     if (url.protocol !== 'https:' && url.protocol !== 'http:') {
       throw new DataError('forbidden_address', 'only HTTP and HTTPS are supported')
     }
-    return { url, proxy: environmentProxy(url, options.environment) }
+    return { url, proxy: environmentProxy(url, options.environment), guard: 'none' }
   }
   const policy = options.policy()
   const { never, noProxy = [], proxyResolves = false } = policy
@@ -146,7 +146,7 @@ function routeOf(url: URL, options: HttpClientOptions): Route {
   if (access === 'denied') throw forbiddenAddress()
   const proxy = policy.proxy ? parseProxy(policy.proxy) : undefined
   if (access === 'public') return { url, proxy, guard: { never, proxyResolves } }
-  return { url, proxy: listsOrigin(noProxy, url) ? undefined : proxy }
+  return { url, proxy: listsOrigin(noProxy, url) ? undefined : proxy, guard: 'none' }
 }
 
 function connectWithin(

@@ -25,8 +25,8 @@ export interface Network {
 export interface Route {
   readonly url: URL
   readonly proxy: URL | undefined
-  /** Present if the server must have a public address. */
-  readonly guard?: { readonly never: readonly string[]; readonly proxyResolves: boolean }
+  /** With `none`, the server need not have a public address. */
+  readonly guard: { readonly never: readonly string[]; readonly proxyResolves: boolean } | 'none'
 }
 
 /** The number of addresses of one name that are tried through a proxy. */
@@ -99,7 +99,7 @@ async function checkedAddresses(
   { url, proxy, guard }: Route,
   network: Network,
 ): Promise<readonly string[] | undefined> {
-  if (!guard) return undefined
+  if (guard === 'none') return undefined
   const host = hostOf(url)
   let addresses: readonly string[]
   try {

@@ -125,7 +125,7 @@ async function fill(archive: Archive, space: UnpackSpace): Promise<void> {
 }
 
 /** Removes a tree that may have inaccessible directories, or paths beyond PATH_MAX. */
-async function removeTree(path: string): Promise<void> {
+export async function removeTree(path: string): Promise<void> {
   const script = '[ ! -e "$1" ] || rm -rf "$1" || { chmod -R u+rwx "$1"; rm -rf "$1"; }'
   const { code } = await run(['sh', '-c', `{ ${script}; } 2>/dev/null`, 'sh', path], {
     timeoutMs: 30 * 60_000,

@@ -33,13 +33,15 @@ const cacheMs = { found: 60_000, failed: 5_000 }
 const cacheSizeMax = 256
 const perMinute = 120
 const usersMax = 10_000
+/** A user gets at most half of what the others leave. */
 const runningMax = 128
 
 /** Each lookup has its own connections, which end with it. */
 export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
   const rate = openRate(perMinute, usersMax)
   const cache = new Map<string, { readonly result: Lookup<unknown>; untilMs: number }>()
-  let running = 0
+  /** The user of each lookup in progress. */
+  const running: string[] = []
 
   function lookUp<Value>(
     user: string,
@@ -49,14 +51,15 @@ export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
     const key = JSON.stringify([user, what])
     const known = cache.get(key)
     if (known && known.untilMs > clock.monotonicMs()) return known.result as Lookup<Value>
-    if (running >= runningMax || !rate.allow(user)) {
+    const own = running.filter((one) => one === user).length
+    if (own >= runningMax - running.length || !rate.allow(user)) {
       return Promise.resolve(refuse({ text: 'too many URLs are being checked; wait a minute' }))
     }
-    running++
+    running.push(user)
     const result = attempt(openHttpClient({ policy }), work)
     const entry = { result, untilMs: Infinity }
     const finish = (isFound: boolean): void => {
-      running--
+      running.splice(running.indexOf(user), 1)
       entry.untilMs = clock.monotonicMs() + (isFound ? cacheMs.found : cacheMs.failed)
     }
     result.then(

@@ -111,7 +111,8 @@ export async function runUnpacker(
   space: UnpackSpace,
 ): Promise<RunResult> {
   const program = findProgram(name)
-  if (!program) throw new DataError('unavailable', `cannot unpack the image: ${name} is missing`)
+  if (!program)
+    throw new DataError('unavailable', `cannot unpack the image or layer: ${name} is missing`)
   const argv = [
     ...unpackSandbox([program]),
     '--bind',
@@ -153,7 +154,7 @@ export async function runUnpacker(
     space.signal.throwIfAborted()
     if (exceeded.signal.aborted) throw new SpaceExceeded()
     const isFlood = error instanceof SchedulerFailure && error.code === 'malformed'
-    const message = `cannot unpack the image: ${lastLine(messageOf(error))}`
+    const message = `cannot unpack the image or layer: ${lastLine(messageOf(error))}`
     throw new DataError(isFlood ? 'bad_image' : 'unavailable', message, error)
   } finally {
     finished.abort()

@@ -41,6 +41,7 @@ export type Archive =
 /** The name of the root file system in the directory of `UnpackSpace`. */
 export const rootName = 'root'
 
+const blockBytes = 1024 * 1024
 const configBytesMax = 4 * 1024 * 1024
 const environmentBytesMax = 64 * 1024
 const layerType = 'application/vnd.oci.image.layer.v1.tar'
@@ -60,11 +61,32 @@ export async function unpack(
   else await unpackFile(archive, space)
   const root = join(space.directory, rootName)
   if (!(await entryAt(root))?.isDirectory()) throw badImage('it has no root directory')
-  const modes = ['chmod', '-R', 'u+rwX,go+rX,go-w,a-st', rootName]
-  requireSuccess('chmod', await runUnpacker(modes, new Map(), space))
-  if ((await diskUsage(root, space.signal)) > space.bytesMax) throw new SpaceExceeded()
+  await finishTree(space)
   await createMountPoints(root)
   return environment
+}
+
+/**
+ * Unpacks the archive of a job's layer [ROOT-4] into the directory of `space`.
+ *
+ * @throws SpaceExceeded; DataError `bad_image`, `unavailable`
+ */
+export async function unpackTar(path: string, space: UnpackSpace): Promise<void> {
+  const [tar, root] = [join(space.directory, 'layer.tar'), join(space.directory, rootName)]
+  await decompress({ path, tar }, space)
+  await mkdir(root)
+  const argv = ['tar', '-x', '--no-same-owner', '-p', '-f', '/layer.tar']
+  const inRoot = { ...space, directory: root }
+  requireSuccess('tar', await runUnpacker(argv, new Map([['/layer.tar', tar]]), inRoot))
+  await unlink(tar)
+  await finishTree(space)
+}
+
+async function finishTree(space: UnpackSpace): Promise<void> {
+  const modes = ['chmod', '-R', 'u+rwX,go+rX,go-w,a-st', rootName]
+  requireSuccess('chmod', await runUnpacker(modes, new Map(), space))
+  const bytes = await diskUsage(join(space.directory, rootName), space.signal)
+  if (bytes > space.bytesMax) throw new SpaceExceeded()
 }
 
 /** Returns the compression of a layer's media type, for both OCI and Docker types. */
@@ -138,9 +160,12 @@ async function decompress(
       yield chunk
     }
   }
-  const input = createReadStream(path)
+  const input = createReadStream(path, { highWaterMark: blockBytes })
+  const output = createWriteStream(tar, { highWaterMark: blockBytes })
   try {
-    await pipeline(input, createZstdDecompress(), limited, createWriteStream(tar), { signal })
+    await pipeline(input, createZstdDecompress({ chunkSize: blockBytes }), limited, output, {
+      signal,
+    })
   } catch (error) {
     if (/^Z(STD)?_/.test(codeOf(error) ?? '')) throw badImage('a zstd layer is corrupt')
     throw error
@@ -219,10 +244,10 @@ function requireSuccess(program: string, { code, stdout, stderr }: RunResult): v
   const detail = `${program} exited with code ${code}: ${lastLine(stderr || stdout)}`
   // A program that was killed, for example for lack of memory, says nothing about the image.
   if (code > 128 && code < 255)
-    throw new DataError('unavailable', `cannot unpack the image: ${detail}`)
+    throw new DataError('unavailable', `cannot unpack the image or layer: ${detail}`)
   throw badImage(detail)
 }
 
 function badImage(reason: string): DataError {
-  return new DataError('bad_image', `cannot unpack the image: ${reason}`)
+  return new DataError('bad_image', `cannot unpack the image or layer: ${reason}`)
 }

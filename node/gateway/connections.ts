@@ -5,8 +5,8 @@
 // unauthenticated connections and requests count toward a rate. When all sources together exceed
 // their rate, those that have authenticated before are still served.
 
-import { isIPv6 } from 'node:net'
 import { openRate } from '../net/rate.ts'
+import { sourceOf } from '../system/address-source.ts'
 import { clock } from '../system/clock.ts'
 
 export interface GatewayBounds {
@@ -125,12 +125,4 @@ export function openConnections(bounds: GatewayBounds, onDrop: () => void): Conn
       for (const connection of anonymous.keys()) connection.destroy()
     },
   }
-}
-
-/** One IPv6 client usually controls a whole /64. */
-function sourceOf(address: string): string {
-  if (!isIPv6(address) || address.includes('.')) return address.replace(/^::ffff:/, '')
-  const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean))
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [...head, ...zeros, ...tail].slice(0, 4).join(':')
 }

@@ -12,7 +12,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
 import { readCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { decodeToken, tokenPrefix } from '../../protocol/rules/jobs/users/token.ts'
-import type { Admitted } from '../http/authentication.ts'
+import type { Admitted, Gate } from '../http/authentication.ts'
 import type { RemoteCaller, Viewer } from '../http/caller.ts'
 import { isFromThisMachine } from '../http/client-address.ts'
 import { refused, type ApiRefusal } from '../http/refusal.ts'
@@ -27,9 +27,9 @@ export interface CredentialParts {
   readonly key: string
   readonly tables: Tables
   readonly others: Viewer['others']
-  watchKey(key: string, onEnded: () => void): () => void
+  readonly watch: Gate['watch']
   /** Returns the refusal if the login has been idle for too long. */
-  noteUse?(viewer: Viewer): { readonly refusal: ApiRefusal } | undefined
+  noteUse(viewer: Viewer): { readonly refusal: ApiRefusal } | undefined
 }
 
 /** Returns undefined if the request has no credentials of a remote caller. */
@@ -52,13 +52,9 @@ export function authenticate(
       ? bySignature(parts, signature, `${parts.key} ${request.method} ${url}`)
       : byToken(parts, authorization)
   if (!caller.ok) return anonymous(url, caller.refusal)
-  const idle = parts.noteUse?.(caller.value.viewer)
+  const idle = parts.noteUse(caller.value.viewer)
   if (idle) return anonymous(url, idle.refusal)
-  return {
-    url,
-    caller: caller.value,
-    watchKey: (onEnd) => ({ [Symbol.dispose]: parts.watchKey(caller.value.viewer.key, onEnd) }),
-  }
+  return { url, caller: caller.value }
 }
 
 /** Creates the authenticator of the web console's listeners, which receive plain HTTP. */

@@ -3,6 +3,7 @@
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import { adminLogger } from '../api/admin-log.ts'
+import { callerWatch } from '../api/caller-watch.ts'
 import { endpoints } from '../api/endpoints/table.ts'
 import type { Services } from '../api/services.ts'
 import { curlPin } from '../http/api/gateway.ts'
@@ -19,7 +20,7 @@ export function credentialPartsOf(node: Services): CredentialParts {
     key: toHex(node.networkKey.publicKey),
     tables: node.tables,
     others: node.logins.others,
-    watchKey: (key, onEnded) => node.users.watchKey(key, onEnded),
+    watch: callerWatch(node),
     noteUse: (viewer) => node.logins.remote.noteUse(viewer),
   }
 }
@@ -33,6 +34,7 @@ export async function openGateway(
     isEnabled,
     networkKey: node.networkKey,
     credentials: credentialPartsOf(node),
+    addresses: () => (isEnabled ? node.gateway.address().addresses : []),
     endpoints,
     node,
     logger,

@@ -10,12 +10,13 @@ import type { Duplex } from 'node:stream'
 import { createSecureContext, TLSSocket, type SecureContext } from 'node:tls'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
+import { parseRemoteAddress } from '../../protocol/rules/jobs/users/remote-site.ts'
 import type { Gate } from '../http/authentication.ts'
+import { certificateOf } from '../http/certificate.ts'
 import { rawRefusal } from '../http/exchange.ts'
 import { refused } from '../http/refusal.ts'
 import { startServer, type ApiServerOptions } from '../http/server.ts'
 import { noRemote } from '../users/gateway-info.ts'
-import { certificateOf } from './certificate.ts'
 import {
   gatewayBounds,
   openConnections,
@@ -32,6 +33,8 @@ export interface GatewayOptions<Node> extends Pick<
   readonly isEnabled: boolean
   readonly networkKey: KeyPair
   readonly credentials: CredentialParts
+  /** Returns the site's advertised addresses, which may change. */
+  addresses(): readonly string[]
   readonly bounds?: Partial<GatewayBounds>
 }
 
@@ -63,7 +66,19 @@ export async function startGateway<Node>(options: GatewayOptions<Node>): Promise
         bounds: { requestMs: uploadMs },
       })
     : undefined
-  let secureContext: SecureContext | undefined
+  let cached: { readonly hosts: string; readonly context: SecureContext } | undefined
+  const secureContext = (): SecureContext => {
+    const hosts = options.addresses().flatMap((text) => {
+      const address = parseRemoteAddress(text)
+      return address?.kind === 'tls' ? [address.host] : []
+    })
+    if (cached?.hosts !== hosts.join()) {
+      const certificate = certificateOf(credentials.site, networkKey, hosts)
+      const context = createSecureContext({ ...certificate, minVersion: 'TLSv1.3' })
+      cached = { hosts: hosts.join(), context }
+    }
+    return cached.context
+  }
 
   return {
     accept(stream, address) {
@@ -77,13 +92,9 @@ export async function startGateway<Node>(options: GatewayOptions<Node>): Promise
       }
       if (stream.destroyed || !connections.add(connection)) return void stream.destroy()
       if (stream instanceof Socket) stream.setNoDelay(true).setKeepAlive(true, keepAliveMs)
-      secureContext ??= createSecureContext({
-        ...certificateOf(credentials.site, networkKey),
-        minVersion: 'TLSv1.3',
-      })
       const socket = new TLSSocket(stream, {
         isServer: true,
-        secureContext,
+        secureContext: secureContext(),
         ALPNProtocols: ['http/1.1'],
       })
       connectionOf.set(socket, connection)
@@ -116,6 +127,7 @@ function gateOf(
     headers: { 'x-content-type-options': 'nosniff' },
     // `connections` limits the anonymous clients, from before their handshake.
     isPublic: false,
+    watch: credentials.watch,
     admit(request) {
       const connection = connectionOf.get(request.socket)!
       // The remaining pipelined requests of a closed connection are not worth a signature check.

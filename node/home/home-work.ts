@@ -117,8 +117,10 @@ export async function fetchResult(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.logger.warn('fetching results failed', { ...ids, host, error: detail })
     const here = error instanceof StagingError && error.code === 'SPOOL_FULL'
+    // Results may wait for days, and are retried every minute.
+    if (!here || !known?.detail)
+      parts.logger.warn('fetching results failed', { ...ids, host, error: detail })
     parts.loop.push({ kind: 'resultFailed', ...ids, here, detail })
   }
 }
@@ -153,7 +155,7 @@ async function releaseCheckpoints({ store, loop }: HomeParts, job: JobId): Promi
  */
 export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void> {
   const { store, loop } = parts
-  if (loop.tables.get('jobs')?.has(job)) {
+  if (get(loop.tables, 'jobs', job)) {
     await releaseCheckpoints(parts, job)
     const lists = new Set<Hash>()
     for (const tree of inputTrees(viewOf(loop.tables), job)) {
@@ -162,6 +164,6 @@ export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void>
     }
     return store.narrow(inputsOwner(job), lists)
   }
-  await store.release(inputsOwner(job))
-  await store.release(resultsOwner(job))
+  await store.release(inputsOwner(job), { discard: true })
+  await store.release(resultsOwner(job), { discard: true })
 }

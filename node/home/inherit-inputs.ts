@@ -25,7 +25,8 @@ import {
   withPlaceholders,
 } from '../../protocol/rules/jobs/data/inherited-sources.ts'
 import { inheritedListPath, type SourceEntry } from '../../protocol/rules/jobs/data/uploads.ts'
-import { openInheritance, type Past } from '../../protocol/rules/jobs/inherit.ts'
+import { openInheritance, type Past, type TaskFiles } from '../../protocol/rules/jobs/inherit.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import {
   describeStageRefusal,
   packedSizeOf,
@@ -39,6 +40,8 @@ import {
   parseOutputPatterns,
   type OutputPattern,
 } from '../../protocol/rules/jobs/output-patterns.ts'
+import { redirectionsOf, type Redirections } from '../../protocol/rules/jobs/redirections.ts'
+import { rebased } from '../../protocol/rules/jobs/roots.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
@@ -46,6 +49,7 @@ import { StagingError } from '../staging/staging-error.ts'
 import { loadTree, storeTree } from '../staging/stored-tree.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
+import { openAppends, type OutputFile } from './inherit-appends.ts'
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
 
@@ -72,11 +76,23 @@ export async function mergeInputs(
   try {
     const trees = openTreeCache(store)
     const sent = await trees.of(parseHash(document.inputs) ?? '')
-    const inheritance = openInheritance()
+    const [inheritance, appends] = [openInheritance(), openAppends(store)]
+    const scripts = new Map<string, Redirections | undefined>()
+    const add = (taskFiles: TaskFiles): void => {
+      if (!scripts.has(taskFiles.job)) {
+        const parent = get(loop.tables, 'jobNotes', taskFiles.job)?.document
+        scripts.set(
+          taskFiles.job,
+          parent && taskFiles.job !== job ? redirectionsOf(parent) : undefined,
+        )
+      }
+      inheritance.add(taskFiles)
+      appends.add(taskFiles, scripts.get(taskFiles.job))
+    }
     if (previous !== undefined) {
       const previousInputs = await trees.merged(previous)
       const outputs = allFiles.ok ? allFiles.value : []
-      inheritance.add({
+      add({
         job,
         outputs,
         sent,
@@ -85,19 +101,27 @@ export async function mergeInputs(
         left: previousInputs,
       })
     }
+    const movers = new Map<string, ReturnType<typeof mover>>()
     for (const one of left) {
       signal.throwIfAborted()
-      inheritance.add({
+      const moved =
+        movers.get(one.job) ?? mover(get(loop.tables, 'jobNotes', one.job)?.document, document)
+      movers.set(one.job, moved)
+      add({
         job: one.job,
         ...inheritedFrom(loop.tables, one),
-        sent: await trees.of(one.sent),
-        given: await (one.given === one.sent || !isMerged(loop.tables, one)
-          ? trees.of(one.given)
-          : trees.merged(one.given)),
-        left: await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
+        sent: moved(await trees.of(one.sent)),
+        given: moved(
+          await (one.given === one.sent || !isMerged(loop.tables, one)
+            ? trees.of(one.given)
+            : trees.merged(one.given)),
+        ),
+        left: moved(
+          await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
+        ),
       })
     }
-    const merged = inheritance.over(sent)
+    const merged = inheritance.over(sent, await appends.over(sent))
     if (!merged.ok) {
       const detail = describeStageRefusal(merged.refusal)
       return loop.push({ kind: 'inputsNotLaid', ...ids, permanent: true, detail })
@@ -111,7 +135,7 @@ export async function mergeInputs(
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
     const from = withParentOutputs(previous === undefined ? [] : (known?.from ?? []), left)
-    const pieces = await loadPieces(store, tree, document.key, sources)
+    const pieces = await loadPieces(store, tree, document, sources)
     loop.push({
       kind: 'inputsLaid',
       ...ids,
@@ -128,6 +152,24 @@ export async function mergeInputs(
     const permanent =
       error instanceof StagingError && ['TREE_TOO_LARGE', 'TREE_REFUSED'].includes(error.code)
     loop.push({ kind: 'inputsNotLaid', ...ids, permanent, detail })
+  }
+}
+
+/**
+ * [INHERIT-8] Returns a function that moves the files of a parent to where the job sees them. Only
+ * jobs of batch commands refer to each other's directories by absolute path.
+ */
+function mover(parent: JobDocument | undefined, job: JobDocument): (tree: Manifest) => Manifest {
+  const isBatch = (one: JobDocument): boolean =>
+    one.seen_at !== undefined && one.outputs[0] === '**'
+  const to = { seen_at: job.seen_at ?? '/gridnode/task', roots: job.roots }
+  const from = { seen_at: parent && isBatch(parent) && isBatch(job) ? parent.seen_at! : to.seen_at }
+  if (from.seen_at === to.seen_at && !parent?.roots) return (tree) => tree
+  // The tasks of an array share their input trees, which the merge recognizes by identity.
+  const known = new WeakMap<Manifest, Manifest>()
+  return (tree) => {
+    if (!known.has(tree)) known.set(tree, rebased(tree, from, to))
+    return known.get(tree)!
   }
 }
 
@@ -210,7 +252,9 @@ async function withStreams(
           ...found('stdout').map((file) => ({ ...file, path: out })),
           ...found('stderr').map((file) => ({ ...file, path: error })),
         ]
-  const files = placed.filter(({ path }) => path !== '')
+  const files = placed
+    .filter(({ path }) => path !== '')
+    .map((file): OutputFile => ({ ...file, isOutput: true }))
   const taken = new Set(files.map(({ path }) => path))
   const others = manifest.files.filter(({ path }) => !taken.has(path))
   return { ...manifest, files: [...others, ...files] }

@@ -23,18 +23,18 @@ import { StagingError } from '../staging/staging-error.ts'
 import { loadTree } from '../staging/stored-tree.ts'
 import { uploadsOf } from './inherited-sources.ts'
 
-/** `owner` is the key of the job's owner. `inherited` are the sources of a merged tree. */
+/** `inherited` are the sources of a merged tree. */
 export async function loadPieces(
   store: ChunkStore,
   tree: Hash,
-  owner: string,
+  { key: owner, nonce }: Pick<JobDocument, 'key' | 'nonce'>,
   inherited: DataList['entries'] = [],
 ): Promise<JobPieces | undefined> {
   const manifest = await manifestOf(store, tree)
   if (!manifest) return undefined
   const own = await listOf(store, manifest)
   const dataList = { ...own, entries: [...(own?.entries ?? []), ...inherited] }
-  return piecesOf({ manifest, dataList, owner })
+  return piecesOf({ manifest, dataList, owner, nonce })
 }
 
 /** Returns the large files among the results of a task, including the uploaded ones. */

@@ -5,6 +5,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
 import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
+import { withoutVariant } from '../../protocol/rules/jobs/data/source-variant.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import { inheritedSecretsMax, type JobSecrets, type SecretFiles } from './secret-files.ts'
@@ -54,6 +55,10 @@ export function secretForInherited(
   )
 }
 
+export function secretsByName(secrets: JobSecrets | undefined): ReadonlyMap<string, Secret> {
+  return new Map(secrets?.own.map((one) => [one.name, one] as const).toReversed())
+}
+
 /** Returns why the home could not issue the tickets of this job, or undefined. */
 export async function checkSecrets(
   { tables, indexes }: { readonly tables: Tables; readonly indexes: SourceIndexes },
@@ -69,12 +74,13 @@ export async function checkSecrets(
     for (const [name, urls] of index.tasks) needed.push({ name, urls: urls.keys() })
     if (target?.secret !== undefined) needed.push({ name: target.secret, urls: [target.url] })
   }
+  const named = secretsByName(secrets)
   for (const { name, urls } of needed) {
-    const secret = secrets.own.find((one) => one.name === name)
+    const secret = named.get(name)
     for (const url of urls) {
       if (secret && secret.origin === URL.parse(url)?.origin) continue
       return (
-        `${url} needs credentials that were not sent with the job; ` +
+        `${withoutVariant(url)} needs credentials that were not sent with the job; ` +
         'submit it with gridnode submit, which reads them from your environment'
       )
     }

@@ -3,13 +3,15 @@
 // Invariants: a file is durable before its job is. It is deleted when the job finishes or is
 // rejected, or at the next start after a crash. No error message contains any of its content.
 
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobId } from '../../protocol/base/ids.ts'
 import { list, record, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
+import { formatBytes } from '../../protocol/base/units.ts'
 import { plainUrl } from '../../protocol/rules/jobs/data/data-list.ts'
 import { secretShape, secretsShape } from '../../protocol/rules/jobs/data/secrets.ts'
+import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { parseJson } from '../data/registry-token.ts'
 import { get } from '../loop/tables.ts'
 import { codeOf } from '../system/failure.ts'
@@ -18,6 +20,8 @@ import type { Logger } from '../system/logger.ts'
 
 export const secretsDirectory = 'secrets'
 export const inheritedSecretsMax = 1_024
+/** The files share a file system with the database. */
+const bytesPerUserMax = 64 * 2 ** 20
 
 const fileShape = record({
   /** The full hash of the job, because another job could have the same short id. */
@@ -33,12 +37,14 @@ export interface SecretFiles {
   read(job: JobId): JobSecrets | undefined
   /** Returns the jobs that have a file. */
   jobs(): Iterable<JobId>
+  /** Returns why the user cannot store these secrets as well, or undefined. */
+  checkCapacity(user: string, secrets: JobSecrets): string | undefined
   /**
    * Stores the secrets and calls `submit`, then deletes them unless the job is open. The secrets of
    * an existing job are never replaced, because anyone who has seen a job can submit it again.
    */
   store<T>(
-    job: { readonly id: JobId; readonly sid: string },
+    job: Pick<SignedJob, 'id' | 'sid' | 'document'>,
     secrets: JobSecrets,
     submit: () => Promise<T>,
   ): Promise<T>
@@ -53,7 +59,12 @@ export function openSecretFiles(parts: {
 }): SecretFiles {
   const { tables, logger } = parts
   const directory = join(parts.directory, secretsDirectory)
-  const stored = new Set(namesIn(directory) as JobId[])
+  const stored = new Map(
+    namesIn(directory).map((name) => {
+      const user = get(tables, 'jobs', name)?.user
+      return [name as JobId, { user, bytes: statSync(join(directory, name)).size }]
+    }),
+  )
   const submitting = new Map<JobId, number>()
   const release = (job: JobId): void => {
     const state = get(tables, 'jobs', job)?.state.kind ?? 'ended'
@@ -66,21 +77,31 @@ export function openSecretFiles(parts: {
     }
   }
   // This also deletes the temporary files of interrupted writes.
-  for (const name of stored) release(name)
+  for (const name of stored.keys()) release(name)
   return {
     release,
-    jobs: () => stored,
+    jobs: () => stored.keys(),
+    checkCapacity(user, secrets) {
+      if (secrets.own.length + secrets.inherited.length === 0) return undefined
+      let bytes = JSON.stringify(secrets).length
+      for (const file of stored.values()) if (file.user === user) bytes += file.bytes
+      return bytes <= bytesPerUserMax
+        ? undefined
+        : `the credentials of the open jobs of ${user} would exceed ` +
+            `${formatBytes(bytesPerUserMax)}; wait for some of these jobs to finish`
+    },
     read(job) {
       if (!stored.has(job)) return undefined
       const file = shaped(fileShape, parseJson(contentOf(join(directory, job))))
       return file.ok && file.value.sid === get(tables, 'jobs', job)?.sid ? file.value : undefined
     },
-    async store({ id, sid }, { own, inherited }, submit) {
+    async store({ id, sid, document }, { own, inherited }, submit) {
       if (own.length + inherited.length === 0) return await submit()
       if (!submitting.has(id) && !get(tables, 'jobs', id)) {
         if (mkdirSync(directory, { recursive: true, mode: 0o700 })) syncDirectory(parts.directory)
-        replaceFile(join(directory, id), JSON.stringify({ sid, own, inherited }), 0o600)
-        stored.add(id)
+        const content = JSON.stringify({ sid, own, inherited })
+        replaceFile(join(directory, id), content, 0o600)
+        stored.set(id, { user: document.user, bytes: content.length })
       }
       submitting.set(id, (submitting.get(id) ?? 0) + 1)
       try {

@@ -8,6 +8,7 @@ import { keyPairFromSeed, sha256, toHex, type KeyPair } from '../../protocol/bas
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { childBudgetOf, mayHoldToken } from '../../protocol/machine/home/users/children.ts'
 import { tokensOfJob } from '../../protocol/machine/home/users/tokens.ts'
+import { vouchOfToken } from '../../protocol/machine/home/users/vouches.ts'
 import {
   decodeTaskTokenRequest,
   encodeTaskTokenResponse,
@@ -20,6 +21,7 @@ import type { Watchers } from '../loop/watchers.ts'
 import { clock } from '../system/clock.ts'
 
 export interface TaskTokenParts {
+  readonly site: SiteName
   readonly loop: Pick<Loop, 'tables' | 'push'>
   readonly watchers: Pick<Watchers, 'request'>
   readonly secret: Uint8Array
@@ -52,7 +54,7 @@ export function taskTokenIssuer(
 }
 
 async function issue(
-  { loop, watchers, secret }: TaskTokenParts,
+  { site, loop, watchers, secret }: TaskTokenParts,
   job: JobId,
   host: SiteName,
 ): Promise<TaskTokenResponse> {
@@ -60,24 +62,33 @@ async function issue(
   const keyUntil = (epochMs: number): KeyPair =>
     keyPairFromSeed(sha256(`gridnode/v1/task-token\n${job} ${host} ${epochMs}\n`, secret))
   const active = tokensOfJob(view, job).find(
-    ([key, { about, untilEpochMs = 0 }]) =>
-      about === host && toHex(keyUntil(untilEpochMs).publicKey) === key,
+    ([id, { about, untilEpochMs = 0 }]) =>
+      about === host && toHex(keyUntil(untilEpochMs).publicKey) === id,
   )
   const untilEpochMs = active?.[1].untilEpochMs ?? clock.now() + tokenSecondsMax * 1_000
-  const { publicKey, secretKey } = keyUntil(untilEpochMs)
+  const key = keyUntil(untilEpochMs)
+  const { publicKey, secretKey } = key
+  const { user, key: to } = view.get('jobNotes', job)!.document
   const token = {
-    user: view.get('jobs', job)!.user,
+    user,
     name: `job-${job}`,
     scope: 'submit' as const,
     budget: childBudgetOf(view, job)!,
     parent: job,
     about: host,
     untilEpochMs,
+    vouches: [vouchOfToken(key, { user, untilEpochMs }, { home: site, to })],
   }
   const response = active
     ? undefined
     : await watchers.request((request) =>
-        loop.push({ kind: 'tokenAdded', request, key: toHex(publicKey), token }),
+        loop.push({
+          kind: 'tokenAdded',
+          request,
+          key: toHex(publicKey),
+          token,
+          approvedBy: undefined,
+        }),
       )
   return response?.kind === 'refused'
     ? { kind: 'refused', detail: response.detail }

@@ -37,7 +37,7 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
-import { checkSecrets, inheritedSecrets, secretForInherited } from './job-secrets.ts'
+import { checkSecrets, inheritedSecrets, secretForInherited, secretsByName } from './job-secrets.ts'
 import { openSecretFiles, type JobSecrets } from './secret-files.ts'
 import { openSourceIndexes, type SourceIndex } from './source-index.ts'
 
@@ -76,6 +76,7 @@ interface Scope {
   readonly tranche: HomeTranche
   readonly document: JobDocument
   readonly secrets: JobSecrets | undefined
+  readonly named: ReadonlyMap<string, Secret>
   readonly indexes: readonly (SourceIndex | undefined)[]
   /** Returns the grant for a registry. All blobs of a request share it. */
   pull(secret: RegistrySecret): Promise<TicketGrant>
@@ -100,6 +101,9 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
     const tranche = get(tables, 'homeTranches', request.tranche)
     const document = tranche && get(tables, 'jobNotes', tranche.job)?.document
     const state = tranche?.state.kind
+    if (tranche?.host === from && state === 'lapsed' && tranche.adoption) {
+      return { kind: 'retry', detail: 'the lease has expired' }
+    }
     // A host starts staging when it accepts an award, before the home has received its response.
     if (!document || tranche.host !== from || (state !== 'awarded' && state !== 'live')) {
       const denial = denied(`${site} has not leased this tranche to ${from}`)
@@ -109,10 +113,12 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
       return { kind: 'retry', detail: 'the lease has expired' }
     }
     const [submitted, merged] = [parseHash(document.inputs), mergedInputs(tables, tranche)]
+    const secrets = files.read(tranche.job)
     const scope: Scope = {
       tranche,
       document,
-      secrets: files.read(tranche.job),
+      secrets,
+      named: secretsByName(secrets),
       indexes: await Promise.all([
         document.data && submitted ? indexes(submitted, dataListPath) : undefined,
         merged ? indexes(merged, inheritedListPath) : undefined,
@@ -145,7 +151,8 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
       const secrets = { own, inherited: inheritedSecrets({ tables, files }, job.document) }
       const detail =
         (await checkSecrets({ tables, indexes }, job.document, secrets)) ??
-        (await checkTokenService(parts, own))
+        (await checkTokenService(parts, own)) ??
+        files.checkCapacity(job.document.user, secrets)
       if (detail !== undefined) return refuse({ reason: 'conflict', detail })
       return ok(await files.store(job, secrets, submit))
     },
@@ -164,8 +171,7 @@ function mergedInputs(tables: Tables, { job, tasks, inputs, restarts }: HomeTran
 }
 
 async function grantFor(scope: Scope, item: TicketItem): Promise<TicketGrant> {
-  const { tranche, document, secrets, indexes } = scope
-  const named = (name: string): Secret | undefined => secrets?.own.find((one) => one.name === name)
+  const { tranche, document, secrets, named, indexes } = scope
   if (item.kind === 'read') {
     const { url, secret: name } = item
     const isListed = indexes.some((index) =>
@@ -178,7 +184,7 @@ async function grantFor(scope: Scope, item: TicketItem): Promise<TicketGrant> {
     const secret =
       name === inheritedSecretName
         ? secrets && secretForInherited(secrets, document, url)
-        : named(name)
+        : named.get(name)
     return await ticketFor(scope, secret, url, { method: 'GET' })
   }
   const target = document.data?.out_to
@@ -188,7 +194,7 @@ async function grantFor(scope: Scope, item: TicketItem): Promise<TicketGrant> {
     return denied('the file is not an output of an unfinished task of this tranche')
   }
   const url = outputUrl({ url: target.url, isArray: isArrayJob(document) }, item.task, item.path)
-  return await ticketFor(scope, named(target.secret), url, operation)
+  return await ticketFor(scope, named.get(target.secret), url, operation)
 }
 
 export function operationOf({

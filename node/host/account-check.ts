@@ -1,10 +1,10 @@
 // Checks that job accounts are usable: the daemon can switch to them, they can reach the task
-// directories, and they share no group with each other.
+// directories, and no other account has their primary group.
 
 import { chmod } from 'node:fs/promises'
 import { namedAccounts, type AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
-import { run } from '../scheduler/processes/exec.ts'
+import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { accountArguments, usesSudo } from '../scheduler/processes/switch-account.ts'
 import { clock } from '../system/clock.ts'
@@ -13,6 +13,7 @@ import { localAccount } from './local-account.ts'
 
 const timeoutMs = 30_000
 const inaccessibleCode = 3
+const killedCode = 137
 const accountsMax = 256
 /** How long a result is cached. Every check adds one line per account to the sudo log. */
 const cacheMs = { usable: 3_600_000, faulty: 10_000 }
@@ -29,10 +30,15 @@ export async function requireAccess(
   directory: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const { code, stderr } = await run(
-    [...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${inaccessibleCode}`, directory],
-    { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
-  )
+  const attempt = (): Promise<RunResult> =>
+    run(
+      [...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${inaccessibleCode}`, directory],
+      { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
+    )
+  let result = await attempt()
+  // The cleanup of a pool account kills all of its processes, twice.
+  for (let tries = 0; tries < 2 && result.code === killedCode; tries++) result = await attempt()
+  const { code, stderr } = result
   if (code === 0) return
   const hint = usesSudo()
     ? "; this requires the sudo rule that 'gridnode init' prints and, under systemd, the " +
@@ -78,6 +84,7 @@ export function openAccountCheck(
 async function checkAccounts(names: readonly string[], directory?: string): Promise<string[]> {
   const problems: string[] = []
   const groups = new Map<number, string>()
+  const users = directory !== undefined && usesSudo() ? await listUsers() : []
   for (const name of names) {
     try {
       const signal = clock.deadline(timeoutMs)
@@ -85,7 +92,9 @@ async function checkAccounts(names: readonly string[], directory?: string): Prom
       if (directory === undefined) continue
       await chmod(directory, 0o711)
       await requireAccess(account, directory, signal)
-      const other = groups.get(account.gid)
+      const other =
+        groups.get(account.gid) ??
+        users.find(({ uid, gid }) => gid === account.gid && uid !== account.uid)?.name
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue
       problems.push(
@@ -97,4 +106,13 @@ async function checkAccounts(names: readonly string[], directory?: string): Prom
     }
   }
   return problems
+}
+
+/** A directory service may list only some of its users, or take too long. */
+async function listUsers(): Promise<{ name: string; uid: number; gid: number }[]> {
+  const listed = await run(['getent', 'passwd'], { timeoutMs }).catch(() => undefined)
+  return (listed?.stdout ?? '').split('\n').map((line) => {
+    const [name = '', , uid, gid] = line.split(':')
+    return { name, uid: Number(uid), gid: Number(gid) }
+  })
 }

@@ -24,6 +24,7 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
 import { isInterrupted } from '../../protocol/rules/jobs/run.ts'
 import { unreturnedOf, type Unreturned } from '../../protocol/rules/jobs/unreturned.ts'
 import { get } from '../loop/tables.ts'
@@ -88,6 +89,9 @@ export async function collectTask(
         streams: true,
         attributes: tranche.restarts !== undefined,
         seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
+        ...(document.roots && { seenAt: document.seen_at, roots: document.roots }),
+        omitsUnchangedRoots:
+          document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
         inputs: () => inputsOf(parts, work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.

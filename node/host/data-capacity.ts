@@ -7,6 +7,7 @@ import { containerPrograms } from '../../protocol/rules/jobs/container-program.t
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Config } from '../config/config.ts'
 import { probeImages, type ImageSupport } from '../data/image-support.ts'
+import { canUnpackLayers } from '../data/layer.ts'
 import { findProgram } from '../data/unpack-sandbox.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
@@ -28,6 +29,8 @@ export interface DataObserver {
 type Scheduler = Pick<Driver, 'kind' | 'abilities'>
 type Programs = NonNullable<DataCapacity['programs']>
 
+type Probed = readonly [images: ImageSupport, programs: Programs, hasRoots: boolean]
+
 const timeoutMs = 10_000
 
 /** `driver` must have been started, because its sandbox decides what tasks can run. */
@@ -38,10 +41,10 @@ export function openDataObserver(
   /** The real path of the volume, outside of which pods can read nothing. */
   podVolume?: string,
 ): DataObserver {
-  const probes = new WeakMap<Config, Promise<readonly [ImageSupport, Programs]>>()
+  const probes = new WeakMap<Config, Promise<Probed>>()
   const checkDirectory = directoryChecker(podVolume)
   const hasPods = driver.kind === 'kubernetes'
-  const probed = (config: Config): Promise<readonly [ImageSupport, Programs]> => {
+  const probed = (config: Config): Promise<Probed> => {
     const site = { isEmbedded: driver.kind === 'embedded', hasBubblewrap: driver.abilities.seenAt }
     const probe =
       probes.get(config) ??
@@ -49,6 +52,8 @@ export function openDataObserver(
         probeImages({ ...site, hasPods, images: config.data.images }),
         // Apptainer does not start inside the sandbox of the embedded executor or in a pod.
         hasPods || (site.isEmbedded && site.hasBubblewrap) ? [] : findContainerPrograms(),
+        // A pod has none of the system software that a user's environment builds on.
+        site.hasBubblewrap && !hasPods && canUnpackLayers(),
       ])
     probes.set(config, probe)
     return probe
@@ -57,7 +62,7 @@ export function openDataObserver(
     images: async () => (await probed(current.config))[0],
     async capacity({ bytesMax, diskBytes, keptSinceEpochMs }) {
       const { config } = current
-      const [support, programs] = await probed(config)
+      const [support, programs, hasRoots] = await probed(config)
       const checked = await Promise.all(
         [...config.data.datasets].map(async ([name, { path }]) => {
           const error = await checkDirectory(path)
@@ -80,6 +85,7 @@ export function openDataObserver(
         ...(keptSinceEpochMs !== undefined && { keptSinceEpochMs }),
         images: support.runtime === 'bubblewrap' ? 'cpu' : support.runtime ? 'gpu' : 'none',
         ...(support.runtime === 'kubelet' && { pullsImages: true }),
+        ...(hasRoots && { hasRoots }),
         missingDatasets: missing.map(({ name }) => name),
         programs,
         problems: [

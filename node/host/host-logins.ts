@@ -49,3 +49,7 @@ export async function hostLogin(
   cache.set(name, { atMs, login })
   return { login: await login, isSandboxed }
 }
+
+export function forgetLogin(driver: Driver, { name }: LocalAccount): void {
+  caches.get(driver)?.delete(name)
+}

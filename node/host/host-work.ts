@@ -9,6 +9,8 @@ import type { HostContract, HostTranche } from '../../protocol/machine/model/hos
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
+import { requiredCpuFeatures } from '../../protocol/rules/jobs/platform/cpu-features.ts'
+import { platformOf } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Inbox } from '../attachments/inbox.ts'
 import type { Outbox } from '../attachments/outbox.ts'
@@ -19,11 +21,13 @@ import type { Driver, LocalAccount, Resources, Submission } from '../scheduler/d
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { EarlyCopies } from '../staging/early-copies.ts'
+import type { JobsSpace } from '../staging/jobs-space.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { requireAccess } from './account-check.ts'
+import type { PoolKeeper } from './accounts/pool-keeper.ts'
 import { refusedCommands } from './children/task-commands.ts'
 import type { TaskSubmission } from './children/task-submission.ts'
 import { DataDirectory, type Mounts } from './data/data-directory.ts'
@@ -52,7 +56,11 @@ export interface HostParts {
   readonly inbox: Inbox
   readonly outbox: Outbox
   readonly workspace: Workspace
+  readonly jobsSpace: JobsSpace
+  /** Requests a poll of the capacity. */
+  readonly refreshCapacity: () => void
   readonly data: HostData
+  readonly pool: Pick<PoolKeeper, 'prepare' | 'assignedEpochMs' | 'inspectSoon'>
   readonly taskSubmission: Pick<TaskSubmission, 'program' | 'tokenFor'>
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
@@ -120,8 +128,15 @@ export async function stageTranche(
     }
     const code = error instanceof Failure ? codeOf(error) : ''
     parts.logger.warn('staging failed', { tranche: id, code, error: detail })
-    const isPermanent = permanent.has(code)
-    parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, permanent: isPermanent, detail })
+    const failed = { kind: 'trancheStagingFailed', tranche: id } as const
+    const { fault } = await parts.jobsSpace.checkWriting()
+    if (signal.aborted) return
+    if (fault === undefined) {
+      return parts.loop.push({ ...failed, permanent: permanent.has(code), detail })
+    }
+    // [RUN-9] With this prefix the tasks keep their attempts. The site stops bidding for them.
+    parts.refreshCapacity()
+    parts.loop.push({ ...failed, permanent: true, detail: `full: ${fault}` })
   }
 }
 
@@ -134,6 +149,7 @@ async function prepareTasks(
   const { site, workspace } = parts
   const { id, tasks } = work.tranche
   const account = await accountOf(work, signal)
+  if (work.contract.account) await parts.pool.prepare(work.contract.account, signal)
   // The first job of an account runs a login shell, which overlaps with the transfer.
   void hostLogin(parts, account)
   const isBatchHost = isBatch(parts.driver)
@@ -148,7 +164,7 @@ async function prepareTasks(
     const plan = { ...work, ...inputs, site, account, environment, isBatchHost, copies, token }
     await createTaskDirectories(parts, plan, signal)
   } finally {
-    await copies.remove()
+    if (hasInputs(work)) await copies.remove()
   }
   if (account && isBatchHost && !usesSudo()) {
     await requireAccess(account, workspace.directory(id, tasks[0]![0]), signal)
@@ -158,6 +174,11 @@ async function prepareTasks(
 
 export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
   return tranche.inputs?.tree ?? parseHash(document.inputs)
+}
+
+/** Without inputs, staging creates only the task directories. */
+function hasInputs(work: Work): boolean {
+  return (inputTreeOf(work) ?? work.document.data ?? work.document.roots) !== undefined
 }
 
 async function fetchInputs(
@@ -181,7 +202,7 @@ export function dataDirectoryOf(
   { data }: HostParts,
   { tranche, document }: Work,
 ): DataDirectory | undefined {
-  return document.data || tranche.inputs
+  return document.data || document.roots || tranche.inputs
     ? new DataDirectory(data.jobsDirectory, tranche)
     : undefined
 }
@@ -254,6 +275,7 @@ export async function submitTranche(
       user: document.user,
       project: document.project ?? '',
     })
+    const assignedEpochMs = account && (await parts.pool.assignedEpochMs(account))
     const submission: Submission = {
       tag: id,
       ...(chargeAccount !== undefined && { chargeAccount }),
@@ -269,12 +291,15 @@ export async function submitTranche(
         memoryBytesPerTask: contract.memoryMib * 2 ** 20,
         walltimeSeconds: contract.walltimeSeconds,
         ...optionalResources(document),
+        ...(tranche.home === parts.site && selectedNodes(document)),
       },
       ...(contract.queue !== undefined && { queue: contract.queue }),
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
       ...(await mountsOf(parts, work)),
       ...(parts.driver.kind === 'federation' && forOtherFederation(work)),
       owner: { user: document.user, home: tranche.home },
+      origin: { job: work.job, project: document.project ?? '' },
+      ...(assignedEpochMs !== undefined && { assignedEpochMs }),
       ...(tranche.home !== parts.site && { guest: true }),
       ...(account && { account }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
@@ -301,7 +326,7 @@ export async function submitTranche(
 }
 
 async function mountsOf(parts: HostParts, work: Work): Promise<Mounts> {
-  const isRequired = work.document.data !== undefined
+  const isRequired = (work.document.data ?? work.document.roots) !== undefined
   const mounts = (await dataDirectoryOf(parts, work)?.readMounts({ isRequired })) ?? {}
   const program = (work.tranche.maySubmit && parts.taskSubmission.program?.readOnly) || []
   return program.length === 0
@@ -309,12 +334,20 @@ async function mountsOf(parts: HostParts, work: Work): Promise<Mounts> {
     : { ...mounts, readOnly: [...(mounts.readOnly ?? []), ...program] }
 }
 
+/** [PLATFORM-6] */
+function selectedNodes({ place, requirements }: JobDocument): Partial<Resources> {
+  const nodeSelectors = place === 'home' ? platformOf(requirements)?.nodeSelectors : undefined
+  return nodeSelectors ? { nodeSelectors } : {}
+}
+
 /** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */
 export function optionalResources(document: JobDocument): Partial<Resources> {
   const { gpus, chunks, licences, requirements } = document
   const processes = processesOf(document)
   const gpuModel = gpus === undefined ? undefined : requiredGpuModel(requirements)
+  const features = requiredCpuFeatures(requirements)
   return {
+    ...(features.length > 0 && { features }),
     ...(processes && { processes }),
     ...(gpuModel !== undefined && { gpuModel }),
     ...(gpus !== undefined && { gpusPerTask: gpus }),
@@ -342,6 +375,7 @@ function variablesOf(
     ...((hasPreface(document) || document.data?.image) && {
       GRIDNODE_HOST_PATH: environment.hostPath,
     }),
+    ...(document.roots && { HOME: document.roots.home }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NAME: document.name,
     GRIDNODE_USER: document.user,
@@ -418,10 +452,9 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
     try {
       await parts.driver.forget(id)
       await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)])
-      await parts.workspace.earlyCopies(id).remove()
-      await parts.store.release(outOwner(id))
-      await parts.store.release(stageOwner(id))
-      await parts.data.release(id)
+      await Promise.all([parts.store.release(outOwner(id)), removeInputs(parts, id)])
+      const account = get(parts.loop.tables, 'hostContracts', tranche.contract)?.account
+      if (account) parts.pool.inspectSoon(account.name)
       return parts.loop.push({ kind: 'trancheRemoved', tranche: id })
     } catch (error) {
       if (tries < removalTries) await clock.sleep(1_000)
@@ -433,4 +466,11 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
       }
     }
   }
+}
+
+async function removeInputs(parts: HostParts, id: TrancheId): Promise<void> {
+  const work = workOf(parts, id)
+  if (work && !hasInputs(work)) return
+  const copies = parts.workspace.earlyCopies(id)
+  await Promise.all([copies.remove(), parts.store.release(stageOwner(id)), parts.data.release(id)])
 }

@@ -9,15 +9,16 @@ import {
   type Manifest,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { withMountPoints } from './data/mount-points.ts'
 
 interface Inputs {
   readonly tranche: Pick<HostTranche, 'restarts'>
-  readonly document: Pick<JobDocument, 'dialect' | 'environment'>
+  readonly document: Pick<JobDocument, 'dialect' | 'environment' | 'seen_at' | 'roots'>
   readonly manifest: Manifest
 }
 
 export function initialFiles(inputs: Inputs, nowEpochMs: number): Manifest {
-  const manifest = withoutLinkCopies(inputs.manifest)
+  const manifest = withMountPoints(withoutLinkCopies(inputs.manifest), inputs.document)
   const files = withTimesUpTo(manifest.files, nowEpochMs * 1_000)
   if (!inputs.tranche.restarts) return { ...manifest, files }
   // A checkpoint contains the streams of earlier runs, which this run appends to or replaces.

@@ -14,7 +14,7 @@ import type { LocalAccount } from '../scheduler/driver.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import type { EarlyCopies } from '../staging/early-copies.ts'
+import { modeOf as inputModeOf, type EarlyCopies } from '../staging/early-copies.ts'
 import { inParallel } from '../staging/parallel.ts'
 import { smallBytes, smallEntries, type SmallFile } from '../staging/small-files.ts'
 import type { Workspace } from '../staging/workspace.ts'
@@ -176,6 +176,7 @@ async function createSmall(
         tasks: batch,
         files,
         directories,
+        directoryModes: manifest.directoryModes,
         ...(account && { account: { uid: account.uid, gid: account.gid } }),
       })),
     )
@@ -192,15 +193,12 @@ async function smallInputs(
   if (entries > smallEntries || sizeOf(manifest) > smallBytes) return undefined
   if (manifest.links?.length) return undefined
   const files: SmallFile[] = []
-  for (const {
-    path,
-    executable,
-    chunks: [hash],
-    modifiedEpochUs,
-  } of manifest.files) {
+  for (const file of manifest.files) {
+    const { path, modifiedEpochUs } = file
+    const [hash] = file.chunks
     const bytes = hash === undefined ? new Uint8Array(0) : await store.read(hash)
     if (!bytes) return undefined
-    files.push({ path, bytes, mode: executable === 1 ? 0o755 : 0o644, modifiedEpochUs })
+    files.push({ path, bytes, mode: inputModeOf(file), modifiedEpochUs })
   }
   return files
 }
@@ -233,12 +231,17 @@ async function createOne(
 function scriptsOf({
   document,
   environment,
+  manifest,
   isBatchHost = false,
   token,
 }: DirectoryPlan): Map<string, string> {
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files = scriptFiles(document.script, environment, { refusesSubmissions })
+  // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
+  if (document.seen_at !== undefined || manifest.files.some(({ path }) => path === '.git/HEAD')) {
+    files.set('.gitignore', '*\n')
+  }
   return token === undefined ? files : files.set(tokenName, `${token}\n`)
 }
 

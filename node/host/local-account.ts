@@ -13,7 +13,7 @@ import { Problem } from '../system/failure.ts'
 
 const timeoutMs = 60_000
 /** Lowest uid of regular user accounts on all common distributions. */
-const userUidMin = 1_000
+export const userUidMin = 1_000
 
 /**
  * @param user the owner's user name at the home site
@@ -24,9 +24,8 @@ export async function localAccount(
   user: string,
   signal: AbortSignal,
 ): Promise<LocalAccount> {
-  const passwd = await run(['getent', 'passwd', name], { timeoutMs, signal })
-  const [found, , uid, gid, , home] = passwd.stdout.split('\n')[0]!.split(':')
-  if (passwd.code !== 0 || found !== name || uid === undefined || home === undefined) {
+  const [found, , uid, gid, , home] = await lookUp('passwd', name, signal)
+  if (found !== name || uid === undefined || home === undefined) {
     throw new Problem(
       'account',
       `account ${name} does not exist at this site; see accounts.map in the configuration`,
@@ -54,7 +53,38 @@ export async function localAccount(
     )
   }
   if (usesSudo()) requireSeparate(account, isPersonal)
+  if (usesSudo() && isPersonal) await requirePrivateGroup(account, signal)
   return account
+}
+
+/** Returns the fields of an entry of the name service, or none if it is missing. */
+export async function lookUp(
+  database: 'passwd' | 'group',
+  key: string,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { code, stdout } = await run(['getent', database, key], { timeoutMs, signal })
+  return code === 0 ? stdout.split('\n')[0]!.split(':') : []
+}
+
+/**
+ * The daemon reads a task's files through the account's primary group, so every member can. A
+ * directory service need not list who has a primary group, so the group must have the user's name.
+ */
+async function requirePrivateGroup(
+  { name, gid }: LocalAccount,
+  signal: AbortSignal,
+): Promise<void> {
+  const [group = String(gid), , , members = ''] = await lookUp('group', String(gid), signal)
+  const allowed = ['', name, userInfo().username]
+  const other = members.split(',').find((member) => !allowed.includes(member))
+  if (group === name && other === undefined) return
+  throw new Problem(
+    'account',
+    `${other ?? 'other users'} could read the job files of ${name} through its primary group ` +
+      `${group}; give the account a private group of the same name, map the user to the pool, or ` +
+      'run the daemon as root',
+  )
 }
 
 /**

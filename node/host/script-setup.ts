@@ -68,11 +68,15 @@ export function isBareCommand(document: JobDocument, environment: TaskEnvironmen
 function setupLines(environment: TaskEnvironment): string[] {
   return [
     ...variableLines(environment),
+    ...(environment.hasRoots ? [whoamiSetup] : []),
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
     ...(environment.variables.has('MODULESHOME') ? [zshLine] : []),
     ...moduleLines(environment),
   ]
 }
+
+/** Scripts build paths such as `/scratch/$(whoami)`, which must not name the job account. */
+const whoamiSetup = `printf '#!/bin/sh\\necho "$USER"\\n' >.gridnode/bin/whoami && chmod 700 .gridnode/bin/whoami`
 
 /** An image may lack env(1), so it is used there only for names that a shell cannot set. */
 function execLines({ special, hasImage }: TaskEnvironment): string[] {

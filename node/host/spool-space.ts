@@ -5,12 +5,25 @@ import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { get } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { freeBytesMinDefault } from '../staging/workspace.ts'
+import { freeBytesMinDefault } from '../staging/disk-reserve.ts'
 import { clock } from '../system/clock.ts'
+import { messageOf } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
 
 /** How long an unowned chunk is retained, for example between its upload and the submission. */
 export const chunkGraceMs = 10 * 60_000
 const collectEveryMs = 60_000
+/** An archived job is read synchronously. At this rate a million owners take under three days. */
+const ownersPerCheck = 250
+/** Small chunks hardly count toward the size of the spool, but each adds to the database. */
+const unownedChunksMax = 500_000
+const tablesByOwnerKind: ReadonlyMap<string, 'jobs' | 'hostTranches'> = new Map([
+  ['job', 'jobs'],
+  ['result', 'jobs'],
+  ['checkpoint', 'jobs'],
+  ['stage', 'hostTranches'],
+  ['out', 'hostTranches'],
+])
 
 export interface SpoolSpace {
   /** Returns the space available for new files, given the spool limit and the free disk space. */
@@ -51,19 +64,51 @@ export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
   }
 }
 
-/** Releases the chunks of jobs and tranches that have no record, which a crash may leave behind. */
-export async function releaseOrphans(tables: Tables, chunks: ChunkStore): Promise<void> {
-  for (const owner of await chunks.owners()) {
-    const [kind, id = ''] = owner.split('-')
-    const job = get(tables, 'jobs', id)
-    const isNeeded =
-      kind === 'job'
-        ? job !== undefined && job.state.kind !== 'ended'
-        : kind === 'result' || kind === 'checkpoint'
-          ? job !== undefined
-          : kind === 'stage' || kind === 'out'
-            ? get(tables, 'hostTranches', id) !== undefined
-            : true
-    if (!isNeeded) await chunks.release(owner)
+/** Releases orphans and removes the chunks of purged jobs, now and every minute. */
+export function maintainSpool(
+  tables: Tables,
+  chunks: ChunkStore,
+  logger: Pick<Logger, 'warn'>,
+): { stop(): Promise<void> } {
+  const stopping = new AbortController()
+  let running: Promise<void> | undefined
+  const run = (): void => {
+    running ??= releaseOrphans(tables, chunks)
+      .then(() => chunks.trim(unownedChunksMax, stopping.signal))
+      .catch((error: unknown) => logger.warn('cannot clean the spool', { error: messageOf(error) }))
+      .finally(() => (running = undefined))
+  }
+  const timer = clock.every(collectEveryMs, run)
+  run()
+  return {
+    async stop() {
+      timer.stop()
+      stopping.abort()
+      await running
+    },
+  }
+}
+
+/**
+ * Releases the chunks of jobs and tranches that have no record, and purged results, which a crash or
+ * a restore may leave behind. Each call checks the next few owners.
+ */
+export async function releaseOrphans(
+  tables: Tables,
+  chunks: ChunkStore,
+  nowEpochMs = clock.now(),
+): Promise<void> {
+  for (const owner of await chunks.owners(ownersPerCheck)) {
+    const [kind = '', id = ''] = owner.split('-')
+    const table = tablesByOwnerKind.get(kind)
+    if (kind === 'result' && get(tables, 'jobs', id)?.isPurged)
+      await chunks.release(owner, { discard: true })
+    if (!table || get(tables, table, id)) continue
+    await chunks.release(owner, {
+      discard: table === 'jobs',
+      // A submission retains its inputs before the job has a record.
+      onlyIf: (retainedEpochMs) =>
+        nowEpochMs - retainedEpochMs >= chunkGraceMs && !get(tables, table, id),
+    })
   }
 }

@@ -8,7 +8,12 @@
 import { chmod, chown, lstat, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../protocol/base/ids.ts'
-import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  directoryModeOf,
+  epochUsOf,
+  fileModeOf,
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import { reservedName, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
@@ -20,14 +25,37 @@ import { temporaryName } from '../system/generation.ts'
 const timeoutMs = 6 * 3_600_000
 const batchSize = 256
 
+/** Lists entries as they were before the daemon got access: mode, change time and path. */
+const originalsName = 'modes'
+const originalsBytesMax = 64 * 1024 * 1024
+/** A redirection would wait for a reader if the task has put a FIFO there. */
+const appendOriginals = `{
+  dd of="$1/${reservedName}/${originalsName}" bs=64k oflag=append,nofollow,nonblock conv=notrunc \\
+    status=none || cat >/dev/null
+}`
 /**
  * A task may have removed the group permissions of files, or assigned them to another of its
- * groups.
+ * groups. Only such files are changed, because a change also sets the time that orders the results.
  */
-const shareTree =
-  'chmod -R u+rX,g+rX -- "$@"; find "$@" ! -gid "$(id -g)" ' + '-exec chgrp -h "$(id -g)" {} +; :'
-const sharePaths = 'for path; do [ ! -h "$path" ] && chmod g+rX -- "$path" || break; done; :'
-const replaceFile = 'umask 027 && printf %s "$2" >"$3" && mv -fT -- "$3" "$1"'
+const shareTree = `chmod u+rx,g+rx -- "$1" && cd -- "$1" || exit 0
+group=$(id -g)
+closed='( ! -perm -440 -o -type d ! -perm -110 )'
+chmod -R u+rwX,g+rX ${reservedName}
+find . -path ./${reservedName} -prune -o ! -type l \\( $closed -o ! -gid "$group" \\) \\
+  -printf '%m %C@ %P\\0' -type d ! -perm -500 -exec chmod u+rx {} \\; | ${appendOriginals}
+find . ! -type l $closed -exec chmod u+rX,g+rX {} +
+find . ! -gid "$group" -exec chgrp -h "$group" {} +; :`
+const sharePaths = `top=$1
+for path; do
+  [ ! -h "$path" ] && [ -e "$path" ] || break
+  find "$path" -maxdepth 0 ! -perm -040 -printf '%m 0 ' -exec printf '%s\\0' "\${path#"$top"/}" \\;
+  find "$path" -maxdepth 0 \\( ! -perm -040 -o -type d ! -perm -010 \\) -exec chmod g+rX {} +
+done | ${appendOriginals}; :`
+/** The modes of the inputs are preserved. The task's directory keeps other accounts out. */
+const extractTasks = `cd -- "$1" && shift && tar -xpf - && chmod 750 -- "$@" &&
+for task; do set -- "$@" "$task/${reservedName}"; shift; done && chmod -R g+rX,o= -- "$@"`
+const replaceFile = `umask 027 && rm -f -- "$3" &&
+printf %s "$2" | dd of="$3" conv=excl status=none && mv -fT -- "$3" "$1"`
 const empty =
   'chmod -R u+rwX -- "$@"; chmod 750 -- "$@" && chgrp "$(id -g)" -- "$@" && ' +
   'find "$@" -mindepth 1 -delete'
@@ -53,8 +81,9 @@ export function withJobAccounts(workspace: Workspace): Workspace {
   return {
     ...workspace,
     async collect(directory, patterns, options) {
-      await asOwner(directory, shareTree, [directory])
-      return workspace.collect(directory, patterns, options)
+      await asOwner(directory, shareTree, [directory], options.signal)
+      const restore = options.attributes ? await readOriginals(workspace, directory) : undefined
+      return workspace.collect(directory, patterns, { ...options, restore })
     },
     async marker(directory, names) {
       await asOwner(directory, sharePaths, [directory, join(directory, reservedName)])
@@ -124,7 +153,7 @@ export async function copyAsAccount(
   await chown(to, -1, account.gid)
   await chmod(to, 0o770)
   try {
-    const script = `tar -C "$0" --format=posix --mode=g+rX -cf - ${tasks.join(' ')} | "$@"`
+    const script = `tar -C "$0" --format=posix -cf - ${tasks.join(' ')} | "$@"`
     const copied = await run(
       [
         'bash',
@@ -134,11 +163,12 @@ export async function copyAsAccount(
         script,
         from,
         ...sudoArguments(account.uid),
-        'tar',
-        '-C',
+        'sh',
+        '-c',
+        extractTasks,
+        'sh',
         to,
-        '-xf',
-        '-',
+        ...tasks.map(String),
       ],
       { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
     )
@@ -149,17 +179,64 @@ export async function copyAsAccount(
   await workspace.removeTasks(preparedName(tranche), tasks)
 }
 
+/** Returns a function that undoes the effect of sharing on a manifest, if there was any. */
+async function readOriginals(
+  workspace: Workspace,
+  directory: string,
+): Promise<((manifest: Manifest) => Manifest) | undefined> {
+  const pieces: Uint8Array[] = []
+  for (let offset = 0, size = 1; offset < Math.min(size, originalsBytesMax);) {
+    const range = { offset, bytesMax: originalsBytesMax }
+    // The task may have replaced the list.
+    const read = await workspace.peek(directory, originalsName, range).catch(() => undefined)
+    if (!read?.bytes.length) break
+    pieces.push(read.bytes)
+    ;[offset, size] = [read.offset, read.sizeBytes]
+  }
+  const originals = new Map<string, { readonly mode: number; readonly changedEpochMs: number }>()
+  for (const entry of Buffer.concat(pieces).toString().split('\0')) {
+    const [, mode, seconds, path] = /^([0-7]{1,4}) (\d+(?:\.\d+)?) (.+)$/s.exec(entry) ?? []
+    if (!path) continue
+    originals.set(path, { mode: Number.parseInt(mode!, 8), changedEpochMs: Number(seconds) * 1e3 })
+  }
+  if (originals.size === 0) return undefined
+  // An entry is outdated if the task has since changed bits that sharing does not set.
+  const originalOf = ({ path, mode = 0 }: { readonly path: string; readonly mode?: number }) => {
+    const original = originals.get(path)
+    return original && ((original.mode ^ mode) & 0o027) === 0 ? original : undefined
+  }
+  return (manifest) => ({
+    ...manifest,
+    files: manifest.files.map((file) => {
+      const original = file.mode === undefined ? undefined : originalOf(file)
+      if (!original) return file
+      const changedEpochUs = Math.max(epochUsOf(original.changedEpochMs), file.modifiedEpochUs ?? 0)
+      return { ...file, mode: fileModeOf(original.mode), changedEpochUs }
+    }),
+    directoryModes: (manifest.directoryModes ?? []).map((one) => ({
+      path: one.path,
+      mode: directoryModeOf((originalOf(one) ?? one).mode),
+    })),
+  })
+}
+
 /** Returns the uid that owns the directory, or undefined if it is missing or the daemon's own. */
 async function jobAccountOf(directory: string): Promise<number | undefined> {
   const stats = await lstat(directory).catch(() => undefined)
   return stats?.isDirectory() && stats.uid !== process.getuid?.() ? stats.uid : undefined
 }
 
-async function asOwner(directory: string, script: string, paths: readonly string[]): Promise<void> {
+async function asOwner(
+  directory: string,
+  script: string,
+  paths: readonly string[],
+  signal?: AbortSignal,
+): Promise<void> {
   const uid = await jobAccountOf(directory)
   if (uid === undefined) return
   const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths], {
     timeoutMs,
+    signal,
     env: ownEnvironment(),
     cwd: '/',
   })

@@ -35,6 +35,7 @@ import {
 import { serveSession } from './sessions/streamed.ts'
 
 export interface TaskAccessParts {
+  readonly site: SiteName
   readonly loop: Loop
   readonly workspace: Workspace
   readonly driver: SessionDriver
@@ -98,8 +99,8 @@ interface Session {
 
 type TaskResponse = Readonly<Record<string, string | number>>
 
-export function openTaskAccess({ loop, workspace, driver }: TaskAccessParts): TaskAccess {
-  const sessions = openSessions({ loop, driver })
+export function openTaskAccess({ site, loop, workspace, driver }: TaskAccessParts): TaskAccess {
+  const sessions = openSessions({ site, loop, driver })
   const polled = new Map<string, Session>()
 
   const exec = async (request: SessionRequest, offset: number): Promise<TaskResponse> => {

@@ -7,6 +7,7 @@
 import { posix } from 'node:path'
 import { decodeVariables, isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { isInside, rootPaths } from '../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
 
 export interface TaskHost {
@@ -36,12 +37,14 @@ export interface TaskEnvironment {
   readonly mayLackHome?: true
   /** The task runs in an image, which has none of the host's programs. */
   readonly hasImage?: true
+  /** The task sees the submitter's home directory, so it also has the submitter's name. */
+  readonly hasRoots?: true
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
   readonly submitCommands?: SubmitCommands | undefined
 }
 
-type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at' | 'data'>
+type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at' | 'data' | 'roots'>
 
 const allocationNames = new RegExp(
   '^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
@@ -59,6 +62,8 @@ const installationNames = new RegExp(
     'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
     'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$',
 )
+/** The state of conda in a shell, which applies if the job has that conda or its environment. */
+const condaNames = /^(_?CONDA_.*|_CE_.*|MAMBA_.*|BASH_FUNC_(_*conda.*|_*mamba.*)(%%|\(\)))$/
 const searchPathNames = new RegExp(
   '^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
     'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
@@ -105,6 +110,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     scratch,
     modules: merged.modules,
     ...(hasImage && { hasImage }),
+    ...(job.roots && { hasRoots: true }),
   }
 }
 
@@ -147,6 +153,9 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
   const values = new Map(login)
   const fallbacks = new Map<string, string[]>()
   let ownPath: string[] = []
+  const hasConda = ['CONDA_PREFIX', 'CONDA_EXE', 'MAMBA_EXE'].some((name) =>
+    isInLayer(job, inherited.get(name) ?? ''),
+  )
   for (const [name, value] of inherited) {
     if (searchPathNames.test(name)) {
       const entries = value.split(':').filter((entry) => entry !== '')
@@ -157,6 +166,7 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
       if (others.length > 0) fallbacks.set(name, others)
       if (name === 'PATH') ownPath = own
     } else if (leadsToJob(job, name, value) || preferenceNames.test(name)) values.set(name, value)
+    else if (hasConda && condaNames.test(name)) values.set(name, value)
     else if (!isSiteVariable(name) && !login.has(name)) values.set(name, value)
   }
   const loaded = (variables: ReadonlyMap<string, string>): string[] =>
@@ -170,8 +180,14 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
   return { values, fallbacks, ownPath, modules }
 }
 
-function isInJob({ seen_at: seenAt }: Job, path: string): boolean {
-  return seenAt !== undefined && `${posix.normalize(path)}/`.startsWith(`${seenAt}/`)
+function isInJob({ seen_at: seenAt, roots }: Job, path: string): boolean {
+  const seen = [...(seenAt === undefined ? [] : [seenAt]), ...(roots ? rootPaths(roots) : [])]
+  return seen.some((one) => isInside(posix.normalize(path), one))
+}
+
+/** A path that is in no root may lead into a layer through a link. */
+function isInLayer({ roots }: Job, path: string): boolean {
+  return [...(roots?.layers ?? []), ...(roots?.links ?? [])].some((one) => isInside(path, one.path))
 }
 
 /**
@@ -180,6 +196,10 @@ function isInJob({ seen_at: seenAt }: Job, path: string): boolean {
  */
 function leadsToJob(job: Job, name: string, value: string): boolean {
   if (moduleNames.test(name)) return false
+  // The home directory is a root even if the software that a variable refers to is not sent.
+  if (job.roots && installationNames.test(name) && !isInside(value, job.seen_at!)) {
+    return isInLayer(job, value)
+  }
   if (isInJob(job, value)) return true
   if (!value.startsWith('/') || !job.seen_at?.startsWith(`${value}/`)) return false
   const [next] = job.seen_at.slice(value.length + 1).split('/')

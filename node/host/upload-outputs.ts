@@ -102,7 +102,11 @@ async function keepInCache(
   const source = uploadedSource({ ...target, isArray: isArrayJob(document) }, task, uploaded)
   try {
     await adoptFile(data.cache, {
-      name: sourceCacheName(source, { ownerKey: document.key, from: data.config().from }),
+      name: sourceCacheName(source, {
+        ownerKey: document.key,
+        nonce: document.nonce,
+        from: data.config().from,
+      }),
       sizeBytes,
       sha256,
       open: () => readRange(file, { offset: 0, sizeBytes }),

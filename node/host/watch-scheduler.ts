@@ -26,9 +26,11 @@ import type {
   TaskStatus,
 } from '../scheduler/driver.ts'
 import { largestTasks } from '../scheduler/largest.ts'
+import type { JobsSpace, JobsSpaceState } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import type { PlatformWatch } from './platform/watch-platform.ts'
 
 export interface WatchOptions extends Polling {
   readonly driver: Driver
@@ -39,13 +41,17 @@ export interface WatchOptions extends Polling {
   /** [CHILD-1] Whether tasks have a `gridnode` that reaches this site. */
   readonly allowsChildren?: boolean
   spoolBytesFree(): Promise<number>
+  readonly jobsSpace?: Pick<JobsSpace, 'check'>
   /** Without it, the site accepts no jobs that have a data list. */
   dataCapacity?(): Promise<DataCapacity>
+  readonly platform?: Pick<PlatformWatch, 'read'>
 }
 
 export interface Watch {
   /** Polls immediately, or after the poll in progress. */
   poll(): void
+  /** Like `poll`, but within the duty cycle, for events that come with every job. */
+  pollWhenRested(): void
   stop(): Promise<void>
 }
 
@@ -83,10 +89,13 @@ function extendedCapacity(
     licences: abilities.licences,
     seen_at: abilities.seenAt,
     children: allowsChildren,
+
     // These depend on the site's configuration, not on the scheduler.
     accounts: false,
     data: false,
     image: false,
+    roots: false,
+
     rentals: false,
     interruptible: false,
   }
@@ -130,6 +139,31 @@ function limitAttributes(isolation: Isolation): CapacityMore['attributes'] {
       value !== undefined && Number.isSafeInteger(value) ? [{ name, value }] : [],
     ),
   ]
+}
+
+function limitedBy(jobs: JobsSpaceState | undefined, record: CapacityRecord): CapacityRecord {
+  if (!jobs) return record
+  const limited = { ...record, spoolBytesFree: Math.min(record.spoolBytesFree, jobs.bytesFree) }
+  if (jobs.fault === undefined) return limited
+  const reasons = [clip(jobs.fault, reasonBytesMax), ...(record.reasons ?? [])]
+  return { ...withNothingFree(limited), reasons: reasons.slice(0, reasonsMax) }
+}
+
+/** Homes retry their waiting jobs when the site offers free cores again. */
+function withNothingFree(record: CapacityRecord): CapacityRecord {
+  const { more, queues } = record
+  return {
+    ...record,
+    coresFree: 0,
+    ...(more && { more: { ...more, gpusFree: 0 } }),
+    ...(queues && { queues: queues.map((one) => ({ ...one, coresFree: 0, gpusFree: 0 })) }),
+  }
+}
+
+/** A module list is large, and its digest represents it. */
+function comparable(capacity: CapacityRecord): string {
+  const platform = { ...capacity.platform, modules: capacity.platform?.modules?.digest }
+  return JSON.stringify({ ...capacity, platform, observedEpochMs: 0 })
 }
 
 function describeMissingQueue({ name, capacity }: NamedQueue): string {
@@ -206,9 +240,13 @@ export function watchScheduler(options: WatchOptions): Watch {
         if (changed.length > 0) loop.push({ kind: 'tasksObserved', tasks: changed })
       }
       if (capacity) {
-        const record = capacityRecord(capacity, await options.spoolBytesFree())
+        const record = limitedBy(
+          await options.jobsSpace?.check(),
+          capacityRecord(capacity, await options.spoolBytesFree()),
+        )
         const data = await options.dataCapacity?.()
-        pushCapacity({ ...record, ...(data && { data }) })
+        const platform = await options.platform?.read(capacity.nodeFeatures ?? [])
+        pushCapacity({ ...record, ...(data && { data }), ...(platform && { platform }) })
         capacityReadMs = requestedMs
       }
       if (failing) logger.info('the scheduler is responding again')
@@ -217,7 +255,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       if (stopping.signal.aborted) return
       if (!failing) logger.warn('the scheduler is not responding', { error: messageOf(error) })
       failing = true
-      if (last?.reachable) pushCapacity({ ...last, reachable: false })
+      if (last?.reachable) pushCapacity({ ...withNothingFree(last), reachable: false })
     }
   }
 
@@ -310,10 +348,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     if (reported.length > 0 && reasons.length === 0) {
       logger.info('all configured scheduler resources are available again')
     }
-    const same =
-      last &&
-      JSON.stringify({ ...last, observedEpochMs: 0 }) ===
-        JSON.stringify({ ...capacity, observedEpochMs: 0 })
+    const same = last && comparable(last) === comparable(capacity)
     last = capacity
     if (!same) loop.push({ kind: 'capacityObserved', capacity })
   }
@@ -373,6 +408,11 @@ export function watchScheduler(options: WatchOptions): Watch {
     poll() {
       noteActivity()
       poll()
+    },
+    pollWhenRested() {
+      noteActivity()
+      if (polling || isUrged || clock.now() >= restUntilMs) poll()
+      else schedule(soonMs())
     },
     async stop() {
       stopping.abort(new Error('the daemon is stopping'))

@@ -21,8 +21,6 @@ export interface Admitted {
   readonly loginRefusal?: ApiRefusal
   /** The client's IP address, if it is known. */
   readonly address?: string
-  /** Calls `onEnd` when the caller's key is revoked or expires, until the result is disposed. */
-  watchKey?(onEnd: () => void): Disposable
 }
 
 export interface Gate {
@@ -31,11 +29,20 @@ export interface Gate {
   /** Whether anonymous clients can connect. They may then use at most half of the connections. */
   readonly isPublic: boolean
   admit(request: IncomingMessage): Outcome<Admitted | PageFile, ApiRefusal>
+  /**
+   * Calls `onEnded` when the key of an admitted caller is revoked, expires or loses its role, until
+   * the result is disposed. Returns undefined for a caller without a key.
+   */
+  watch(caller: Caller, onEnded: () => void): Disposable | undefined
 }
 
 /** Returns the gate of a Unix socket, whose file mode restricts who can connect. */
-export function socketGate({ isAdmin }: { readonly isAdmin: boolean }): Gate {
+export function socketGate({
+  isAdmin,
+  watch,
+}: { readonly isAdmin: boolean } & Pick<Gate, 'watch'>): Gate {
   return {
+    watch,
     headers: {},
     isPublic: false,
     admit({ method = '', url = '', headers }) {

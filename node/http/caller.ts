@@ -30,7 +30,7 @@ export interface SocketCaller {
   readonly via: 'socket'
   /** Whether only the daemon's own account can open this socket. */
   readonly isAdmin: boolean
-  /** The unverified user name that the client sent. Only the admin log uses it. */
+  /** The unverified user name that the client sent. Only the admin log and shares use it. */
   readonly claimedName: string
   /** The unverified header `x-gridnode-caller`, and the method and URL that it must cover. */
   readonly signed?: { readonly header: string; readonly target: string }

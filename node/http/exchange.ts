@@ -1,9 +1,9 @@
 // Reads request bodies and writes responses and error responses.
 //
-// Invariants: a body never exceeds its limit, and all bodies share one memory budget. A stream is
-// written only as fast as the client reads, and its source is closed when the client disconnects.
-// If the source fails, the connection is closed without a proper ending, so a client cannot mistake
-// a partial response for a complete one.
+// Invariants: a body never exceeds its limit, and all bodies share one memory budget, of which one
+// user cannot take everything. A stream is written only as fast as the client reads, and its source
+// is closed when the client disconnects. If the source fails, the connection is closed without a
+// proper ending, so a client cannot mistake a partial response for a complete one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
@@ -17,6 +17,8 @@ import { apiStatus, type ApiReason, type ApiRefusal } from './refusal.ts'
 /** Bytes still available for the bodies that are being read. */
 export interface BodyBudget {
   bytesLeft: number
+  /** The bytes in use, for the users who have any. */
+  readonly bytesByUser: Map<string, number>
 }
 
 function errorText(refusal: ApiRefusal): string {
@@ -28,18 +30,26 @@ function errorText(refusal: ApiRefusal): string {
  * Reads a body. Returns `too_large`, or `busy` if the budget is exhausted. @throws if the client
  * disconnects
  *
+ * @param user undefined if only the total is limited
  * @param into a buffer of at least the stated length
  */
 export async function readBody(
   request: IncomingMessage,
   bytesMax: number,
-  budget: BodyBudget,
+  { budget, user }: { readonly budget: BodyBudget; readonly user: string | undefined },
   into?: Buffer,
 ): Promise<Outcome<Uint8Array, ApiRefusal>> {
   const stated = Number(request.headers['content-length'] ?? 0)
   if (stated > bytesMax) return tooLarge(bytesMax, `${stated}`)
   const chunks: Buffer[] = []
   let bytes = 0
+  const own = (): number => (user === undefined ? 0 : (budget.bytesByUser.get(user) ?? 0))
+  const take = (count: number): void => {
+    budget.bytesLeft -= count
+    if (user === undefined) return
+    if (own() + count === 0) budget.bytesByUser.delete(user)
+    else budget.bytesByUser.set(user, own() + count)
+  }
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
@@ -47,7 +57,11 @@ export async function readBody(
       if (piece.length > budget.bytesLeft) {
         return refuse({ reason: 'busy', detail: 'too many requests are in progress; try again' })
       }
-      budget.bytesLeft -= piece.length
+      if (user !== undefined && own() + piece.length > budget.bytesLeft - piece.length) {
+        const detail = 'too many of your uploads are in progress; try again'
+        return refuse({ reason: 'busy', detail })
+      }
+      take(piece.length)
       const offset = bytes
       bytes += piece.length
       if (into) movePiece(piece, into, offset)
@@ -56,7 +70,7 @@ export async function readBody(
     if (into) return ok(into.subarray(0, bytes))
     return ok(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes))
   } finally {
-    budget.bytesLeft += bytes
+    take(-bytes)
   }
 }
 
@@ -73,6 +87,7 @@ export function writeRefusal(response: ServerResponse, refusal: ApiRefusal): voi
   response.writeHead(apiStatus[refusal.reason], {
     'content-type': 'application/json',
     'content-length': body.length,
+    ...(apiStatus[refusal.reason] === 401 && { 'www-authenticate': 'Bearer realm="gridnode"' }),
   })
   response.end(body)
 }

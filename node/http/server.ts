@@ -9,13 +9,14 @@ import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { sourceOf } from '../system/address-source.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Admitted, Gate } from './authentication.ts'
 import { borrowBodyBuffer } from './body-buffers.ts'
-import { authorize, callerName } from './caller.ts'
+import { authorize, callerName, viewerOf, type Caller } from './caller.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   isStream,
@@ -29,6 +30,7 @@ import {
 import { listen, listenAt, removeSocket } from './listen.ts'
 import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
 import { checkQuery, findEndpoint, shorten, split } from './routing.ts'
+import { openShares, type Shares } from './shares.ts'
 import { boundUnauthenticated, type Unauthenticated } from './unauthenticated.ts'
 import { isHandshake, isUpgrade, openUpgrades, type Upgrades } from './upgrade.ts'
 
@@ -37,6 +39,7 @@ export const socketName = 'node.sock'
 export const adminSocketName = 'admin.sock'
 
 export interface ApiBounds {
+  /** Also limits the requests in progress, of which a user gets half of what the others leave. */
   readonly connectionsMax: number
   /** WebSockets, which do not count toward `connectionsMax`. */
   readonly upgradesMax: number
@@ -51,6 +54,7 @@ export interface ApiBounds {
   readonly responseMs: number
   /** Interval at which these time limits are checked. */
   readonly checkMs: number
+  /** Memory for the bodies that are being read. A user gets half of what the others leave. */
   readonly bodyBytesTotal: number
   /**
    * Bytes of a rejected body that are read and discarded, so that the client can receive the error.
@@ -77,6 +81,13 @@ const apiBounds: ApiBounds = {
 
 /** The value of `wastedBytes` for a client that has not authenticated. */
 const anonymousWastedBytes = 64 * 1024
+
+const keyRevoked = refuse<ApiRefusal>({ reason: 'no_login', detail: 'the key was revoked' })
+
+const tooManyRequests = refuse<ApiRefusal>({
+  reason: 'busy',
+  detail: 'too many of your requests are in progress, such as commands that wait; try again',
+})
 
 /** A Unix socket, a TCP address, or only `accept`. Port 0 selects a free port. */
 type ListenTarget =
@@ -116,6 +127,8 @@ interface Shared<Node = unknown> {
   readonly logger: Logger
   readonly bounds: ApiBounds
   readonly budget: BodyBudget
+  /** Undefined if the caller of `accept` limits the connections of each user. */
+  readonly requests: Shares | undefined
   readonly counters: Counters
   readonly stopping: AbortController
   readonly gate: Gate
@@ -143,12 +156,14 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
     void serveOne(shared, request, response)
   }
+  const isListening = 'socketPath' in options || options.listen !== 'none'
   const shared: Shared<Node> = {
     endpoints: options.endpoints,
     node: options.node,
     logger: options.logger,
     bounds,
-    budget: { bytesLeft: bounds.bodyBytesTotal },
+    budget: { bytesLeft: bounds.bodyBytesTotal, bytesByUser: new Map() },
+    requests: isListening ? openShares(bounds.connectionsMax) : undefined,
     counters: openCounters(),
     stopping: new AbortController(),
     gate: options.gate,
@@ -249,7 +264,9 @@ async function handleRequest(shared: Shared, exchange: Exchange): Reply<void> {
     shared.authenticated.add(request.socket)
     shared.unauthenticated?.markAuthenticated(request.socket)
   }
-  using _ = admitted.value.watchKey?.(() => revoked.abort(new Error('the key is no longer valid')))
+  using _ = shared.gate.watch(admitted.value.caller, () =>
+    revoked.abort(new Error('the key is no longer valid')),
+  )
   return await callEndpoint(shared, exchange, admitted.value)
 }
 
@@ -267,13 +284,18 @@ async function callEndpoint(
   const query = new URLSearchParams(search)
   const invalid = checkQuery(query, endpoint.parameters)
   if (invalid) return refuse(invalid)
+  const share = { budget: shared.budget, user: shareOf(caller) }
+  // Anonymous clients have their own limit, so that they cannot keep users from logging in.
+  const requests = caller.via === 'anonymous' ? undefined : shared.requests
+  using slot = requests?.take(share.user)
+  if (requests && !slot) return tooManyRequests
   const stated = Number(request.headers['content-length'] ?? 0)
   const isWaiting = request.headers.expect === '100-continue'
   if (isWaiting && stated <= endpoint.bodyBytesMax) response.writeContinue()
   using borrowed = borrowBodyBuffer(stated)
-  const body = await readBody(request, endpoint.bodyBytesMax, shared.budget, borrowed?.buffer)
+  const body = await readBody(request, endpoint.bodyBytesMax, share, borrowed?.buffer)
   if (!body.ok) return body
-  if (revoked.signal.aborted) return refuse({ reason: 'no_login', detail: 'the key was revoked' })
+  if (revoked.signal.aborted) return keyRevoked
   const params = endpoint.read({ pathParam, query, body: body.value })
   if (!params.ok) return params
   // Stopping aborts streams, because they may never end. Other requests may finish.
@@ -284,6 +306,8 @@ async function callEndpoint(
     shared.bounds.responseMs,
   )
   if (!result.ok) return result
+  // Other methods have taken effect by now, and may themselves have revoked the key.
+  if (revoked.signal.aborted && request.method === 'GET') return keyRevoked
   borrowed?.recycle() // After a timeout, the handler may still be using the body.
   if (endpoint.log)
     shared.logAction?.(callerName(caller), endpoint.log(params.value, result.value), result.value)
@@ -291,9 +315,11 @@ async function callEndpoint(
   if (streams) shared.counters.add('api_streams_open')
   try {
     if (isUpgrade(result.value)) {
+      slot?.[Symbol.dispose]()
       const onAccepted = (): void => shared.unauthenticated?.markAuthenticated(request.socket)
+      const owner = caller.via === 'anonymous' ? `from ${sourceOf(address)}` : share.user
       return await shared.upgrades
-        .run(response, result.value, { signal, address, onAccepted })
+        .run(response, result.value, { signal, address, share: owner, onAccepted })
         .finally(() => disconnected.abort(new Error('the WebSocket is closed')))
     }
     const { stallMs, quietMs } = shared.bounds
@@ -306,6 +332,15 @@ async function callEndpoint(
     if (streams) shared.counters.add('api_streams_open', -1)
   }
   return ok(undefined)
+}
+
+/**
+ * Anonymous clients count as one user. On a shared socket the name is not verified, so the share
+ * protects against accidents only. The daemon's own account has no share.
+ */
+function shareOf(caller: Caller): string | undefined {
+  if (caller.via !== 'socket') return viewerOf(caller)?.user ?? ''
+  return caller.isAdmin ? undefined : caller.claimedName
 }
 
 /** Waits for the response, or returns `timeout`. @throws if the client disconnects */

@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import { ok } from '../../protocol/base/outcome.ts'
 import { http } from '../system/http.ts'
 import { refused, type Reply } from './refusal.ts'
+import { openShares } from './shares.ts'
 
 /**
  * The result of a WebSocket endpoint. `upgrade` is not called if the handshake fails, so a handler
@@ -22,6 +23,8 @@ export interface Upgrade {
 export interface UpgradeOptions {
   readonly signal: AbortSignal
   readonly address: string
+  /** The user or source, which gets at most half of what the others leave. */
+  readonly share: string | undefined
   onAccepted(): void
 }
 
@@ -54,7 +57,7 @@ export function openUpgrades(
 ): Upgrades {
   /** The bytes that followed the handshake on each connection. */
   const heads = new Map<Socket, Buffer>()
-  let open = 0
+  const shares = openShares(max)
 
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => socket.destroy())
@@ -76,7 +79,7 @@ export function openUpgrades(
 
   return {
     async run(response, result, options) {
-      const { signal, address } = options
+      const { signal, address, share } = options
       const { req: request } = response
       const { socket } = request
       // Loaded on first use, because most daemons never need it.
@@ -89,11 +92,11 @@ export function openUpgrades(
           'Connection'
         return refused('malformed', detail)
       }
-      if (open >= max) return refused('busy', 'too many WebSockets are open; try again later')
+      using slot = shares.take(share)
+      if (!slot) return refused('busy', 'too many WebSockets are open; try again later')
       const closed = new Promise((resolve) => socket.once('close', resolve))
       const destroy = (): void => void socket.destroy()
       response.detachSocket(socket)
-      open += 1
       server.maxConnections += 1
       signal.addEventListener('abort', destroy, { once: true })
       try {
@@ -106,7 +109,6 @@ export function openUpgrades(
         destroy()
         signal.removeEventListener('abort', destroy)
         server.maxConnections -= 1
-        open -= 1
       }
       return ok(undefined)
     },

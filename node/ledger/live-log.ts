@@ -6,6 +6,7 @@
 // decreases. Each size is signed once. Nothing beyond the newest signed head is published. A
 // quarantined daemon signs nothing.
 
+import { readFile, stat } from 'node:fs/promises'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { withSignatureLines } from '../../protocol/base/cosignature.ts'
@@ -23,6 +24,7 @@ import type { Store } from '../store/level.ts'
 import { prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { StoreError } from '../store/store-error.ts'
+import { Failure } from '../system/failure.ts'
 
 export interface LiveLogParts {
   readonly store: Pick<Store, 'get' | 'range'>
@@ -37,7 +39,7 @@ export interface LiveLogParts {
   early?(): boolean
   /** Returns the witnesses' signature lines for the checkpoint with this size and text. */
   cosignatures?(head: { readonly size: number; readonly text: string }): readonly string[]
-  readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
+  readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
 }
 
 /** A head that may be published. */
@@ -76,7 +78,7 @@ export interface LiveLog {
   tile(tile: Tile): Promise<Uint8Array | undefined>
   /**
    * Returns `checkpoint`, `tile/…` or `tile/entries/…`, as named by tlog-tiles. A pruned log also
-   * has `pruned` and `snapshot/<size>`.
+   * has `pruned` and `snapshot/<size>`. Throws a Failure `too-large` for a snapshot over 4 MiB.
    */
   file(path: string): Promise<LogFile | undefined>
   /**
@@ -158,8 +160,15 @@ async function textFile(
   if (below === 0) return undefined
   if (path === prunedName) return `${below}\n`
   const size = Number(path.slice(snapshotsName.length + 1))
-  const text = snapshots?.sizes().includes(size) ? snapshots.read(size) : undefined
-  return text !== undefined && text.length <= textBytesMax ? text : undefined
+  const file = snapshots?.sizes().includes(size) ? snapshots.pathOf(size) : undefined
+  if (file === undefined) return undefined
+  if ((await stat(file)).size <= textBytesMax) return readFile(file, 'utf8')
+  // An auditor would take a pruned log without its snapshot for a broken one.
+  throw new Failure(
+    'too-large',
+    `${path} exceeds the ${textBytesMax / 2 ** 20} MiB that a daemon serves; ask the site for an ` +
+      'export (gridnode ledger export), and check it with gridnode verify',
+  )
 }
 
 interface Signing {

@@ -42,7 +42,7 @@ export interface PeerLog {
   handles(header: string): boolean
   /**
    * Streams the response. Throws an error whose code is sent to the peer: `malformed`, `busy`,
-   * `quarantined`, `internal`.
+   * `quarantined`, `too-large`, `internal`.
    */
   serve(from: SiteName, header: string): AsyncGenerator<Uint8Array, void, undefined>
 }

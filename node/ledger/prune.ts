@@ -6,7 +6,7 @@
 // retention period, and the text of a later snapshot is stored. After a crash, deletion resumes
 // later.
 
-import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { createReadStream, lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { sameBytes } from '../../protocol/base/crypto.ts'
 import { compareBytes, type SiteName } from '../../protocol/base/ids.ts'
@@ -18,7 +18,7 @@ import {
   type IssuedSnapshot,
   type PrunedRecord,
 } from '../../protocol/machine/model/log-records.ts'
-import { stateOf } from '../../protocol/rules/ledger/snapshot.ts'
+import { openStateHash } from '../../protocol/rules/ledger/snapshot.ts'
 import { everybody, parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import type { Store } from '../store/level.ts'
@@ -102,12 +102,23 @@ async function snapshotAbove(
 ): Promise<number> {
   for (const size of snapshots.sizes().filter((one) => one >= below)) {
     const issued = (await store.get('snapshots', snapshotKey(size))) as IssuedSnapshot | undefined
-    const text = snapshots.read(size)
-    if (issued && text && stateOf(text.slice(0, -1).split('\n')) === issued.state) return size
+    const path = snapshots.pathOf(size)
+    if (issued && path && (await stateOfFile(path)) === issued.state) return size
   }
   throw problem(
     `there is no snapshot at or above entry ${below}; create one with: gridnode ledger snapshot`,
   )
+}
+
+async function stateOfFile(path: string): Promise<string> {
+  const hash = openStateHash()
+  let rest = ''
+  for await (const chunk of createReadStream(path, 'utf8')) {
+    const lines = `${rest}${chunk as string}`.split('\n')
+    rest = lines.pop() ?? ''
+    for (const line of lines) hash.add(line)
+  }
+  return rest === '' ? hash.state() : ''
 }
 
 function mirrorPaths(directories: readonly string[]): string[] {
@@ -167,13 +178,15 @@ export async function dropEntries(
   store: Pick<Store, 'range' | 'commit'>,
   below: number,
 ): Promise<void> {
-  for (;;) {
+  // A scan from the first key would have to skip all deletions that are not compacted yet.
+  for (let first = entryKey(0); ;) {
     const keys: string[] = []
-    for await (const [key] of store.range('ledgerEntries', entryKey(0), entryKey(below))) {
+    for await (const [key] of store.range('ledgerEntries', first, entryKey(below))) {
       keys.push(key)
       if (keys.length === deletesPerCommit) break
     }
     if (keys.length === 0) return
+    first = keys.at(-1) ?? first
     await store.commit(keys.map((key) => ({ table: 'ledgerEntries', key, value: undefined })))
   }
 }

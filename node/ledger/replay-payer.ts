@@ -3,18 +3,23 @@
 // so the next hold reads only new entries.
 //
 // Invariants: at most one replay per home runs at a time. If a replay from the first entry fails,
-// the home is rejected until this daemon restarts. Only open records are in memory, and their
-// number is bounded.
+// the home is rejected until this daemon restarts. Only open records are in memory and the others
+// in a temporary file, and both are bounded.
 
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
 import { findUnclosedPeer } from '../../protocol/rules/audit/pairs.ts'
-import { openReplay, type Replay } from '../../protocol/rules/audit/replay.ts'
+import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
+import { openReplay, readLeaf, type Replay } from '../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'
+import { endedBelowClaim, isOpen } from '../../protocol/rules/ledger/retention.ts'
+import type { HoldRecord } from '../../protocol/rules/ledger/tables.ts'
 import type { Network } from '../net/interface.ts'
+import { clock } from '../system/clock.ts'
 import { remoteLog } from './remote-log.ts'
+import { openSpill, type DiskSpill } from './spilled-records.ts'
 
 export interface Replayed {
   readonly holds: boolean
@@ -43,31 +48,44 @@ export interface PayerBounds {
   /** Maximum number of records in memory for one home. `allRecordsMax` limits the total. */
   readonly recordsMax: number
   readonly allRecordsMax: number
+  /** Maximum size of the temporary files of all homes together. */
+  readonly bytesMax: number
 }
 
-export const payerBounds: PayerBounds = { recordsMax: 500_000, allRecordsMax: 1_000_000 }
+export const payerBounds: PayerBounds = {
+  recordsMax: 500_000,
+  allRecordsMax: 1_000_000,
+  bytesMax: 16 * 1024 ** 3,
+}
 
 const bundleBytesMax = tileWidth * (2 + limits.statementBytes)
 /** Maximum number of cached homes. The least recently used one is evicted first. */
 const homesMax = 64
+/** Finished records per table that stay in memory. */
+const cachedMax = 1_024
 
 interface CachedReplay {
   readonly replay: Replay
   /** The tables of the replayed ledger. */
   readonly tables: readonly { readonly size: number }[]
+  readonly spill: DiskSpill
   /** Root hashes at previously requested sizes, newest last. */
   roots: readonly { readonly size: number; readonly root: Uint8Array }[]
   error: string
 }
 
 function fresh(home: SiteName): CachedReplay {
-  const tables: Map<string, unknown>[] = []
-  const recordsOf = (): Map<string, unknown> => {
-    const table = new Map<string, unknown>()
+  const tables: Records[] = []
+  const spill = openSpill({ recordsMax: cachedMax })
+  const recordsOf: DiskSpill['recordsOf'] = (name, isDead) => {
+    // [LEDGER-11] A hold that ended below its claim still counts against its allocation.
+    const isFinal = (hold: unknown): boolean =>
+      !isOpen(hold as HoldRecord) && !endedBelowClaim(hold as HoldRecord)
+    const table = spill.recordsOf(name, name === 'ledgerHolds' ? isFinal : isDead)
     tables.push(table)
     return table
   }
-  return { replay: openReplay(home, checkNow, { recordsOf }), tables, roots: [], error: '' }
+  return { replay: openReplay(home, checkNow, { recordsOf }), tables, spill, roots: [], error: '' }
 }
 
 function recordsIn({ tables }: CachedReplay): number {
@@ -80,13 +98,21 @@ export function openPayerReplays(
 ): PayerReplays {
   const cache = new Map<SiteName, CachedReplay>()
   const tails = new Map<SiteName, Promise<unknown>>()
+  const evict = (home: SiteName, one: CachedReplay): void => {
+    cache.delete(home)
+    // Its replay may still be running.
+    const close = (): void => one.spill.close()
+    void (tails.get(home) ?? Promise.resolve()).then(close, close)
+  }
+  const bytes = (): number =>
+    [...cache.values()].reduce((sum, { spill }) => sum + spill.spilledBytes(), 0)
   const store = (home: SiteName, one: CachedReplay): CachedReplay => {
     cache.delete(home)
     cache.set(home, one)
     let all = [...cache.values()].reduce((sum, each) => sum + recordsIn(each), 0)
     for (const [oldest, each] of cache) {
       if (oldest === home || (cache.size <= homesMax && all <= bounds.allRecordsMax)) break
-      cache.delete(oldest)
+      evict(oldest, each)
       all -= recordsIn(each)
     }
     return one
@@ -97,17 +123,20 @@ export function openPayerReplays(
     const known = store(home, before ?? fresh(home))
     const isContinued = known.replay.head().size > 0 && known.error === ''
     const found = await replayed(network, known, request)
+    if (known.error !== '') known.spill.close()
     if (!isContinued || found.holds || !found.isOther) return found
     // The cached replay may contain entries that the home lost in a restore, so it starts again
     // from the first entry.
+    known.spill.close()
     return replayed(network, store(home, fresh(home)), request)
   }
   return {
     upTo(home, head, signal) {
       const recordsMax = bounds.recordsMax
+      const isDiskFull = (): boolean => bytes() > bounds.bytesMax
       const turn = (tails.get(home) ?? Promise.resolve())
         .catch(() => undefined)
-        .then(() => replay({ home, head, signal, recordsMax }))
+        .then(() => replay({ home, head, signal, recordsMax, isDiskFull }))
         .then(({ holds, detail }) => ({ holds, detail }))
       tails.set(home, turn)
       return turn
@@ -120,6 +149,7 @@ interface ReplayRequest {
   readonly head: PayerHead
   readonly signal: AbortSignal
   readonly recordsMax: number
+  readonly isDiskFull: () => boolean
 }
 
 /** `isOther` means that the previously replayed log may differ from the current one. */
@@ -128,7 +158,7 @@ type Found = Replayed & { readonly isOther: boolean }
 async function replayed(
   network: Pick<Network, 'fetch'>,
   known: CachedReplay,
-  { home, head, signal, recordsMax }: ReplayRequest,
+  { home, head, signal, recordsMax, isDiskFull }: ReplayRequest,
 ): Promise<Found> {
   const { replay } = known
   const log = remoteLog(network, home, { signal })
@@ -148,11 +178,17 @@ async function replayed(
       return refused(detail)
     }
     for (const entry of bundle.value.slice(from - index * tileWidth)) {
-      const [fault] = replay.leaf(entry)
+      const read = readLeaf(entry)
+      let steps = 0
+      for (const _ of replay.prepare(read)) if (++steps % cachedMax === 0) await clock.sleep(0)
+      const [fault] = replay.take(entry, read)
       if (fault && known.error === '') known.error = `entry ${fault.index}: ${fault.detail}`
     }
     if (recordsIn(known) > recordsMax && known.error === '') {
       known.error = `it has more than ${recordsMax} open records`
+    }
+    if (isDiskFull() && known.error === '') {
+      known.error = 'its contracts exceed the space for temporary files'
     }
   }
   const { error } = known

@@ -13,7 +13,7 @@ import { gzip } from 'node:zlib'
 import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
-import { messageOf, Problem } from '../system/failure.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
 import type { LiveLog, LogFile } from './live-log.ts'
@@ -173,6 +173,7 @@ async function replyTo(shared: Shared, request: IncomingMessage): Promise<Reply>
     if (error instanceof StoreError && error.code === 'EARLY') {
       return plain(503, error.message, { 'retry-after': '10' })
     }
+    if (codeOf(error) === 'too-large') return plain(403, messageOf(error))
     shared.logger.error('cannot serve a ledger file', { path: url, error })
     return plain(500, "internal error; see the daemon's log")
   }

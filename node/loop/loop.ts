@@ -7,6 +7,7 @@
 // finish at a high rate, routine events wait briefly for others. After a failed commit no effect is
 // performed, because memory is ahead of the disk.
 
+import { releaseArchive } from '../../protocol/base/archive.ts'
 import { applyWrites, type Tables, type Write } from '../../protocol/base/tables.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import type { Event } from '../../protocol/machine/model/events.ts'
@@ -190,8 +191,10 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
       if (stopped) return
       if (failure) {
         stopped = true
-        ports.failed(failure)
-      } else performAll(effects)
+        return ports.failed(failure)
+      }
+      releaseArchive(tables)
+      performAll(effects)
     })
   }
 

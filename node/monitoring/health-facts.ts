@@ -3,10 +3,18 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { StrayJobRow } from '../http/api/guests.ts'
 import type { Finding } from '../http/api/health.ts'
 import type { RouteStatus } from '../net/interface.ts'
 
-type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds' | 'billing'
+type HealthSelf =
+  | 'site'
+  | 'linkedToAll'
+  | 'signer'
+  | 'draining'
+  | 'keepResultsSeconds'
+  | 'billing'
+  | 'accounts'
 import type { RemoteAccount } from '../scheduler/driver.ts'
 
 export interface HealthFacts {
@@ -31,10 +39,15 @@ export interface HealthFacts {
   readonly remoteAccount?: RemoteAccount | undefined
   /** One message for each job account that cannot be used. */
   readonly accountErrors?: readonly string[]
+  /** Why pool accounts are not cleaned. */
+  readonly poolFaults?: readonly Pick<Finding, 'text' | 'todo'>[]
+  readonly strayJobs?: readonly StrayJobRow[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined
   /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
+  /** Why `staging.jobs` can hold no task. */
+  readonly jobsFault?: string | undefined
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
   /** Duration of the longest recent commit, including one in progress. */
   readonly commitSeconds: number

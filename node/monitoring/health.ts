@@ -2,6 +2,7 @@
 // records and measurements, and send no requests.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { timeText } from '../../protocol/base/iso-time.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import { isFrozen } from '../../protocol/machine/ledger/evidence.ts'
@@ -23,7 +24,9 @@ import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
+import { checkJobAccounts, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
+import { checkDisks } from './disk-findings.ts'
 import { checkFederation, reportFederationCosts } from './federation-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { overdueDebts } from './overdue-debts.ts'
@@ -81,7 +84,7 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
   evidence_own: (input) => checkEvidence(input, true),
 
   scheduler({ schedulerSilent, now }) {
-    if (!schedulerSilent || now - schedulerSilent.sinceEpochMs < 10 * minuteMs) return undefined
+    if (!schedulerSilent || now - schedulerSilent.sinceEpochMs < minuteMs) return undefined
     const { sinceEpochMs, words: message } = schedulerSilent
     return {
       text: `the scheduler has not responded for ${formatElapsed(now - sinceEpochMs)}: ${message}`,
@@ -90,15 +93,7 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
-  disk({ diskBytesFree }) {
-    if (diskBytesFree === undefined || diskBytesFree >= 2 ** 30) return undefined
-    return {
-      text:
-        `the data directory has only ${formatBytes(diskBytesFree)} of free disk space; the ` +
-        'daemon stops when the disk is full',
-      todo: 'free some disk space, or lower staging.spool_max',
-    }
-  },
+  disk: checkDisks,
 
   database({ commitSeconds }) {
     if (commitSeconds < 10) return undefined
@@ -118,12 +113,9 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
-  job_accounts({ accountErrors = [] }) {
-    const [text] = accountErrors
-    const todo = 'fix the account, or remove it from accounts.map and accounts.pool'
-    return text === undefined ? undefined : { text, todo, count: accountErrors.length }
-  },
-
+  job_accounts: checkJobAccounts,
+  account_pool: checkPool,
+  stray_jobs: checkStrayJobs,
   kubernetes: ({ clusterFault }) => clusterFault,
   test_pod: ({ clusterNote }) => clusterNote,
   preemption: ({ preemptionFault }) => preemptionFault,
@@ -253,7 +245,7 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     const part = Math.floor((100 * bytes) / bytesMax)
     return {
       text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
-      todo: 'raise staging.spool_max, or lower staging.keep_results',
+      todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode purge'",
     }
   },
 
@@ -381,8 +373,10 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     const found = manualDrain(tables)
     if (found) {
       const why = found.reason === '' ? '' : `: ${found.reason}`
+      const until = found.untilEpochMs
+      const downtime = until === undefined ? '' : ` (downtime announced until ${timeText(until)})`
       return {
-        text: `the site accepts no new work${why}`,
+        text: `the site accepts no new work${why}${downtime}`,
         todo: 'gridnode undrain',
         sinceEpochMs: found.sinceEpochMs,
       }

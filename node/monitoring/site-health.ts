@@ -6,6 +6,7 @@ import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { configFileName, type Config } from '../config/config.ts'
+import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { HealthResponse, NetworkStatus } from '../http/api/health.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/interface.ts'
@@ -14,6 +15,7 @@ import { accessFixes } from '../site/directory-access.ts'
 import { keyPath } from '../site/identity.ts'
 import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import type { JobsSpace } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
@@ -29,12 +31,14 @@ export interface SiteHealthParts {
   readonly self: Self
   readonly loop: Loop
   readonly chunks: ChunkStore
+  readonly jobsSpace: JobsSpace
   readonly driver: MeasuredDriver
   readonly measures: Measurements
   readonly network: Pick<Network, 'unlinkedMs' | 'routeTo' | 'addresses' | 'relayed'>
   readonly startedEpochMs: number
   /** Absent without failover. */
   readonly standby?: StandbyWatch | undefined
+  readonly pool: Pick<PoolKeeper, 'strays' | 'faults'>
   readonly cluster: Pick<ClusterWatch, 'facts'>
   /** Why a valid config is unusable at this site. */
   configRefusal(config: Config): string | undefined
@@ -103,23 +107,27 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       console: { socketMode },
       notify,
       billing,
+      accounts,
     } = parts.config()
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     return healthOf({
       tables: loop.tables,
-      self: { ...self, draining, keepResultsSeconds, billing },
+      self: { ...self, draining, keepResultsSeconds, billing, accounts },
       now: clock.now(),
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.outage(),
       ...(await isolationFacts(parts.config())),
       ...(await parts.cluster.facts(parts.config())),
+      poolFaults: parts.pool.faults(),
+      strayJobs: parts.pool.strays(),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       reservationFault: parts.driver.reservationFault,
       isGatewaySite: parts.driver.kind === 'federation',
       remoteAccount: parts.driver.remoteAccount,
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
+      jobsFault: (await parts.jobsSpace.check()).fault,
       spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
       commitSeconds: Math.max(commit.worst(), commit.pending()),
       rootKeyEpochMs,

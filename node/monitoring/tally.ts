@@ -66,6 +66,7 @@ export function openTally(tables: Tables, own: string): Tally {
       if (task && isFinished(task) && !isFinished(get(tables, 'homeTasks', key))) tally.tasks.own++
       if (!task || started.has(task.job) || !hasStarted(task)) return
       started.add(task.job)
+      if (get(tables, 'archivedJobs', task.job)) return
       const job = newest<Job>(all, 'jobs', task.job) ?? get(tables, 'jobs', task.job)
       const startedMs = task.runsSinceEpochMs ?? task.report?.started_ms ?? 0
       if (job) tally.startWait.add(Math.max(0, startedMs - job.submittedEpochMs) / 1000)
@@ -84,8 +85,7 @@ export function openTally(tables: Tables, own: string): Tally {
     homeTranches({ key, value }) {
       const tranche = value as HomeTranche | undefined
       const before = get(tables, 'homeTranches', key)
-      if (tranche?.state.kind !== 'lapsed' || before?.state.kind !== 'live') return
-      tally.tasks.lost += rangesSize(before.open)
+      if (tranche) tally.tasks.lost += (tranche.lost ?? 0) - (before?.lost ?? 0)
     },
     answeredCalls({ key, value }) {
       const outcome = (value as AnsweredCall | undefined)?.outcome.kind ?? 'open'

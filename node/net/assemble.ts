@@ -10,7 +10,13 @@
 import { Server } from 'node:net'
 import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
 import { identify, type Identify } from '@libp2p/identify'
-import type { ConnectionGater, Libp2p, MessageStream, PrivateKey } from '@libp2p/interface'
+import type {
+  ConnectionGater,
+  Libp2p,
+  MessageStream,
+  PrivateKey,
+  Upgrader,
+} from '@libp2p/interface'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
 import { tls } from '@libp2p/tls'
@@ -34,6 +40,7 @@ export interface AssembleOptions {
   readonly listen: readonly string[]
   readonly announce: readonly string[]
   readonly gater: ConnectionGater
+  limitHandshakes(upgrader: Upgrader): void
   readonly gossip: ReturnType<typeof gossipsub>
   readonly bounds: NetBounds
 }
@@ -74,7 +81,8 @@ export function stackOf(bounds: NetBounds) {
     connectionMonitor: { enabled: false },
     connectionManager: {
       maxConnections: bounds.connectionsMax,
-      maxIncomingPendingConnections: bounds.connectionsPending,
+      // connection-limits.ts enforces the limit, and libp2p still counts a displaced handshake.
+      maxIncomingPendingConnections: 2 * bounds.connectionsPending,
       inboundConnectionThreshold: bounds.connectionsPerSecondPerAddress,
       inboundUpgradeTimeout: bounds.handshakeMs,
       inboundStreamProtocolNegotiationTimeout: bounds.handshakeMs,
@@ -147,7 +155,11 @@ export async function assemble(options: AssembleOptions): Promise<Node> {
       identify: identify({ runOnConnectionOpen: false, timeout: bounds.handshakeMs }),
       gossip: options.gossip,
       transports: transportsOf,
-      streams: streamUpgraderOf,
+      streams(components: Parameters<typeof streamUpgraderOf>[0]) {
+        // libp2p reveals its upgrader only to a service.
+        options.limitHandshakes(components.upgrader)
+        return streamUpgraderOf(components)
+      },
     },
   })
 }

@@ -223,7 +223,9 @@ export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
 
   for (const topic of gossipTopics) {
     const name = topicName(options.federation, topic)
-    const rate = openRate(limits.offersPerMinutePerSite, limits.sitesMax)
+    const perMinute =
+      topic === 'offers' ? limits.offersPerMinutePerSite : limits.callsPerMinutePerSite
+    const rate = openRate(perMinute, limits.sitesMax)
     pubsub.topicValidators.set(name, (_relay, message) => {
       const verdict = validate(topic, rate, message)
       counters.add(`gossip.${verdict}`)

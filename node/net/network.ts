@@ -60,6 +60,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     listen: options.listen,
     announce,
     gater: connectionLimits.gater,
+    limitHandshakes: (upgrader) => connectionLimits.limitHandshakes(upgrader),
     gossip: gossipService(gossipOptions),
     bounds,
   })

@@ -11,6 +11,7 @@ import {
   exitCodeText,
   type TaskReason,
 } from '../../protocol/rules/jobs/task-reason.ts'
+import { ownerLossText } from '../../protocol/rules/market/lost-work.ts'
 import type { Finding } from '../http/api/health.ts'
 
 /** A health finding that has appeared or been resolved. */
@@ -68,6 +69,7 @@ export function jsonLine(site: string, notice: AnyNotice): string {
       },
     }),
     ...(notice.preempted && { preemptions: notice.preempted.times }),
+    ...(notice.lostWork && { lostWork: notice.lostWork }),
     text: sentence(notice),
     ...(notice.rental && { rental: notice.rental, detail: notice.detail }),
     ...(failure && { failure }),
@@ -149,6 +151,8 @@ function eventOf(notice: JobNotice): readonly [subject: string, sentence: string
       return failed > 0
         ? ['a task failed', 'A task has failed.']
         : [`failed (${state})`, `The job ended without completing: ${state}.`]
+    case 'lost':
+      return ['work was lost', 'A run was lost because its host was unreachable.']
     case 'budget':
       return ['budget nearly exhausted', "90% of the job's budget is spent."]
     case 'start':
@@ -171,8 +175,11 @@ const remedies: Readonly<Partial<Record<TaskReason, string>>> = {
 }
 
 /** The job's note describes its placement, which explains neither a failed task nor a timeout. */
-function causeOf({ kind, failure, detail, preempted }: JobNotice): string {
-  const history = preempted ? `Tasks were ${preemptionText(preempted)}.\n` : ''
+function causeOf({ kind, failure, detail, preempted, lostWork }: JobNotice): string {
+  const history =
+    (preempted ? `Tasks were ${preemptionText(preempted)}.\n` : '') +
+    (lostWork ? `Lost: ${ownerLossText(lostWork)}.\n` : '')
+  if (kind === 'lost') return history
   if (!failure) return kind.startsWith('walltime-') ? '' : `${printable(detail)}\n${history}`
   const { task, exitCode = 0 } = failure
   const advice = exitCodeAdvice(exitCode)

@@ -6,7 +6,11 @@
 // finished task is reported until `forget` is called. `stop` does not terminate running tasks.
 
 import type { Outcome } from '../../protocol/base/outcome.ts'
+import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selectors.ts'
 import { Failure } from '../system/failure.ts'
+import type { AccountJobs, LocalAccount } from './job-account.ts'
+
+export type { LocalAccount }
 
 /** Resources that one task requests. */
 export interface Resources {
@@ -27,6 +31,10 @@ export interface Resources {
   readonly processes?: { readonly count: number; readonly coresEach: number }
   /** Requested GPU model, if any. */
   readonly gpuModel?: string
+  /** Required node features; `a|b` accepts either. A driver gets those that its nodes declare. */
+  readonly features?: readonly string[]
+  /** Validated selectors of one of the site's own jobs. A driver applies those of its scheduler. */
+  readonly nodeSelectors?: readonly NodeSelector[]
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
 }
 
@@ -36,19 +44,6 @@ export interface Chunk {
   readonly coresPerNode: number
   readonly memoryBytesPerNode: number
   readonly gpusPerNode: number
-}
-
-/**
- * The local account that a task runs as. A non-root daemon switches to it through sudo, on batch
- * schedulers only.
- */
-export interface LocalAccount {
-  readonly name: string
-  readonly uid: number
-  readonly gid: number
-  /** All groups of the account, including `gid`. */
-  readonly groups: readonly number[]
-  readonly home: string
 }
 
 export interface TaskRun {
@@ -67,6 +62,19 @@ export interface TaskImage {
   readonly root: string
   /** The image's own variables. */
   readonly environment: Readonly<Record<string, string>>
+}
+
+/**
+ * A root of a task [ROOT-3]. `source` depends on `kind`: a path relative to the task's directory
+ * (`task`), an entry of the cache (`layer`), a path of this site (`original`), or the target of a
+ * symbolic link (`link`).
+ */
+export interface TaskMount {
+  readonly kind: 'task' | 'layer' | 'original' | 'link'
+  readonly source: string
+  /** The absolute path at which the task sees it. */
+  readonly path: string
+  readonly isFile?: boolean
 }
 
 export interface Submission {
@@ -98,12 +106,20 @@ export interface Submission {
    * the same paths.
    */
   readonly readOnly?: readonly string[]
+  /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
+  readonly roots?: readonly TaskMount[]
+  /** The value of HOME, in a sandbox too. Set with `roots`. */
+  readonly home?: string
   /** The image in which the task runs. */
   readonly image?: TaskImage
   /** The image that the scheduler itself pulls, by digest. Only for Kubernetes. */
   readonly imageReference?: string
   /** Owner of the job, shown in the scheduler's job comment if set. */
   readonly owner?: { readonly user: string; readonly home: string }
+  /** For the site's history of scheduler jobs. */
+  readonly origin?: { readonly job: string; readonly project: string }
+  /** [ACCOUNT-5] Batch jobs remove from their node what the account left before this time. */
+  readonly assignedEpochMs?: number
   /**
    * Marks a job from another site. It is queued behind local jobs if the scheduler lets users
    * request that, which all except LSF do.
@@ -239,6 +255,8 @@ export interface Capacity {
   readonly gpusFree?: number
   /** GPU models that can be requested, as the scheduler names them. */
   readonly gpuModels?: readonly string[]
+  /** The CPU features that some nodes declare, in the scheduler's spelling. */
+  readonly nodeFeatures?: readonly string[]
   /** Licenses that the scheduler manages, with their total counts. */
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
   /**
@@ -362,13 +380,15 @@ export interface TaskEntry {
   /** Arguments to prepend to the command. */
   readonly prefix: readonly string[]
   /**
-   * Arguments that follow `prefix` and enter the task's image. Programs between the two are those
-   * of the host.
+   * Arguments that follow `prefix` and enter the task's image or view. Programs between the two are
+   * those of the host.
    */
-  readonly imagePrefix?: readonly string[]
+  readonly innerPrefix?: readonly string[]
   readonly environment: Readonly<Record<string, string>>
-  /** Further variables that make `prefix` pass on output without waiting for a complete line. */
-  readonly unbufferedEnvironment?: Readonly<Record<string, string>>
+  /** A variable that makes `prefix` pass on output without waiting for a complete line. */
+  readonly unbufferedVariable?: string
+  /** `sandbox`: the process sees only the task's processes. `pod`: also only its sockets. */
+  readonly isolation?: 'sandbox' | 'pod'
   readonly cwd: string
 }
 
@@ -404,6 +424,8 @@ export interface RemoteAccount {
 }
 
 export interface Driver {
+  /** Absent if tasks cannot submit jobs to the scheduler under their account. */
+  readonly accountJobs?: AccountJobs | undefined
   readonly kind: DriverKind
   readonly abilities: Abilities
   /** Available after `start`. */

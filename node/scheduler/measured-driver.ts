@@ -48,6 +48,7 @@ export function measuredDriver(
   const { checkPreemption, enter, trackQueues } = driver
   return {
     kind: driver.kind,
+    accountJobs: driver.accountJobs,
     get abilities() {
       return driver.abilities
     },

@@ -5,26 +5,21 @@
 // is complete. It cannot be started until `restore` or `ledger recover` has opened a new epoch,
 // because the site has signed more statements since and would contradict itself.
 
-import {
-  chmodSync,
-  closeSync,
-  copyFileSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  statSync,
-} from 'node:fs'
+import { existsSync } from 'node:fs'
+import { chmod, copyFile, mkdir, open, readdir, stat } from 'node:fs/promises'
 import { join, resolve, sep } from 'node:path'
+import { formatBytes } from '../../protocol/base/units.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
+import { freeBytesMinDefault, openDiskReserve } from '../staging/disk-reserve.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
 import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { readLeader } from './failover/status-files.ts'
+import { databaseOf } from './failover/token-name.ts'
 import { keyPath } from './identity.ts'
 import { recordBackup } from './last-backup.ts'
 import { fillDirectory } from './new-directory.ts'
@@ -55,9 +50,36 @@ export interface BackupOptions {
   readonly target: string
 }
 
-/** Creates a backup and returns the number of records copied. @throws Problem, StoreError */
-export async function backUp({ directory, store, target }: BackupOptions): Promise<number> {
-  const destination = resolve(target)
+/** By destination. */
+const running = new Map<string, Promise<number>>()
+/** A request for a backup that takes this long may be about to time out and be repeated. */
+const longMs = 5 * 60_000
+const repeatWithinMs = 60_000
+
+/**
+ * Creates a backup and returns the number of records copied. A large one outlasts its request, so a
+ * repeated request waits for the same backup.
+ * @throws Problem, StoreError
+ */
+export function backUp(options: BackupOptions): Promise<number> {
+  const destination = resolve(options.target)
+  let backup = running.get(destination)
+  if (!backup) {
+    const startedMs = clock.monotonicMs()
+    const forget = (): void => void running.delete(destination)
+    backup = createBackup(options, destination).finally(() => {
+      if (clock.monotonicMs() - startedMs < longMs) forget()
+      else clock.deadline(repeatWithinMs).addEventListener('abort', forget)
+    })
+    running.set(destination, backup)
+  }
+  return backup
+}
+
+async function createBackup(
+  { directory, store }: BackupOptions,
+  destination: string,
+): Promise<number> {
   if (`${destination}${sep}`.startsWith(`${resolve(directory)}${sep}`)) {
     throw new Problem(
       'exists',
@@ -67,13 +89,14 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
   const occupied = (): Problem =>
     new Problem('exists', `${destination} is not empty; specify a new directory`)
   const copied = await fillDirectory(destination, occupied, async (building) => {
+    await requireSpace(directory, building)
     const database = join(building, databaseName)
     const { commits, records } = await store.copyTo(database)
     const count = openCommitCount(database)
     count.set(commits + 1)
     count.close()
-    copyEntries(backedUpFiles, { from: directory, to: building })
-    protectAndSync(building)
+    await copyEntries(backedUpFiles, { from: directory, to: building })
+    await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
     if (![error, (error as Error).cause].some((one) => codeOf(one) === 'EROFS')) throw error
@@ -88,35 +111,53 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
   return copied
 }
 
+/** A backup to the file system of the database must not fill it. */
+async function requireSpace(directory: string, building: string): Promise<void> {
+  if ((await stat(directory)).dev !== (await stat(building)).dev) return
+  const database = join(directory, databaseOf(readLeader(directory)?.database ?? 0))
+  let sizeBytes = 0
+  for (const name of await readdir(database).catch(() => [])) {
+    // A compaction may delete a file meanwhile.
+    sizeBytes += (await stat(join(database, name)).catch(() => undefined))?.size ?? 0
+  }
+  if (sizeBytes <= (await (await openDiskReserve(building)).bytesFree())) return
+  throw new Problem(
+    'system',
+    `a backup of ${formatBytes(sizeBytes)} would leave less than ` +
+      `${formatBytes(freeBytesMinDefault)} free on the disk of ${directory}; put it on another disk`,
+  )
+}
+
 /**
  * Copies the entries that exist, except the root key. Symbolic links are replaced by their targets.
  */
-export function copyEntries(
+export async function copyEntries(
   names: readonly string[],
   { from, to }: { readonly from: string; readonly to: string },
-): void {
+): Promise<void> {
   const rootKey = keyPath(from, 'root')
-  const copy = (source: string, target: string): void => {
-    if (source === rootKey || !existsSync(source)) return
-    if (!statSync(source).isDirectory()) {
-      copyFileSync(source, target)
-      return
+  const copy = async (source: string, target: string): Promise<void> => {
+    if (source === rootKey) return
+    try {
+      if (!(await stat(source)).isDirectory()) return await copyFile(source, target)
+      await mkdir(target, { recursive: true, mode: 0o700 })
+      for (const name of await readdir(source)) await copy(join(source, name), join(target, name))
+    } catch (error) {
+      // The daemon may also delete a file during the copy.
+      if (codeOf(error) !== 'ENOENT' || existsSync(source)) throw error
     }
-    mkdirSync(target, { recursive: true, mode: 0o700 })
-    for (const name of readdirSync(source)) copy(join(source, name), join(target, name))
   }
-  for (const name of names) copy(join(from, name), join(to, name))
+  for (const name of names) await copy(join(from, name), join(to, name))
 }
 
-/** Sets the modes of a tree to 0700 and 0600, and syncs it to disk. */
-export function protectAndSync(path: string): void {
-  const isDirectory = statSync(path).isDirectory()
-  chmodSync(path, isDirectory ? 0o700 : 0o600)
-  if (isDirectory) for (const name of readdirSync(path)) protectAndSync(join(path, name))
-  const descriptor = openSync(path, 'r')
-  try {
-    fsyncSync(descriptor)
-  } finally {
-    closeSync(descriptor)
-  }
+/**
+ * Sets the modes of a tree to 0700 and 0600, and syncs it to disk. A database has thousands of files,
+ * and a leader that blocked on them would be replaced.
+ */
+export async function protectAndSync(path: string): Promise<void> {
+  const isDirectory = (await stat(path)).isDirectory()
+  await chmod(path, isDirectory ? 0o700 : 0o600)
+  for (const name of isDirectory ? await readdir(path) : []) await protectAndSync(join(path, name))
+  await using file = await open(path, 'r')
+  await file.sync()
 }

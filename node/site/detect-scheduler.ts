@@ -248,14 +248,6 @@ export function parseComplexes(
     })
 }
 
-/** Returns the last listed version of each software module; empty if there are no modules. */
-export async function detectModules(
-  environment: Environment,
-): Promise<ReadonlyMap<string, string>> {
-  const argv = ['bash', '-lc', 'module -t avail 2>&1 </dev/null']
-  return parseModules(await outputOf(argv, environment))
-}
-
 /** Returns the directories that contain the site's modules and software, based on MODULEPATH. */
 export async function detectSoftwareRoots(environment: Environment): Promise<string[]> {
   const argv = ['bash', '-lc', 'printf "\\nroots=%s\\n" "$MODULEPATH:$MODULESHOME"']
@@ -265,23 +257,6 @@ export async function detectSoftwareRoots(environment: Environment): Promise<str
     .map((path) => path.replace(/(?<=.)\/(modulefiles|modules|share|lmod)(\/.*)?$/i, ''))
   // A private module directory must not reveal the home directory.
   return [...new Set(roots)].filter((root) => !`${environment['HOME']}/`.startsWith(`${root}/`))
-}
-
-const modulesMax = 200
-
-/**
- * Parses `name/version` lines, optionally with `(default)`. Lines ending in `:` are directories.
- */
-export function parseModules(text: string): Map<string, string> {
-  const found = new Map<string, string>()
-  for (const line of text.split('\n')) {
-    const match = /^([A-Za-z][\w+.-]{0,40})\/v?(\d[\w.+-]{0,40})(\(default\)|<[^>]*>)?$/.exec(
-      line.trim(),
-    )
-    if (!match || (found.size >= modulesMax && !found.has(match[1] ?? ''))) continue
-    found.set(match[1] ?? '', match[2] ?? '')
-  }
-  return found
 }
 
 /** Returns a command's stdout and stderr, or '' if it cannot be run or times out. */

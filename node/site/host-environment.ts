@@ -4,7 +4,6 @@ import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
-import { softwareAttribute } from '../../protocol/scripts/script-modules.ts'
 import type { Config } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
 import type { SchedulerKind } from '../config/scheduler.ts'
@@ -91,10 +90,8 @@ export interface Survey {
   readonly notes: readonly string[]
 }
 
-const softwareMax = 40
-
 /**
- * Detects software modules and a scheduler, of the `requested` kind if one is given. Kubernetes is
+ * Detects software directories and a scheduler, of the `requested` kind if one is given. Kubernetes is
  * considered only if no batch scheduler responds.
  *
  * @param given the administrator's own keys, which may locate a Kubernetes cluster
@@ -106,30 +103,18 @@ export async function survey(
   if (requested === 'none' || requested === 'federation')
     return { scheduler: requested, set: {}, notes: [] }
   if (requested === 'kubernetes') return surveyCluster(given, true)
-  const { detectModules, detectSchedulers, detectSoftwareRoots } =
-    await import('./detect-scheduler.ts')
+  const { detectSchedulers, detectSoftwareRoots } = await import('./detect-scheduler.ts')
   const only = requested === undefined || requested === 'embedded' ? undefined : requested
-  const [{ found: all, mute: unidentified }, modules] = await Promise.all([
-    detectSchedulers(process.env, only),
-    detectModules(process.env),
-  ])
+  const { found: all, mute: unidentified } = await detectSchedulers(process.env, only)
   const selected =
     requested === 'embedded'
       ? undefined
       : all.find(({ capacity }) => capacity !== undefined || requested !== undefined)
   const cluster = (requested ?? selected) ? undefined : await surveyCluster(given, false)
-  // The modules of this machine do not exist in a pod.
   if (cluster?.scheduler === 'kubernetes') return cluster
   const scheduler = requested ?? selected?.kind ?? 'embedded'
   const set: Record<string, string> = {}
   for (const [key, value] of Object.entries(selected?.keys ?? {})) set[`scheduler.${key}`] = value
-  let published = 0
-  for (const [name, version] of modules) {
-    const key = softwareAttribute(name)
-    if (published >= softwareMax || key.length > 64 || `attributes.${key}` in set) continue
-    set[`attributes.${key}`] = JSON.stringify(version)
-    published++
-  }
   const notes = all.map((one) => describeScheduler(one, one === selected))
   notes.push(...(cluster?.notes ?? []))
   if (requested !== 'embedded')
@@ -141,11 +126,7 @@ export async function survey(
       'No batch scheduler responded, so jobs will run on this machine (kind = "embedded").',
     )
   }
-  if (published > 0) {
-    notes.push(`${published} software modules are published in [attributes].`)
-  }
-  const roots =
-    scheduler === 'embedded' && modules.size > 0 ? await detectSoftwareRoots(process.env) : []
+  const roots = scheduler === 'embedded' ? await detectSoftwareRoots(process.env) : []
   if (roots.length > 0) {
     set['scheduler.sandbox_show'] = JSON.stringify(roots)
     notes.push(`Tasks can read the software in ${roots.join(', ')} (scheduler.sandbox_show).`)

@@ -82,9 +82,9 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   try {
     rmSync(work, { recursive: true, force: true })
     mkdirSync(work, { mode: 0o700 })
-    copyEntries([...backedUpFiles, source], { from: backup, to: work })
+    await copyEntries([...backedUpFiles, source], { from: backup, to: work })
     renameSync(join(work, source), join(work, databaseName))
-    protectAndSync(work)
+    await protectAndSync(work)
     const head = await headOf(
       await openStore(join(work, databaseName), { acceptLostCommits: true }),
     )
@@ -94,7 +94,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     const commits = parseCommitCount(
       readFileSync(join(work, commitCountPath(databaseName)), 'latin1'),
     )
-    const replaced = moveIntoPlace(work, directory, held)
+    const replaced = await moveIntoPlace(work, directory, held)
     await held.adopt(commits)
     const keys = join(directory, 'keys', `e${recovered.epoch}`)
     return { ...recovered, keys, ...(replaced === undefined ? {} : { replaced }) }
@@ -204,15 +204,19 @@ async function startEpoch({
 }): Promise<Recovered> {
   // Epochs that started after the backup must not be signed a second time.
   const rings = readRings(directory).map((ring) => join('keys', basename(ring.directory)))
-  copyEntries(rings, { from: directory, to: work })
-  protectAndSync(join(work, 'keys'))
+  await copyEntries(rings, { from: directory, to: work })
+  await protectAndSync(join(work, 'keys'))
   return await recover({ directory: work, rootKey: { pair: rootKey } })
 }
 
-function moveIntoPlace(work: string, directory: string, held: HeldSite): string | undefined {
+async function moveIntoPlace(
+  work: string,
+  directory: string,
+  held: HeldSite,
+): Promise<string | undefined> {
   if (!existsSync(keyPath(directory, 'network'))) chmodSync(directory, 0o700)
   addKeys(join(work, 'keys'), join(directory, 'keys'))
-  protectAndSync(join(directory, 'keys'))
+  await protectAndSync(join(directory, 'keys'))
   const replaced = join(directory, `replaced-${isoTime(clock.now()).replaceAll(':', '')}`)
   const names = [...backedUpFiles.filter((name) => name !== 'keys'), markName]
   const old = held.leadership

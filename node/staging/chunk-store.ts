@@ -1,53 +1,66 @@
-// Stores file chunks by hash in `chunks/<2 hex>/<hash>`, one file per chunk, complete or absent.
+// Stores file chunks by hash: small ones in the site's database, and the others in files. Owners,
+// reference counts and totals are in the database too, so neither startup nor garbage collection
+// visits a retained chunk.
 //
-// Invariants: a chunk is renamed into place after its hash has been verified. It is verified again
-// on reading, unless this process did so minutes ago and the file is unchanged. A corrupt chunk is
-// removed and treated as missing. A power failure therefore costs a transfer but never yields wrong
-// data, and chunks need no sync. The total size stays within bytesMax. Garbage collection never
-// removes a chunk that is retained, is in use, or was used within the grace period. One process
-// owns the directory.
+// Invariants: a chunk is verified before it is stored, and a corrupt one is removed and treated as
+// missing. The total size stays within bytesMax, and the disk keeps its reserve. Garbage collection
+// never removes a chunk that is retained or was used within the grace period. Every change is
+// durable with the next `commit`, or within a second. One process owns the directory.
 
-import { statSync, unlinkSync } from 'node:fs'
-import { constants, mkdir, open, rename, rm, stat, utimes, type FileHandle } from 'node:fs/promises'
+import { rmSync, statSync } from 'node:fs'
+import { stat, type FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
+import type { Write } from '../../protocol/base/tables.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
+import type { ChunkRecord } from '../../protocol/machine/model/spool-records.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
+import { openStore } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf } from '../system/failure.ts'
-import { withGeneration } from '../system/generation.ts'
-import { countOnce, eachChunk, ignoreAbsent, removeInBackground } from './chunk-count.ts'
-import { openChunkOwners } from './chunk-owners.ts'
-import { readAll, writeAll } from './confined.ts'
-import { readKeptSince, writeKeptSince } from './kept-since.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
+import { openDiskReserve, type DiskReserve } from './disk-reserve.ts'
 import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
+import { splitFile } from './split-file.ts'
+import { ignoreAbsent, openChunkFiles, type SmallChunkWorker } from './spool/chunk-files.ts'
 import {
-  readChunk,
-  type ReadChunk,
-  type TouchChunk,
-  type TouchedChunk,
-  type WriteChunk,
-  type WrittenChunk,
-} from './small-chunks.ts'
-import { smallChunkBytes, splitFile } from './split-file.ts'
-import { spoolFull, StagingError, writeError } from './staging-error.ts'
-import { openCheckedChunks, type CheckedChunks } from './verified-chunks.ts'
+  isInDatabase,
+  isInFile,
+  isUnowned,
+  openChunkIndex,
+  type UnownedKind,
+} from './spool/chunk-index.ts'
+import { openChunkOwners, type ReleaseOptions } from './spool/chunk-owners.ts'
+import { readKeptSince, writeKeptSince } from './spool/kept-since.ts'
+import {
+  adoptFile,
+  importSpool,
+  markClosed,
+  reconcileFiles,
+  removeOwnerFiles,
+  takeClosedMark,
+  type SpoolParts,
+} from './spool/reconcile.ts'
+import { openRecordBuffer, type SpoolDatabase } from './spool/record-buffer.ts'
+import { spoolFull, StagingError } from './staging-error.ts'
 
 export interface ChunkStoreOptions {
   readonly directory: string
+  /** The site's database. A store without a site keeps its own, in `directory`. */
+  readonly database?: SpoolDatabase
   /** Maximum total size of the chunks. */
   readonly bytesMax: number
+  /** Disk space to leave free. The default is 64 MiB. */
+  readonly freeBytesMin?: number
   /** How long an unretained chunk is kept after its last use. The default is one hour. */
   readonly graceMs?: number
   readonly now?: () => number
-  /**
-   * Opens the store before the existing chunks are counted. Until they are, `usage` reports none,
-   * and calls that add or remove a chunk wait. The signal ends the count.
-   */
-  readonly backgroundCount?: { readonly signal: AbortSignal; onError(error: unknown): void }
+  readonly logger?: Pick<Logger, 'info' | 'warn'>
+  /** Interrupts the import of a spool that an older version wrote. */
+  readonly signal?: AbortSignal | undefined
 }
 
 export interface ChunkStoreUsage {
@@ -56,6 +69,11 @@ export interface ChunkStoreUsage {
   readonly chunks: number
   /** Number of corrupt chunks found and removed since startup. */
   readonly corrupt: number
+}
+
+interface Removed {
+  readonly chunks: number
+  readonly bytes: number
 }
 
 export interface ChunkStore {
@@ -69,8 +87,8 @@ export interface ChunkStore {
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]>
   /** Like `read`, but fills `buffer` (limits.chunkBytes long) and returns the length. */
   readInto(hash: Hash, buffer: Buffer): Promise<number | undefined>
-  /** Returns the path of a retained chunk, for callers that read and verify it themselves. */
-  fileOf(hash: Hash): string
+  /** Returns the bytes of a retained chunk, or the path of a file that the caller must verify. */
+  sourceOf(hash: Hash, sizeBytes: number): Promise<Uint8Array | string>
   /** Collects garbage if this size does not fit. @throws SPOOL_FULL if it still does not */
   requireSpace(sizeBytes: number): Promise<void>
   /** Stores a chunk. @throws CHUNK_MISMATCH, SPOOL_FULL */
@@ -81,144 +99,136 @@ export interface ChunkStore {
   retain(owner: string, hashes: Iterable<Hash>): Promise<void>
   /** Releases all of the owner's chunks except these. */
   narrow(owner: string, hashes: ReadonlySet<Hash>): Promise<void>
-  release(owner: string): Promise<void>
-  owners(): Promise<string[]>
+  release(owner: string, options?: ReleaseOptions): Promise<void>
+  /** With `count`, successive calls cycle through the owners in groups of this size. */
+  owners(count?: number): Promise<string[]>
   /** Removes chunks that no owner retains and that were not used within the grace period. */
-  gc(): Promise<{ readonly chunks: number; readonly bytes: number }>
+  gc(): Promise<Removed>
+  /** Like `gc`, but only for discarded chunks, and the oldest ones beyond `unownedMax`. */
+  trim(unownedMax: number, signal?: AbortSignal): Promise<void>
   usage(): ChunkStoreUsage
-  /** Every chunk that was used after this time is still stored. */
+  /** Every chunk that was used after this time is still stored, unless it was discarded. */
   keptSinceEpochMs(): number
-  /** Delegates chunk lookups and the I/O of small chunks to `worker`, while it is available. */
+  /** Delegates the I/O of small files to `worker`, while it is available. */
   useSmallChunkWorker(worker: SmallChunkWorker): void
   /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
-}
-
-/** If a method returns undefined, the store performs the operation itself. */
-export interface SmallChunkWorker {
-  keep(request: WriteChunk): Promise<WrittenChunk | undefined>
-  touch(request: TouchChunk): Promise<TouchedChunk | undefined>
-  /** Also returns undefined if the chunk is missing, corrupt or large. */
-  read(request: ReadChunk): Promise<Uint8Array | undefined>
+  /** Commits the store's changes together with `writes`, which may depend on them. */
+  commit(writes: readonly Write[]): Promise<void>
+  /** Call it before the database is closed. */
+  close(): Promise<void>
 }
 
 export const graceMsDefault = 3_600_000
+/** A chunk up to this size is stored in the database. As a file it would occupy a whole block. */
+const recordBytesMax = 4_096
 /** A chunk's timestamp is refreshed at most this many times per grace period. */
 const stampsPerGrace = 10
-const stampedMax = 10_000
-/** Number of lookups sent to the small-file thread in one batch. */
-const touchBatchSize = 512
-/** A recently used chunk of this size is read synchronously: four thread handoffs cost more. */
-const directBytesMax = 4_096
+const lookupConcurrency = 256
+const removalConcurrency = 16
 const buffersCount = 4
-const noFollow = constants.O_RDONLY | constants.O_NOFOLLOW
 
 export async function openChunkStore(options: ChunkStoreOptions): Promise<ChunkStore> {
   assert(options.bytesMax > 0, 'a chunk store must have a positive capacity')
-  const store = new DirectoryChunkStore(options)
-  await store.start()
-  return store
+  const { directory, logger, now = () => clock.now() } = options
+  const closing = new AbortController()
+  const { signal } = closing
+  const own = options.database ? undefined : await openStore(join(directory, 'db'))
+  const records = openRecordBuffer(options.database ?? own!)
+  const index = await openChunkIndex(records)
+  const files = await openChunkFiles(directory, now, signal)
+  const removeFiles = (owner: string): Promise<void> => removeOwnerFiles(directory, owner)
+  const owners = openChunkOwners({ records, index, now, removeFiles })
+  const parts = { directory, records, index, owners, files, logger, signal }
+  const reserve = await openDiskReserve(directory, options.freeBytesMin)
+  const keptSinceEpochMs = await readKeptSince(directory)
+  let isConsistent = await takeClosedMark(parts)
+  if (!index.totals().isImported) {
+    await importSpool({ ...parts, signal: options.signal ?? signal })
+    isConsistent = true
+  }
+  const reconciled = (isConsistent ? Promise.resolve() : reconcileFiles(parts)).then(
+    () => true,
+    (error: unknown) => {
+      if (!signal.aborted) logger?.warn('cannot index the spool', { error: messageOf(error) })
+      return false
+    },
+  )
+  return new Spool(options, { ...parts, own, now, reserve, closing, reconciled, keptSinceEpochMs })
 }
 
-interface Stamped {
-  readonly size: number
-  readonly ino: number
-  readonly atMs: number
+interface OpenedParts extends SpoolParts {
+  readonly own: { close(): Promise<void> } | undefined
+  now(): number
+  readonly reserve: DiskReserve
+  readonly closing: AbortController
+  /** Whether the records match the directory. */
+  readonly reconciled: Promise<boolean>
+  readonly keptSinceEpochMs: number
 }
 
-class DirectoryChunkStore implements ChunkStore {
+class Spool implements ChunkStore {
   readonly buffers = openBufferPool({ count: buffersCount, bytes: limits.chunkBytes })
-  readonly #options: ChunkStoreOptions
-  readonly #now: () => number
+  readonly #parts: OpenedParts
+  readonly #bytesMax: number
   readonly #graceMs: number
   readonly #stampMs: number
-  readonly #chunks: string
-  readonly #partial: string
-  readonly #owners: ReturnType<typeof openChunkOwners>
-  /** Awaited before any chunk is added or removed, so that the totals are exact. */
-  readonly #counted: () => Promise<void>
-  #bytes = 0
-  #count = 0
-  #corrupt = 0
-  #keptSinceEpochMs = 0
-  #partialNumber = 0
   readonly #writing = new Map<Hash, Promise<void>>()
-  /** Chunks whose timestamp was refreshed recently and needs no update, oldest first. */
-  readonly #stamped = new Map<Hash, Stamped>()
-  readonly #checked: CheckedChunks
-  /** Number of calls currently using each chunk. */
-  readonly #busy = new Map<Hash, number>()
-  /** Chunks that were used during the current garbage collection. */
-  #spared: Set<Hash> | undefined
+  /** Counting a chunk before it is written keeps concurrent writes within the quota. */
+  #writingBytes = 0
+  #corrupt = 0
+  #keptSinceEpochMs: number
   #worker: SmallChunkWorker | undefined
-  #collecting: Promise<{ chunks: number; bytes: number }> | undefined
+  #collecting: Promise<Removed> | undefined
 
-  constructor(options: ChunkStoreOptions) {
-    this.#options = options
-    this.#now = options.now ?? (() => clock.now())
-    this.#checked = openCheckedChunks(this.#now)
+  constructor(options: ChunkStoreOptions, parts: OpenedParts) {
+    this.#parts = parts
+    this.#bytesMax = options.bytesMax
     this.#graceMs = options.graceMs ?? graceMsDefault
     this.#stampMs = this.#graceMs / stampsPerGrace
-    this.#chunks = join(options.directory, 'chunks')
-    this.#partial = join(options.directory, 'partial')
-    const directory = join(options.directory, 'owners')
-    this.#owners = openChunkOwners({ directory, partial: this.#partial })
-    this.#counted = countOnce(this.#chunks, options.backgroundCount?.signal, (totals) => {
-      this.#bytes = totals.bytes
-      this.#count = totals.chunks
-    })
-  }
-
-  /** Removes incomplete files left by a crash and counts the existing chunks. */
-  async start(): Promise<void> {
-    const { backgroundCount } = this.#options
-    if (backgroundCount) await removeInBackground(this.#partial, backgroundCount.signal)
-    else await rm(this.#partial, { recursive: true, force: true })
-    for (const name of ['chunks', 'partial', 'owners']) {
-      await mkdir(join(this.#options.directory, name), { recursive: true, mode: 0o700 })
-    }
-    this.#keptSinceEpochMs = await readKeptSince(this.#options.directory)
-    if (backgroundCount) this.#counted().catch((error: unknown) => backgroundCount.onError(error))
-    else await this.#counted()
+    this.#keptSinceEpochMs = parts.keptSinceEpochMs
   }
 
   async has(hash: Hash): Promise<boolean> {
-    return (await this.#touch(hash)) !== undefined
+    return (await this.#touch(hash)) > 0
   }
 
   async missing(chunks: ReadonlyMap<Hash, number>): Promise<Map<Hash, number>> {
     const missing = new Map<Hash, number>()
-    await inParallel(chunks, touchBatchSize, async ([hash, length]) => {
-      if ((await this.#touch(hash))?.size !== length) missing.set(hash, length)
+    await inParallel(chunks, lookupConcurrency, async ([hash, length]) => {
+      if ((await this.#touch(hash)) !== length) missing.set(hash, length)
     })
     return missing
   }
 
-  async read(hash: Hash): Promise<Buffer | undefined> {
-    const isDirect = (this.#stamped.get(hash)?.size ?? Infinity) <= directBytesMax
-    const bytes = isDirect && readChunk({ path: this.fileOf(hash), hash })
-    this.#spared?.add(hash)
-    if (bytes) return Buffer.from(bytes.buffer)
-    return this.#readChecked(hash, (sizeBytes) => Buffer.allocUnsafeSlow(sizeBytes))
+  read(hash: Hash): Promise<Buffer | undefined> {
+    return this.#read(hash, (sizeBytes) => Buffer.allocUnsafeSlow(sizeBytes))
   }
 
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]> {
     return Promise.all(
-      hashes.map((hash) =>
-        this.#using(hash, async () => this.#worker?.read({ path: this.fileOf(hash), hash })),
+      hashes.map(
+        async (hash) =>
+          (await this.#readRecord(hash)) ??
+          this.#worker?.read({ path: this.#parts.files.pathOf(hash), hash }),
       ),
     )
   }
 
   async readInto(hash: Hash, buffer: Buffer): Promise<number | undefined> {
-    const bytes = await this.#readChecked(hash, (sizeBytes) => buffer.subarray(0, sizeBytes))
-    return bytes?.length
+    return (await this.#read(hash, (sizeBytes) => buffer.subarray(0, sizeBytes)))?.length
+  }
+
+  async sourceOf(hash: Hash, sizeBytes: number): Promise<Uint8Array | string> {
+    const bytes = sizeBytes <= recordBytesMax && (await this.#readRecord(hash))
+    // Posting a pooled buffer would copy the entire pool to the other thread.
+    return bytes ? new Uint8Array(bytes) : this.#parts.files.pathOf(hash)
   }
 
   async requireSpace(sizeBytes: number): Promise<void> {
-    await this.#counted()
     if (!this.#fits(sizeBytes)) await this.gc()
     if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
+    using _ = await this.#claim(sizeBytes)
   }
 
   async put(hash: Hash, bytes: Uint8Array): Promise<void> {
@@ -239,42 +249,41 @@ class DirectoryChunkStore implements ChunkStore {
     })
   }
 
-  async retain(owner: string, hashes: Iterable<Hash>): Promise<void> {
-    const all = [...hashes]
-    for (const hash of all) this.#spared?.add(hash)
-    try {
-      await this.#owners.retain(owner, all)
-    } catch (error) {
-      throw writeError(error, this.#options.directory, all.length * 65)
-    }
+  retain(owner: string, hashes: Iterable<Hash>): Promise<void> {
+    return this.#parts.owners.retain(owner, hashes)
   }
 
   narrow(owner: string, hashes: ReadonlySet<Hash>): Promise<void> {
-    return this.#owners.narrow(owner, hashes)
+    return this.#parts.owners.narrow(owner, hashes)
   }
 
-  release(owner: string): Promise<void> {
-    return this.#owners.release(owner)
+  release(owner: string, options?: ReleaseOptions): Promise<void> {
+    return this.#parts.owners.narrow(owner, new Set(), options)
   }
 
-  owners(): Promise<string[]> {
-    return this.#owners.list()
+  async owners(count = Infinity): Promise<string[]> {
+    const { records, index } = this.#parts
+    const owners: string[] = []
+    for await (const owner of records.keys('spoolOwners', index.totals().nextOwner, '~')) {
+      if (owners.push(owner) > count) break
+    }
+    index.note({ nextOwner: owners[count] ?? '' })
+    return owners.slice(0, count)
   }
 
-  gc(): Promise<{ readonly chunks: number; readonly bytes: number }> {
-    if (this.#collecting) return this.#collecting
-    // From now on, used or retained chunks are spared. Earlier owners are read by `#collect`.
-    this.#spared = new Set()
-    this.#collecting = this.#collect(this.#spared).finally(() => {
+  gc(): Promise<Removed> {
+    return (this.#collecting ??= this.#collect(Infinity).finally(() => {
       this.#collecting = undefined
-      this.#spared = undefined
-    })
-    return this.#collecting
+    }))
+  }
+
+  async trim(unownedMax: number, signal?: AbortSignal): Promise<void> {
+    await this.#collect(this.#parts.index.totals().unowned - unownedMax, signal)
   }
 
   usage(): ChunkStoreUsage {
-    const bytesMax = this.#options.bytesMax
-    return { bytes: this.#bytes, bytesMax, chunks: this.#count, corrupt: this.#corrupt }
+    const { bytes, chunks } = this.#parts.index.totals()
+    return { bytes, bytesMax: this.#bytesMax, chunks, corrupt: this.#corrupt }
   }
 
   keptSinceEpochMs(): number {
@@ -285,205 +294,181 @@ class DirectoryChunkStore implements ChunkStore {
     this.#worker = worker
   }
 
+  commit(writes: readonly Write[]): Promise<void> {
+    return this.#parts.records.commit(writes)
+  }
+
+  async close(): Promise<void> {
+    const { closing, reconciled, owners, records } = this.#parts
+    if (closing.signal.aborted) return
+    closing.abort()
+    await Promise.allSettled([
+      reconciled,
+      owners.idle(),
+      this.#collecting,
+      ...this.#writing.values(),
+    ])
+    await records.flush()
+    if (await reconciled) await markClosed(this.#parts)
+    await this.#parts.own?.close()
+  }
+
   #fits(sizeBytes: number): boolean {
-    return this.#bytes + sizeBytes <= this.#options.bytesMax
+    return this.#parts.index.totals().bytes + this.#writingBytes + sizeBytes <= this.#bytesMax
+  }
+
+  #claim(sizeBytes: number): Promise<Disposable> {
+    const claim = (): Promise<Disposable> => this.#parts.reserve.claim(sizeBytes)
+    return claim().catch(() => this.gc().then(claim))
   }
 
   #full(sizeBytes: number): StagingError {
-    const { bytesMax, directory } = this.#options
-    const limit = `its limit of ${formatBytes(bytesMax)} (${formatBytes(this.#bytes)} in use)`
-    return spoolFull(directory, { sizeBytes, limit })
+    const used = formatBytes(this.#parts.index.totals().bytes + this.#writingBytes)
+    const limit = `its limit of ${formatBytes(this.#bytesMax)} (${used} in use)`
+    return spoolFull(this.#parts.directory, { sizeBytes, limit })
   }
 
-  fileOf(hash: Hash): string {
-    return join(this.#chunks, hash.slice(0, 2), hash)
+  /** The lost file of a retained chunk may have been copied back, for example after a restore. */
+  async #recordOf(hash: Hash): Promise<ChunkRecord | undefined> {
+    const chunk = await this.#parts.records.read('spoolChunks', hash)
+    if (!chunk?.isFile || chunk.sizeBytes > 0) return chunk
+    await adoptFile(this.#parts, hash)
+    return this.#parts.records.read('spoolChunks', hash)
   }
 
-  /** Protects a chunk from garbage collection until `work` completes. */
-  async #using<T>(hash: Hash, work: () => Promise<T>): Promise<T> {
-    this.#spared?.add(hash)
-    this.#busy.set(hash, (this.#busy.get(hash) ?? 0) + 1)
-    try {
-      return await work()
-    } finally {
-      const left = (this.#busy.get(hash) ?? 1) - 1
-      if (left > 0) this.#busy.set(hash, left)
-      else this.#busy.delete(hash)
-      this.#spared?.add(hash)
+  /** Restarts a chunk's grace period. Returns its size, or 0 if it is missing. */
+  async #touch(hash: Hash): Promise<number> {
+    const { index, files, now } = this.#parts
+    await this.#recordOf(hash)
+    const chunk = await index.update([hash], () => {
+      // An upload relies on a chunk that it has found, and may outlast the grace period.
+      const { isDiscarded, ...known } = index.get(hash)
+      const isDue = isDiscarded || Math.abs(now() - known.usedEpochMs) > this.#stampMs
+      if (known.sizeBytes > 0 && isDue) index.set(hash, { ...known, usedEpochMs: now() })
+      return known
+    })
+    if (!isInFile(chunk)) return chunk.sizeBytes
+    // A power failure may have truncated the file, and a backup does not contain it.
+    const found = await stat(files.pathOf(hash)).catch(ignoreAbsent)
+    // A longer file may be a good copy that has just replaced a truncated one.
+    if (found && found.size >= chunk.sizeBytes) return found.size
+    await this.#removeFile(hash, found?.ino)
+    return 0
+  }
+
+  async #read(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<Buffer | undefined> {
+    await this.#writing.get(hash)?.catch(() => undefined)
+    const chunk = await this.#recordOf(hash)
+    if (!chunk || chunk.sizeBytes === 0) return undefined
+    if (chunk.isFile) {
+      const found = await this.#parts.files.read(hash, allocate)
+      if (found.kind === 'valid') return found.bytes
+      await this.#removeFile(hash, found.kind === 'corrupt' ? found.ino : undefined)
+      return undefined
     }
+    const bytes = await this.#readRecord(hash)
+    if (bytes) {
+      const buffer = allocate(bytes.length)
+      bytes.copy(buffer)
+      return buffer
+    }
+    const { index } = this.#parts
+    await index.update([hash], () => {
+      const known = index.get(hash)
+      // Another time indicates that the chunk was collected and stored again meanwhile.
+      if (!isInDatabase(known) || known.usedEpochMs !== chunk.usedEpochMs) return
+      index.set(hash, { ...known, sizeBytes: 0 })
+      this.#corrupt++
+    })
+    return undefined
   }
 
-  /** Refreshes a chunk's timestamp. Returns its size and inode, or undefined if it is missing. */
-  #touch(hash: Hash): Promise<{ size: number; ino: number } | undefined> {
-    return this.#using(hash, async () => {
-      const path = this.fileOf(hash)
-      const atMs = this.#now()
-      const stamped = this.#stamped.get(hash)
-      if (stamped && Math.abs(atMs - stamped.atMs) < this.#stampMs) return stamped
-      const known = await this.#worker?.touch({ path, atMs })
-      if (known?.size === -1) return undefined
-      try {
-        const { size, ino } = known ?? (await stat(path))
-        if (!known) await utimes(path, atMs / 1000, atMs / 1000)
-        this.#noteStamped(hash, { size, ino, atMs })
-        return { size, ino }
-      } catch (error) {
-        if (codeOf(error) === 'ENOENT') return undefined
-        throw error
+  async #readRecord(hash: Hash): Promise<Buffer | undefined> {
+    const text = await this.#parts.records.read('spoolContents', hash).catch((error: unknown) => {
+      if (codeOf(error) !== 'CORRUPT') throw error
+    })
+    const bytes = text ? Buffer.from(text, 'base64') : undefined
+    return bytes && sha256Hex(bytes) === hash ? bytes : undefined
+  }
+
+  /** Removes a corrupt or missing file's record. A good copy has another inode, and stays. */
+  #removeFile(hash: Hash, corruptIno: number | undefined): Promise<void> {
+    const { index, files } = this.#parts
+    return index.update([hash], () => {
+      if (!isInFile(index.get(hash))) return
+      const found = statSync(files.pathOf(hash), { throwIfNoEntry: false })
+      if (found && found.ino !== corruptIno) return
+      if (found) {
+        rmSync(files.pathOf(hash), { force: true })
+        this.#corrupt++
       }
+      index.set(hash, { ...index.get(hash), sizeBytes: 0 })
     })
   }
 
-  #noteStamped(hash: Hash, stamped: Stamped): void {
-    this.#stamped.delete(hash)
-    this.#stamped.set(hash, stamped)
-    const [oldest] = this.#stamped.keys()
-    if (this.#stamped.size > stampedMax && oldest) this.#stamped.delete(oldest)
-  }
-
-  #readChecked(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<Buffer | undefined> {
-    return this.#using(hash, async () => {
-      await this.#writing.get(hash)?.catch(() => undefined)
-      let file: FileHandle
-      try {
-        file = await open(this.fileOf(hash), noFollow)
-      } catch (error) {
-        if (codeOf(error) === 'ENOENT') return undefined
-        throw error
-      }
-      try {
-        const found = await file.stat()
-        const { size } = found
-        const bytes = size > 0 && size <= limits.chunkBytes ? allocate(size) : undefined
-        if (bytes && (await readAll(file, bytes, 0)) === size) {
-          if (this.#checked.has(hash, found)) return bytes
-          if (sha256Hex(bytes) === hash) {
-            if (size > smallChunkBytes) this.#checked.add(hash, found)
-            return bytes
-          }
-        }
-        await this.#counted()
-        this.#removeCorrupt(hash, found.ino)
-        return undefined
-      } finally {
-        await file.close()
-      }
-    })
-  }
-
-  /** Runs synchronously and checks the inode, because a good copy may have replaced the file. */
-  #removeCorrupt(hash: Hash, ino: number): void {
-    const path = this.fileOf(hash)
-    const found = statSync(path, { throwIfNoEntry: false })
-    if (found?.ino !== ino) return
-    unlinkSync(path)
-    this.#stamped.delete(hash)
-    this.#corrupt++
-    this.#count--
-    this.#bytes -= found.size
-  }
-
-  async #putChecked(hash: Hash, bytes: Uint8Array): Promise<void> {
-    const inProgress = this.#writing.get(hash)
-    if (inProgress) return inProgress
-    const writing = this.#using(hash, () => this.#write(hash, bytes)).finally(() => {
-      this.#writing.delete(hash)
-    })
-    this.#writing.set(hash, writing)
+  #putChecked(hash: Hash, bytes: Uint8Array): Promise<void> {
+    let writing = this.#writing.get(hash)
+    if (!writing) {
+      writing = this.#write(hash, bytes).finally(() => this.#writing.delete(hash))
+      this.#writing.set(hash, writing)
+    }
     return writing
   }
 
-  /** Writes a small chunk through the worker. Returns false if nothing was written. */
-  async #writeSmall(hash: Hash, bytes: Uint8Array): Promise<boolean> {
-    const size = bytes.length
-    const isKnown = this.#stamped.has(hash)
-    if (!this.#worker || isKnown || size > smallChunkBytes || !this.#fits(size)) return false
-    // The chunk is counted before it is written, as in `#write`.
-    this.#bytes += size
-    this.#count++
-    const [path, atMs] = [this.fileOf(hash), this.#now()]
-    const partial = join(this.#partial, withGeneration(String(this.#partialNumber++)))
-    // Posting a view would copy its entire underlying buffer to the other thread.
-    const own = size === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
-    const request = { path, partial, bytes: own, atMs }
-    const stored = await this.#worker.keep(request).catch(() => undefined)
-    if (!stored?.isNew) {
-      this.#bytes -= size
-      this.#count--
-    }
-    if (stored) this.#noteStamped(hash, { size, ino: stored.ino, atMs })
-    else await rm(partial, { force: true })
-    return stored !== undefined
-  }
-
   async #write(hash: Hash, bytes: Uint8Array): Promise<void> {
-    await this.#counted()
-    if (await this.#writeSmall(hash, bytes)) return
-    const found = await this.#touch(hash)
-    if (found?.size === bytes.length) return
-    if (found) this.#removeCorrupt(hash, found.ino)
-    if (!this.#fits(bytes.length)) await this.requireSpace(bytes.length)
-    if (!this.#fits(bytes.length)) throw this.#full(bytes.length)
-    // Counting before the write keeps concurrent writes within the quota.
-    this.#bytes += bytes.length
-    this.#count++
-    const partial = join(this.#partial, withGeneration(String(this.#partialNumber++)))
+    const { index, records, files, now, signal } = this.#parts
+    const sizeBytes = bytes.length
+    signal.throwIfAborted()
+    if ((await this.#touch(hash)) === sizeBytes) return
+    if (!this.#fits(sizeBytes)) await this.gc()
+    if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
+    this.#writingBytes += sizeBytes
     try {
-      await writeFile(partial, bytes, this.#now())
-      await this.#moveIn(partial, hash)
-      this.#checked.add(hash, await stat(this.fileOf(hash)))
-    } catch (error) {
-      this.#bytes -= bytes.length
-      this.#count--
-      await rm(partial, { force: true })
-      throw writeError(error, this.#options.directory, bytes.length)
+      using _ = await this.#claim(sizeBytes)
+      const isFile = sizeBytes > recordBytesMax
+      if (isFile) await files.write(hash, bytes, this.#worker)
+      await index.update([hash], () => {
+        const { references } = index.get(hash)
+        // An imported file of the wrong size is replaced by the record.
+        if (!isFile && isInFile(index.get(hash))) rmSync(files.pathOf(hash), { force: true })
+        index.set(hash, { sizeBytes, isFile, references, usedEpochMs: now() })
+        if (!isFile) records.set('spoolContents', hash, Buffer.from(bytes).toString('base64'))
+      })
+    } finally {
+      this.#writingBytes -= sizeBytes
     }
   }
 
-  async #moveIn(partial: string, hash: Hash): Promise<void> {
-    const path = this.fileOf(hash)
-    try {
-      await rename(partial, path)
-    } catch (error) {
-      if (codeOf(error) !== 'ENOENT') throw error
-      await mkdir(join(this.#chunks, hash.slice(0, 2)), { recursive: true, mode: 0o700 })
-      await rename(partial, path)
-    }
-  }
-
-  async #collect(spared: Set<Hash>): Promise<{ chunks: number; bytes: number }> {
-    await this.#counted()
-    const retained = await this.#owners.readAll()
+  /** Removes the discarded chunks, and the oldest cached ones up to a total of `count`. */
+  async #collect(count: number, stop?: AbortSignal): Promise<Removed> {
+    const { index, files, now, directory, signal } = this.#parts
+    const usedEpochMsMax = now() - this.#graceMs - this.#stampMs
     const removed = { chunks: 0, bytes: 0 }
-    const untouchedSinceMs = this.#now() - this.#graceMs - this.#stampMs
-    await eachChunk(this.#chunks, async (hash, path) => {
-      if (retained.has(hash)) return
-      const found = await stat(path).catch(ignoreAbsent)
-      if (!found) return
-      const { size, mtimeMs } = found
-      if (mtimeMs > untouchedSinceMs || spared.has(hash) || this.#busy.has(hash)) return
+    const keptBefore = this.#keptSinceEpochMs
+    const remove = (hash: Hash): void => {
+      const chunk = index.get(hash)
+      if (!isUnowned(chunk) || chunk.usedEpochMs > usedEpochMsMax) return
       // The unlink is synchronous, so that no call can start using the chunk after the check.
-      unlinkSync(path)
-      this.#stamped.delete(hash)
-      this.#bytes -= size
-      this.#count--
-      removed.bytes += size
+      if (chunk.isFile) rmSync(files.pathOf(hash), { force: true })
+      index.set(hash, { ...chunk, sizeBytes: 0 })
       removed.chunks++
-    })
-    if (removed.chunks === 0) return removed
-    this.#keptSinceEpochMs = Math.max(0, Math.floor(untouchedSinceMs + this.#stampMs))
-    await writeKeptSince(this.#options.directory, this.#keptSinceEpochMs)
+      removed.bytes += chunk.sizeBytes
+      const usedEpochMs = chunk.isDiscarded ? 0 : Math.floor(chunk.usedEpochMs + this.#stampMs)
+      this.#keptSinceEpochMs = Math.max(this.#keptSinceEpochMs, usedEpochMs)
+    }
+    async function* oldest(kind: UnownedKind, most: number): AsyncIterable<Hash> {
+      if (most <= 0) return
+      let listed = 0
+      for await (const hash of index.unowned(kind, usedEpochMsMax)) {
+        if (signal.aborted || stop?.aborted || ++listed > most) return
+        yield hash
+      }
+    }
+    const removeAll = (hashes: AsyncIterable<Hash>): Promise<void> =>
+      inParallel(hashes, removalConcurrency, (hash) => index.update([hash], () => remove(hash)))
+    await removeAll(oldest('discarded', Infinity))
+    await removeAll(oldest('cached', count - removed.chunks))
+    if (this.#keptSinceEpochMs > keptBefore) await writeKeptSince(directory, this.#keptSinceEpochMs)
     return removed
-  }
-}
-
-async function writeFile(path: string, bytes: Uint8Array, atMs: number): Promise<void> {
-  const file = await open(path, 'wx', 0o600)
-  try {
-    await writeAll(file, bytes, 0)
-    // With the kernel's coarse clock, an immediate modification would get the same timestamp.
-    await file.utimes(atMs / 1000, atMs / 1000)
-  } finally {
-    await file.close()
   }
 }

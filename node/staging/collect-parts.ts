@@ -38,7 +38,7 @@ export async function collectParts(
       for (const file of part.large) {
         if (!(await addLarge(builder, directory, file))) return undefined
       }
-      if (part.missing) return await storeCollected(builder, part.missing, options)
+      if (part.missing) return await storeCollected(directory, builder, part.missing, options)
     }
   } finally {
     await small.part({ ...request, isOver: true })

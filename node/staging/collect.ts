@@ -16,9 +16,17 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import {
+  isDiscarded,
+  isInside,
+  isRootPath,
+  rootPaths,
+  type Roots,
+} from '../../protocol/rules/jobs/roots.ts'
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
+import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
@@ -36,14 +44,19 @@ export interface CollectOptions {
    * Also collects the standard streams as `stdout` and `stderr`, replacing files of those names.
    */
   readonly streams?: boolean
-  /** Whether the tree includes file times and symbolic links. */
+  /** Whether the tree includes file times, modes and symbolic links. */
   readonly attributes?: boolean
+  /** Restores attributes that were changed to make the files readable. */
+  readonly restore?: ((manifest: Manifest) => Manifest) | undefined
   /** Loads the files that the task started with. Not called for a small tree. */
   readonly inputs?: () => Promise<Manifest>
   /** Allows unchanged inputs to be omitted from the tree. */
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */
   readonly seenAt?: string | undefined
+  readonly omitsUnchangedRoots?: boolean
+  /** The job's roots, with `seenAt`. */
+  readonly roots?: Roots | undefined
   /** Identifies the host's own links to sources and data sets, which are not results. */
   readonly isStagedLink?: ((path: string, target: string) => boolean) | undefined
   /** Sends the output files elsewhere. Only the streams and empty directories enter the tree. */
@@ -71,18 +84,20 @@ export async function collectTree(
   patterns: readonly OutputPattern[],
   options: Collection,
 ): Promise<Collected> {
-  const { signal, seenAt, external, streams = false } = options
+  const { signal, seenAt, roots: shared, external, streams = false } = options
   const builder = openTreeBuilder(options)
   const filter = openOutputFilter(patterns, streams)
   const top = { handle: root, path: await realPathOf(root) }
   const roots = [top.path, ...(seenAt === undefined ? [] : [seenAt])]
+  const isDiscardedPath = (path: string): boolean =>
+    shared !== undefined && isDiscarded(seenAt!, shared, path)
   const sent: ExternalFile[] = []
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0)
     await walkTree({
       root,
       prefix: '',
-      enters: filter.enters,
+      enters: (path) => filter.enters(path) && !isDiscardedPath(path),
       takes: (path, kind) =>
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
       async file(path, handle, stats) {
@@ -100,28 +115,35 @@ export async function collectTree(
       },
       link(path, content) {
         if (options.isStagedLink?.(path, content)) return true
-        const link = { path, target: portableTarget(path, content, roots) }
+        const link = { path, target: portableTarget(path, content, isRootPath(path) ? [] : roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
         // A link is sent as a copy of its target.
         if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
-        return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)
+        if (builder.link(link)) return true
+        const leadsToRoot =
+          shared && [seenAt!, ...rootPaths(shared)].some((one) => isInside(link.target, one))
+        return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)
       },
       problem: (problem) => builder.problem(problem),
       signal,
     })
   await external?.(sent)
   if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
-  return storeCollected(builder, filter.missing(), options)
+  return storeCollected(root, builder, filter.missing(), options)
 }
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */
 export async function storeCollected(
+  root: FileHandle,
   builder: TreeBuilder,
   missing: readonly string[],
-  { store, owner, attributes }: Collection,
+  { store, owner, attributes, restore = (manifest) => manifest }: Collection,
 ): Promise<Collected> {
   const built = builder.finish()
-  const manifest = attributes === true ? built.manifest : withoutAttributes(built.manifest)
+  const manifest =
+    attributes === true
+      ? restore(await withDirectoryModes(root, built.manifest))
+      : withoutAttributes(built.manifest)
   return { ...built, manifest, missing, treeHash: await storeTree(store, manifest, owner) }
 }
 

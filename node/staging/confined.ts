@@ -3,9 +3,10 @@
 // link. Node has no openat(2); on Linux, `/proc/self/fd/<n>/<name>` is equivalent.
 //
 // Invariant: only `openRoot`, `openNamed` and `openFollowing` follow links. A caller of
-// `openFollowing` must check the result with `isWithin`.
+// `openFollowing` must use the result only through `reopenWithin`.
 
 import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
+import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { codeOf } from '../system/failure.ts'
 
@@ -54,6 +55,26 @@ export function openAny(directory: FileHandle, name: string | Buffer): Promise<F
 /** Returns an O_PATH handle for the target of the link `name`, which may be anywhere. */
 export function openFollowing(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH)
+}
+
+/**
+ * Returns a new O_PATH handle for `target`, or undefined if it is not `root` or below it. Its path
+ * proves nothing: a link through `/proc/PID/root` leads to the mounts of another namespace, which
+ * can show any file at any path. The file is therefore looked up again from `root`.
+ */
+export async function reopenWithin(
+  root: FileHandle,
+  target: FileHandle,
+): Promise<FileHandle | undefined> {
+  const [top, path] = [await realPathOf(root), await realPathOf(target)]
+  if (!isWithin(path, top)) return undefined
+  const names = path === top ? [] : relative(top, path).split('/')
+  await using parent = await openDirectories(root, names.slice(0, -1), openDirectory)
+  const found = await (names.length > 0 ? openAny(parent, names.at(-1)!) : openRoot(pathOf(root)))
+  const [one, other] = [await found.stat(), await target.stat()]
+  if (one.dev === other.dev && one.ino === other.ino) return found
+  await found.close()
+  return undefined
 }
 
 /** Opens the file behind a handle for reading. The caller must have checked that it is regular. */

@@ -9,6 +9,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { sizeOf, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { below, writeAll } from './confined.ts'
+import type { DiskReserve } from './disk-reserve.ts'
 import { removeTree } from './removal.ts'
 
 export interface EarlyCopies {
@@ -40,15 +41,14 @@ interface Copy {
 const fileBytesMin = 1024 * 1024
 const { O_CREAT, O_NOFOLLOW, O_WRONLY } = constants
 
-export function modeOf(file: Pick<ManifestFile, 'executable'>): number {
-  return file.executable === 1 ? 0o755 : 0o644
+export function modeOf(file: Pick<ManifestFile, 'executable' | 'mode'>): number {
+  return file.mode ?? (file.executable === 1 ? 0o755 : 0o644)
 }
 
-/** @param fits whether the disk has space for this many bytes */
 export function openEarlyCopies(
   spool: FileHandle,
   name: string,
-  fits: (sizeBytes: number) => Promise<boolean>,
+  reserve: DiskReserve,
 ): EarlyCopies {
   const copies = new Map<string, Copy>()
   /** The first position of each chunk. Repetitions are copied from the store later. */
@@ -66,7 +66,7 @@ export function openEarlyCopies(
       if (files.length === 0) return
       if (!created) await removeTree(spool, name)
       // The store may be on the same disk, and grows by as much.
-      if (!(await fits(2 * sizeOf({ files, directories: [] })))) return
+      if ((await reserve.bytesFree()) < 2 * sizeOf({ files, directories: [] })) return
       for (const file of files) {
         const path = `${below(spool, name)}/${count++}`
         const copy = { file, path, written: new Set<number>(), bytes: 0 }
@@ -81,8 +81,9 @@ export function openEarlyCopies(
       if (!copy) return
       positions.delete(hash)
       try {
+        using _ = await reserve.claim(bytes.length)
         await (created ??= mkdir(below(spool, name), 0o700))
-        await using handle = await open(copy.path, O_WRONLY | O_CREAT, modeOf(copy.file))
+        await using handle = await open(copy.path, O_WRONLY | O_CREAT, 0o600)
         await writeAll(handle, bytes, index * limits.chunkBytes)
       } catch {
         return positions.clear()

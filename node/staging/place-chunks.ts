@@ -5,7 +5,7 @@
 // Invariant: as in confined.ts, no link is followed, and a chunk's hash is verified before its
 // bytes are written.
 
-import { constants } from 'node:fs'
+import { constants, fchmodSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
@@ -31,8 +31,8 @@ export interface PlacedChunk {
   readonly path: string
   readonly mode: number
   readonly hash: Hash
-  /** Path of the chunk file. */
-  readonly source: string
+  /** The chunk's verified bytes, or the path of its file. */
+  readonly source: Uint8Array | string
   readonly sizeBytes: number
   readonly modifiedEpochUs?: number | undefined
 }
@@ -74,7 +74,7 @@ function inside(
 
 function placeOne(at: ScopedDescriptor, file: PlacedChunk): true {
   const { path, mode, hash, source, sizeBytes } = file
-  const bytes = readChunk({ path: source, hash })
+  const bytes = typeof source === 'string' ? readChunk({ path: source, hash }) : source
   if (bytes?.length !== sizeBytes) throw new NotSmall()
   using created = openScoped(
     below(at, path.slice(path.lastIndexOf('/') + 1)),
@@ -82,6 +82,7 @@ function placeOne(at: ScopedDescriptor, file: PlacedChunk): true {
     mode,
   )
   writeAll(created, bytes)
+  fchmodSync(created.fd, mode)
   setTime(created, file.modifiedEpochUs)
   return true
 }

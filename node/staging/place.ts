@@ -12,6 +12,7 @@ import {
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
+import { setDirectoryModes } from './directory-modes.ts'
 import { modeOf, type EarlyCopies } from './early-copies.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
@@ -51,6 +52,7 @@ export async function placeTree(options: PlaceOptions): Promise<void> {
   for (const path of manifest.directories) {
     await withDirectory(root, namesOf(path), where, async () => undefined)
   }
+  await setDirectoryModes(root, manifest)
   // Links are created last, so that nothing is written through them.
   for (const { path, target } of manifest.links ?? []) {
     const names = namesOf(path)
@@ -104,6 +106,7 @@ async function placeFile(
     await inParallel(missing, chunkConcurrency, (index) =>
       store.buffers.lend((buffer) => copyChunk(store, created, { file, index, buffer })),
     )
+    await created.chmod(modeOf(file))
     const { modifiedEpochUs: time } = file
     if (time !== undefined) await created.utimes(utimeOf(time), utimeOf(time))
   } catch (error) {

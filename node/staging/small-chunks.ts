@@ -1,6 +1,6 @@
-// Looks up chunks, and reads and writes small ones, with synchronous calls in the small-file
-// thread. A chunk is written atomically, by rename. The chunk store verifies its hash beforehand
-// and accounts for its size.
+// Reads and writes the files of small chunks, with synchronous calls in the small-file thread. A
+// chunk is written atomically, by rename. The chunk store verifies its hash beforehand and accounts
+// for its size.
 
 import {
   closeSync,
@@ -10,8 +10,6 @@ import {
   openSync,
   readSync,
   renameSync,
-  statSync,
-  utimesSync,
   writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
@@ -24,20 +22,6 @@ export interface WriteChunk {
   /** A unique path on the same file system, used until the file is complete. */
   readonly partial: string
   readonly bytes: Uint8Array
-  /** The chunk's timestamp, in epoch ms. */
-  readonly atMs: number
-}
-
-export interface WrittenChunk {
-  readonly ino: number
-  /** False if a chunk of this length already existed. */
-  readonly isNew: boolean
-}
-
-export interface TouchChunk {
-  readonly path: string
-  /** The chunk's new timestamp, in epoch ms. */
-  readonly atMs: number
 }
 
 export interface ReadChunk {
@@ -66,50 +50,20 @@ export function readChunk({ path, hash }: ReadChunk): Uint8Array | undefined {
   }
 }
 
-export interface TouchedChunk {
-  /** -1 if the chunk does not exist. */
-  readonly size: number
-  readonly ino: number
-}
-
-/** Refreshes a chunk's timestamp. Returns undefined after a system error. */
-export function touchChunk({ path, atMs }: TouchChunk): TouchedChunk | undefined {
+/** Stores a chunk. Returns false on failure, in which case only the partial file may have changed. */
+export function writeChunk({ path, partial, bytes }: WriteChunk): boolean {
   try {
-    const found = statSync(path, { throwIfNoEntry: false })
-    if (!found) return { size: -1, ino: 0 }
-    utimesSync(path, atMs / 1000, atMs / 1000)
-    return { size: found.size, ino: found.ino }
-  } catch (error) {
-    if (codeOf(error) === '') throw error
-    return undefined
-  }
-}
-
-/**
- * Stores a chunk. Returns undefined on failure, in which case only the partial file may have
- * changed.
- */
-export function writeChunk({ path, partial, bytes, atMs }: WriteChunk): WrittenChunk | undefined {
-  try {
-    const found = statSync(path, { throwIfNoEntry: false })
-    if (found && found.size !== bytes.length) return undefined
-    if (found) {
-      utimesSync(path, atMs / 1000, atMs / 1000)
-      return { ino: found.ino, isNew: false }
-    }
     const fd = openSync(partial, 'wx', 0o600)
-    let ino: number
     try {
-      if (writeSync(fd, bytes) !== bytes.length) return undefined
-      ino = fstatSync(fd).ino
+      if (writeSync(fd, bytes) !== bytes.length) return false
     } finally {
       closeSync(fd)
     }
     moveIn(partial, path)
-    return { ino, isNew: true }
+    return true
   } catch (error) {
     if (codeOf(error) === '') throw error
-    return undefined
+    return false
   }
 }
 

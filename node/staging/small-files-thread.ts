@@ -7,12 +7,12 @@
 
 import { Worker } from 'node:worker_threads'
 import { clock } from '../system/clock.ts'
-import type { SmallChunkWorker } from './chunk-store.ts'
 import type { Opened } from './confined.ts'
 import type { PlaceChunks } from './place-chunks.ts'
 import type { CollectPart, ResultPart } from './result-parts.ts'
 import type { SmallRequest, SmallResponse } from './small-files-worker.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
+import type { SmallChunkWorker } from './spool/chunk-files.ts'
 
 export interface SmallFiles extends SmallChunkWorker {
   /** Returns the tasks that are left to the general path. */
@@ -39,7 +39,6 @@ const lullMs = 250
 function filesOf(request: SmallRequest): number {
   switch (request.kind) {
     case 'keep':
-    case 'touch':
     case 'read':
       return 1
     case 'placeChunks':
@@ -125,23 +124,18 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
     },
     async collect(request) {
       const tree = await send({ kind: 'collect', ...request })
-      return tree && 'treeHash' in tree ? tree : undefined
+      return typeof tree === 'object' && 'treeHash' in tree ? tree : undefined
     },
     async part(request) {
       const part = await send({ kind: 'part', ...request })
-      return part && 'large' in part ? part : undefined
+      return typeof part === 'object' && 'large' in part ? part : undefined
     },
     async remove(tranche, tasks) {
       const left = await send({ kind: 'remove', tranche, tasks })
       return isList(left) ? left : tasks
     },
     async keep(request) {
-      const stored = await send({ kind: 'keep', ...request })
-      return stored && 'isNew' in stored ? stored : undefined
-    },
-    async touch(request) {
-      const touched = await send({ kind: 'touch', ...request })
-      return touched && 'size' in touched ? touched : undefined
+      return (await send({ kind: 'keep', ...request })) === true
     },
     async read(request) {
       const bytes = await send({ kind: 'read', ...request })

@@ -3,16 +3,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { placeChunks, type PlaceChunks } from './place-chunks.ts'
 import { openResultParts, type CollectPart, type ResultPart } from './result-parts.ts'
-import {
-  readChunk,
-  touchChunk,
-  writeChunk,
-  type ReadChunk,
-  type TouchChunk,
-  type TouchedChunk,
-  type WriteChunk,
-  type WrittenChunk,
-} from './small-chunks.ts'
+import { readChunk, writeChunk, type ReadChunk, type WriteChunk } from './small-chunks.ts'
 import {
   collectSmall,
   placeSmall,
@@ -29,15 +20,13 @@ export type SmallRequest =
   | { readonly kind: 'remove'; readonly tranche: string; readonly tasks: readonly number[] }
   | ({ readonly kind: 'placeChunks' } & PlaceChunks)
   | ({ readonly kind: 'keep' } & WriteChunk)
-  | ({ readonly kind: 'touch' } & TouchChunk)
   | ({ readonly kind: 'read' } & ReadChunk)
 
 export type SmallResponse =
   | readonly number[]
   | SmallTree
   | ResultPart
-  | WrittenChunk
-  | TouchedChunk
+  | true
   | Uint8Array
   | undefined
 
@@ -58,9 +47,7 @@ function handle(request: SmallRequest): SmallResponse {
     case 'placeChunks':
       return placeChunks(root, request)
     case 'keep':
-      return writeChunk(request)
-    case 'touch':
-      return touchChunk(request)
+      return writeChunk(request) || undefined
     case 'read':
       return readChunk(request)
   }

@@ -28,7 +28,11 @@ import {
 } from 'node:fs'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
-import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  directoryModeOf,
+  utimeOf,
+  type DirectoryMode,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   packTree,
   pathErrorOf,
@@ -42,7 +46,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
-import { manifestFrom, withTime } from './tree-builder.ts'
+import { manifestFrom, withAttributes } from './tree-builder.ts'
 
 export interface SmallFile {
   readonly path: string
@@ -58,6 +62,7 @@ export interface PlaceSmall {
   /** Files common to all tasks. */
   readonly files: readonly SmallFile[]
   readonly directories: readonly string[]
+  readonly directoryModes?: readonly DirectoryMode[] | undefined
   /** The account that finally owns all files. */
   readonly account?: { readonly uid: number; readonly gid: number }
   /** Minimum disk space that must remain free. */
@@ -70,7 +75,7 @@ export interface CollectSmall {
   /** The original text of the output patterns. */
   readonly patterns: readonly string[]
   readonly bytesMax: number
-  /** Whether the tree includes file times. */
+  /** Whether the tree includes file times and modes. */
   readonly attributes?: boolean | undefined
 }
 
@@ -160,10 +165,14 @@ function placeOne(
       )
       writeAll(created, file.bytes)
       setTime(created, file.modifiedEpochUs)
-      // The umask may have removed bits from owner-only files such as the script.
-      if ((file.mode & 0o077) === 0) fchmodSync(created.fd, file.mode)
+      // The umask may have removed bits.
+      fchmodSync(created.fd, file.mode)
       if (account) fchownSync(created.fd, account.uid, account.gid)
     })
+  }
+  for (const { path, mode } of request.directoryModes ?? []) {
+    if (!createdPaths.has(path)) continue
+    inside(directory, path.split('/'), createdPaths, (at) => chmodSync(pathOf(at), mode))
   }
   if (!account) return true
   // Ownership changes from the inside out, so the account never controls a parent in use.
@@ -218,6 +227,7 @@ interface Gathering {
   readonly filter: OutputFilter
   readonly files: Map<string, ManifestFile>
   readonly directories: Set<string>
+  readonly directoryModes: DirectoryMode[]
   readonly chunks: Map<Hash, Uint8Array>
   readonly bytesMax: number
   bytes: number
@@ -232,6 +242,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     filter: openOutputFilter(patterns.value, true),
     files: new Map(),
     directories: new Set(),
+    directoryModes: [],
     chunks: new Map(),
     bytesMax: Math.min(bytesMax, collectedBytes),
     bytes: 0,
@@ -243,7 +254,7 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     if (globs.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
     for (const name of streamNames) addStream(all, own, name)
-    const found = manifestFrom(all.files, all.directories)
+    const found = manifestFrom(all.files, all.directories, { directoryModes: all.directoryModes })
     if (!found.ok) throw new NotSmall()
     const manifest = request.attributes === true ? found.value : withoutAttributes(found.value)
     const packed = packTree(manifest)
@@ -282,7 +293,10 @@ function gather(all: Gathering, directory: ScopedDescriptor, path: string): void
     const stats = fstatSync(found.fd)
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, name)
+      const before = all.files.size + all.directories.size
       gather(all, inner, child)
+      if (all.files.size + all.directories.size === before) continue
+      all.directoryModes.push({ path: child, mode: directoryModeOf(stats.mode) })
     } else if (stats.isSymbolicLink() || all.filter.isShadowed(child)) throw new NotSmall()
     else if (all.filter.takes(child, 'file')) addFile(all, found, child)
   }
@@ -312,14 +326,14 @@ export function readSmallFile(
   const { size, mode, mtimeMs } = stats
   if ((mode & constants.S_IFMT) !== constants.S_IFREG) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
-  if (size === 0) return withTime({ path, executable, sizeBytes: size, chunks: [] }, stats)
+  if (size === 0) return withAttributes({ path, executable, sizeBytes: size, chunks: [] }, stats)
   using open = openScoped(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)
   const bytes = new Uint8Array(size)
   const after = readSync(open.fd, bytes) === size ? fstatSync(open.fd) : undefined
   if (after?.size !== size || after.mtimeMs !== mtimeMs) throw new NotSmall()
   const hash = sha256Hex(bytes)
   chunks.set(hash, bytes)
-  return withTime({ path, executable, sizeBytes: size, chunks: [hash] }, stats)
+  return withAttributes({ path, executable, sizeBytes: size, chunks: [hash] }, stats)
 }
 
 /** Deletes task directories. Returns the tasks that are left to the general path. */

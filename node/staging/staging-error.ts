@@ -6,8 +6,6 @@ import { codeOf, Failure } from '../system/failure.ts'
 export type StagingCode =
   /** The spool's quota or disk is full. */
   | 'SPOOL_FULL'
-  /** The spool contains data that the daemon did not write. */
-  | 'SPOOL_BROKEN'
   /** A required chunk is missing, or was corrupt and has been removed; fetch the tree again. */
   | 'CHUNK_MISSING'
   /** A peer repeatedly sent data that does not match the requested hash. */
@@ -38,9 +36,10 @@ export class StagingError extends Failure<StagingCode> {
 }
 
 export function spoolFull(where: string, need: { sizeBytes: number; limit: string }): StagingError {
+  const more = need.sizeBytes === 0 ? 'file' : formatBytes(need.sizeBytes)
   return new StagingError(
     'SPOOL_FULL',
-    `the spool ${where} is full: another ${formatBytes(need.sizeBytes)} would exceed ` +
+    `the spool ${where} is full: another ${more} would exceed ` +
       `${need.limit}; fetch or cancel finished jobs, or raise the limit in the configuration`,
   )
 }

@@ -47,7 +47,7 @@ export interface FetchOptions {
   readonly scope: string
   readonly treeHash: Hash
   readonly store: ChunkStore
-  /** Retains the tree's chunks as soon as its manifest is known, even if the fetch fails. */
+  /** Retains the tree's chunks as soon as they are known to fit, even if the fetch fails. */
   readonly owner: string
   readonly signal: AbortSignal
   readonly onProgress?: (progress: TransferProgress) => void
@@ -129,26 +129,31 @@ export async function fetchSelected(
   const attributes = attributesFileOf(manifest)
   const files = [...select(manifest), ...(attributes ? [attributes] : [])]
   const chunks = chunksOf({ files, directories: [] })
-  await store.retain(owner, [...chunks.keys(), ...packing])
-  await options.copies?.expect(files)
-  await fetchInto(options, chunks, options.onProgress)
+  // A tree that waits for space is fetched many times, and must not add to its owner each time.
+  await fetchInto(options, chunks, options.onProgress, async () => {
+    await store.retain(owner, [...chunks.keys(), ...packing])
+    await options.copies?.expect(files)
+  })
   return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
 }
 
 /**
  * Fetches the chunks (hash → length) that the destination lacks.
+ * @param begin called once they are known to fit
  * @throws the errors of `fetchTree`
  */
 export async function fetchInto(
   transfer: ChunkTransfer,
   chunks: ReadonlyMap<Hash, number>,
   onProgress: FetchOptions['onProgress'],
+  begin?: () => Promise<void>,
 ): Promise<void> {
   let bytesTotal = 0
   for (const length of chunks.values()) bytesTotal += length
-  await fetchChunks(transfer, chunks, ({ bytesLeft, mismatches }) => {
+  const report: FetchState['report'] = ({ bytesLeft, mismatches }) => {
     onProgress?.({ bytesDone: bytesTotal - bytesLeft, bytesTotal, mismatches })
-  })
+  }
+  await fetchChunks(transfer, chunks, report, begin)
 }
 
 function piecesOf(treeHash: Hash, bytes: Uint8Array): Map<Hash, number> {
@@ -187,6 +192,7 @@ async function fetchChunks(
   options: FetchState['options'],
   chunks: ReadonlyMap<Hash, number | undefined>,
   report: FetchState['report'],
+  begin?: () => Promise<void>,
 ): Promise<void> {
   const { store, signal } = options
   const left = await missingOf(store, chunks)
@@ -202,6 +208,7 @@ async function fetchChunks(
   }
   report(state)
   if (bytesLeft > 0) await store.requireSpace(bytesLeft)
+  await begin?.()
   const expected = expectedOf(store)
   const failures: unknown[] = []
   const request = async (slots: Slots): Promise<void> => {

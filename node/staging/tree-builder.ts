@@ -8,6 +8,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import {
   epochUsOf,
+  fileModeOf,
   linksMax,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -19,6 +20,7 @@ import {
   type StageRefusal,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
+import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import type { Overflow } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
@@ -36,6 +38,8 @@ export interface BuildOptions {
   readonly inputs?: Manifest | undefined
   /** Omits unchanged inputs from the tree. */
   readonly isChangedOnly?: boolean | undefined
+  /** Omits only the unchanged inputs of the job's roots. */
+  readonly omitsUnchangedRoots?: boolean | undefined
 }
 
 export interface BuiltTree {
@@ -95,7 +99,8 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const stored = (file: ManifestFile): void => {
     const input = streamNames.includes(file.path) ? undefined : inputs.get(file.path)
     const isUnchanged = input !== undefined && hasSameContent(input, file)
-    if (isUnchanged && isChangedOnly) return
+    if (isUnchanged && (isChangedOnly || (options.omitsUnchangedRoots && isRootPath(file.path))))
+      return
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }
   return {
@@ -107,7 +112,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       if (!mayBeInput && !admit(path, stats.size)) return
       try {
         await using open = await reopenForReading(handle)
-        const file = withTime(await store.addFile(open, path), stats)
+        const file = withAttributes(await store.addFile(open, path), stats)
         if (mayBeInput) stored(file)
         else files.set(path, file)
       } catch (error) {
@@ -130,7 +135,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       return isInput
     },
     finish() {
-      const manifest = manifestFrom(files, directories, [...links.values()])
+      const manifest = manifestFrom(files, directories, { links: [...links.values()] })
       if (!manifest.ok) {
         const code = manifest.refusal.reason === 'too_many' ? 'TREE_TOO_LARGE' : 'PATH_REFUSED'
         throw new StagingError(code, describeStageRefusal(manifest.refusal))
@@ -146,26 +151,30 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   }
 }
 
-/**
- * Adds the modification time, except to streams, so that identical output yields identical trees.
- */
-export function withTime(file: ManifestFile, { mtimeMs }: Stats): ManifestFile {
-  return streamNames.includes(file.path) ? file : { ...file, modifiedEpochUs: epochUsOf(mtimeMs) }
+/** Adds times and mode, except to streams, so that identical output yields identical trees. */
+export function withAttributes(file: ManifestFile, stats: Stats): ManifestFile {
+  if (streamNames.includes(file.path)) return file
+  return {
+    ...file,
+    modifiedEpochUs: epochUsOf(stats.mtimeMs),
+    changedEpochUs: epochUsOf(stats.ctimeMs),
+    mode: fileModeOf(stats.mode),
+  }
 }
 
 /** Builds a manifest from the collected entries. `directories` may include non-empty ones. */
 export function manifestFrom(
   files: ReadonlyMap<string, ManifestFile>,
   directories: ReadonlySet<string>,
-  links: readonly ManifestLink[] = [],
+  attributes: Pick<Manifest, 'links' | 'directoryModes'> = {},
 ): Outcome<Manifest, StageRefusal> {
   const nonEmpty = ancestorsOf([...files.keys(), ...directories])
   const empty = [...directories].filter((path) => !nonEmpty.has(path) && !files.has(path))
-  return manifestOf({ files: [...files.values()], directories: empty, links })
+  return manifestOf({ files: [...files.values()], directories: empty, ...attributes })
 }
 
 /** Returns every directory that contains one of `paths`. */
-function ancestorsOf(paths: readonly string[]): Set<string> {
+export function ancestorsOf(paths: readonly string[]): Set<string> {
   const ancestors = new Set<string>()
   for (const path of paths) {
     let at = path.lastIndexOf('/')

@@ -11,7 +11,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
-import { below, isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'
+import { below, openAny, openFollowing, pathOf, realPathOf, reopenWithin } from './confined.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
@@ -49,14 +49,12 @@ const fileConcurrency = 4
 
 /** @throws TREE_TOO_LARGE if there are more than walkEntriesMax entries, or the errors of `file` */
 export async function walkTree(walk: Walk): Promise<void> {
-  const rootPath = await realPathOf(walk.root)
-  const state = { walk, rootPath, entries: 0 }
+  const state = { walk, entries: 0 }
   await walkDirectory(state, walk.root, walk.prefix, [])
 }
 
 interface State {
   readonly walk: Walk
-  readonly rootPath: string
   entries: number
 }
 
@@ -170,7 +168,7 @@ async function resolve(
   name: Buffer,
   path: string,
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
-  const { walk, rootPath } = state
+  const { walk } = state
   let found: FileHandle | undefined
   let isPreserved = false
   try {
@@ -180,9 +178,10 @@ async function resolve(
     await found.close()
     found = undefined
     isPreserved = walk.link?.(path, await readlink(below(directory, name))) ?? false
-    found = await openFollowing(directory, name)
-    const real = await realPathOf(found)
-    if (isWithin(real, rootPath)) return { found, stats: await found.stat() }
+    await using target = await openFollowing(directory, name)
+    found = await reopenWithin(walk.root, target)
+    if (found) return { found, stats: await found.stat() }
+    const real = await realPathOf(target)
     const problem = `is a symbolic link that points outside the directory (to ${quoted(real)})`
     const isSelected = walk.takes(path, 'file') || walk.takes(path, 'directory')
     if (isSelected && !isPreserved) walk.problem({ path, reason: 'link', problem })

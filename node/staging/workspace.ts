@@ -11,13 +11,11 @@ import {
   readdir,
   rename,
   rmdir,
-  statfs,
   type FileHandle,
 } from 'node:fs/promises'
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
-import { formatBytes } from '../../protocol/base/units.ts'
 import {
   reservedName,
   sizeOf,
@@ -44,13 +42,14 @@ import {
   readAll,
   reopenForReading,
 } from './confined.ts'
+import { freeBytesMinDefault, openDiskReserve } from './disk-reserve.ts'
 import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree } from './place.ts'
 import { removeTree } from './removal.ts'
 import { openSmallFiles } from './small-files-thread.ts'
 import type { PlaceSmall } from './small-files.ts'
-import { spoolFull, StagingError, writeError } from './staging-error.ts'
+import { StagingError, writeError } from './staging-error.ts'
 import { storePacked } from './stored-tree.ts'
 
 export interface Peeked {
@@ -129,8 +128,6 @@ export interface WorkspaceOptions {
   readonly logger?: Pick<Logger, 'warn'>
 }
 
-/** Disk space that staging leaves free for the database and other programs. */
-export const freeBytesMinDefault = 64 * 1024 * 1024
 /** Batches are small, because the small-file thread also collects results, which must not wait. */
 const removeBatchSize = 8
 /** A tranche of this many tasks is deleted by a second thread, since `rmdir` waits for the disk. */
@@ -149,6 +146,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   const root = await openRoot(spool)
   const freeBytesMin = options.freeBytesMin ?? freeBytesMinDefault
+  const reserve = await openDiskReserve(spool, freeBytesMin)
   /** Returns the tranche and task components of a job's directory. */
   const namesOf = (directory: string): readonly [string, string] => {
     const [tranche, task, ...more] = relative(spool, resolve(directory)).split('/')
@@ -210,12 +208,14 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     for (let at = 0; at < all.length; at += placeBatchSize) {
       signal?.throwIfAborted()
       const batch = all.slice(at, at + placeBatchSize)
-      const params = batch.map(({ executable, chunks: [hash], ...file }) => ({
-        ...file,
-        mode: modeOf({ executable }),
-        hash: hash!,
-        source: store.fileOf(hash!),
-      }))
+      const params = await Promise.all(
+        batch.map(async ({ chunks: [hash], ...file }) => ({
+          ...file,
+          mode: modeOf(file),
+          hash: hash!,
+          source: await store.sourceOf(hash!, file.sizeBytes),
+        })),
+      )
       for (const index of await small.placeChunks({ tranche, task, files: params })) {
         left.push(batch[index]!)
       }
@@ -224,16 +224,10 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   return {
     directory: directoryOf,
-    earlyCopies: (trancheId) =>
-      openEarlyCopies(root, `${trancheId}.early`, (sizeBytes) =>
-        requireSpace(root, { spool, sizeBytes, freeBytesMin }).then(
-          () => true,
-          () => false,
-        ),
-      ),
+    earlyCopies: (trancheId) => openEarlyCopies(root, `${trancheId}.early`, reserve),
     async place(manifest, directory, signal, copies) {
       const sizeBytes = sizeOf(manifest) - (copies?.bytesOf(manifest.files) ?? 0)
-      await requireSpace(root, { spool, sizeBytes, freeBytesMin })
+      using _ = await reserve.claim(sizeBytes)
       const created: string[] = []
       try {
         await using handle = await makeDirectories(root, namesOf(directory), directory, created)
@@ -258,10 +252,11 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
-      const mayBeSmall = streams && !external && /^\d+$/.test(task)
-      const tree = mayBeSmall
-        ? await small.collect({ ...request, bytesMax, attributes })
-        : undefined
+      const mayBeSmall = streams && !external && !collectOptions.roots && /^\d+$/.test(task)
+      const tree =
+        mayBeSmall && !collectOptions.restore
+          ? await small.collect({ ...request, bytesMax, attributes })
+          : undefined
       if (tree) {
         await storePacked(store, tree, owner)
         return { ...tree, problems: [], problemCount: 0 }
@@ -369,17 +364,6 @@ async function makeDirectories(
       if (codeOf(error) !== 'ENOENT' || tries === 3) throw writeError(error, where, 4096)
     }
   }
-}
-
-async function requireSpace(
-  root: FileHandle,
-  need: { spool: string; sizeBytes: number; freeBytesMin: number },
-): Promise<void> {
-  const { bavail, bsize } = await statfs(pathOf(root))
-  if (need.sizeBytes + need.freeBytesMin <= bavail * bsize) return
-  const free = `the ${formatBytes(bavail * bsize)} of free disk space`
-  const limit = `${free}, less a reserve of ${formatBytes(need.freeBytesMin)}`
-  throw spoolFull(need.spool, { sizeBytes: need.sizeBytes, limit })
 }
 
 async function peekFile(

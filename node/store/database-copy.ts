@@ -1,6 +1,9 @@
 // Copies the files of a database that another process may still have open [FAILOVER-6]. That
 // process may compact it meanwhile, so a copy counts only if the manifest was the same before and
 // after it, and no file disappeared. The source is never modified.
+//
+// Tables never change once written, so most are shared as hard links, and the time and space that a
+// copy takes hardly depend on the size of the database.
 
 import { codeOf } from '../system/failure.ts'
 import { StoreError, storeError } from './store-error.ts'
@@ -13,6 +16,8 @@ export interface CopyPorts {
   makeDirectory(directory: string): Promise<void>
   /** @throws ENOENT if the source does not exist */
   copyFile(from: string, to: string): Promise<void>
+  /** Creates a hard link, or returns false if it cannot. Without this, all files are copied. */
+  readonly linkFile?: (from: string, to: string) => Promise<boolean>
   /** Syncs a file or a directory. */
   sync(path: string): Promise<void>
   /** Removes a file or a tree, if it exists. */
@@ -54,12 +59,27 @@ async function copyOnce(
   await ports.makeDirectory(target)
   const manifest = await ports.readManifest(source)
   const names = (await ports.list(source)).filter((name) => !skipped.test(name))
+  const shared = sharedTables(names)
+  const copied: string[] = []
   for (const name of names) {
     signal?.throwIfAborted()
-    await ports.copyFile(`${source}/${name}`, `${target}/${name}`)
+    const [from, to] = [`${source}/${name}`, `${target}/${name}`]
+    if (shared.has(name) && (await ports.linkFile?.(from, to))) continue
+    await ports.copyFile(from, to)
+    copied.push(name)
   }
   if ((await ports.readManifest(source)) !== manifest) return false
-  for (const name of names) await ports.sync(`${target}/${name}`)
+  for (const name of copied) await ports.sync(`${target}/${name}`)
   await ports.sync(target)
   return true
+}
+
+/**
+ * Returns the tables that are older than every write-ahead log. A newer one may be incomplete, with
+ * a number that the manifest has not reserved: both databases would then write to the same file.
+ */
+function sharedTables(names: readonly string[]): Set<string> {
+  const logs = names.filter((name) => /^\d+\.log$/.test(name)).map((name) => parseInt(name, 10))
+  const oldestLog = logs.length > 0 ? Math.min(...logs) : 0
+  return new Set(names.filter((name) => /^\d+\.ldb$/.test(name) && parseInt(name, 10) < oldestLog))
 }

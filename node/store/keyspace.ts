@@ -3,11 +3,13 @@
 // itself.
 
 import { assert } from '../../protocol/base/assert.ts'
+import type { volatileQueueTables } from '../../protocol/machine/model/queue-records.ts'
 import { coldTables, volatileTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
 
 type Volatile =
   | 'links'
   | 'offers'
+  | 'moduleLists'
   | 'capacity'
   | 'offerState'
   | 'addresses'
@@ -19,6 +21,7 @@ type Volatile =
   | 'heardPeers'
   | 'histories'
   | 'receiptsOwed'
+  | 'pendingSnapshot'
   | 'queueUse'
   | 'spending'
   | 'tokenUse'
@@ -28,6 +31,8 @@ type Volatile =
   | 'unreached'
   | 'callsWaiting'
   | 'submitRefusals'
+  | 'hostJobCharacters'
+  | 'payerScores'
   | 'answeredCalls'
   | 'openQuestions'
   | 'offerFactor'
@@ -36,6 +41,7 @@ type Volatile =
   | 'tariffsByRates'
   | 'tariffsAsked'
   | 'stagings'
+  | (typeof volatileQueueTables)[number]
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 
 /** The store's own records: the layout version and the commit marks. */
@@ -61,6 +67,12 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   ledgerReconciled: 18,
   ledgerFrozen: 19,
   ledgerAllocationsPaid: 20,
+  ledgerPurged: 170,
+  archiveQueues: 171,
+  archivePages: 172,
+  jobUsageKeys: 173,
+  spentDays: 174,
+  usageErasures: 175,
   creditSources: 125,
   departed: 121,
   blocked: 122,
@@ -135,6 +147,26 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   jobPieces: 126,
   sitePieces: 127,
   siteRates: 128,
+  poolAccounts: 135,
+  accountHistory: 136,
+  startRecords: 140,
+  guestLosses: 143,
+  archive: 150,
+  archivedTables: 151,
+  archivedJobs: 152,
+  jobIndex: 153,
+  jobLookups: 154,
+  purgeQueue: 155,
+  purgeHours: 156,
+  archivedOwners: 157,
+  archivedHosts: 158,
+  spoolChunks: 160,
+  spoolContents: 161,
+  spoolFiles: 162,
+  spoolUnowned: 163,
+  spoolOwners: 164,
+  spoolOwnerPages: 165,
+  spoolTotals: 166,
 }
 
 /** Tables that survive a restart, in order of their numbers. */
@@ -146,12 +178,10 @@ export function isStored(table: string): boolean {
 }
 
 /** Stored tables that are also held in memory while the daemon runs. */
-export const hotStoredTables: readonly string[] = storedTables.filter(
-  (table) => !coldTables.has(table),
-)
+export const hotStoredTables: readonly string[] = storedTables.filter(isHot)
 
 export function isHot(table: string): boolean {
-  return !coldTables.has(table)
+  return table !== 'archive' && !coldTables.has(table)
 }
 
 export function namespaceOf(table: string): number {

@@ -5,7 +5,16 @@
 // stays valid throughout because its checkpoint is replaced last. Only one tile is in memory at a
 // time. The head is read once, and entries below its size never change.
 
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import {
+  createReadStream,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { sameBytes, type KeyPair } from '../../protocol/base/crypto.ts'
@@ -35,7 +44,7 @@ export interface ExportOptions {
   readonly signed?: { readonly head: LedgerHead; readonly note: string }
   readonly signal?: AbortSignal
   /** Snapshots of this log. */
-  readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
+  readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
   /** Called after each file. */
   readonly onFile?: (done: { readonly files: number; readonly of: number }) => void
 }
@@ -173,7 +182,7 @@ async function writeFiles(
     options.onFile?.({ files: files + 1, of })
   }
   await writePruned(store, directory)
-  writeSnapshots(options, directory, size)
+  await writeSnapshots(options, directory, size)
   for (const parent of directories) syncDirectory(parent)
   syncDirectory(directory)
   writeAtomically(join(directory, checkpointName), Buffer.from(note))
@@ -190,11 +199,18 @@ async function writePruned(store: Pick<Store, 'get'>, directory: string): Promis
   writeAtomically(join(directory, prunedName), Buffer.from(`${below}\n`))
 }
 
-function writeSnapshots({ snapshots }: ExportOptions, directory: string, size: number): void {
+async function writeSnapshots(
+  { snapshots }: ExportOptions,
+  directory: string,
+  size: number,
+): Promise<void> {
   for (const each of snapshots?.sizes() ?? []) {
     const path = join(directory, snapshotsName, String(each))
-    const text = each > size || existsSync(path) ? undefined : snapshots?.read(each)
-    if (text !== undefined) writeAtomically(path, Buffer.from(text))
+    const source = each > size || existsSync(path) ? undefined : snapshots?.pathOf(each)
+    if (source === undefined) continue
+    mkdirSync(dirname(path), { recursive: true })
+    await writeFile(`${path}.new`, createReadStream(source), { mode: 0o644, flush: true })
+    renameSync(`${path}.new`, path)
   }
   if (existsSync(join(directory, snapshotsName))) syncDirectory(join(directory, snapshotsName))
 }

@@ -9,9 +9,12 @@
 // ledger, whose Merkle tree detects losses.)
 
 import { Level } from 'level'
+import { attachArchive } from '../../protocol/base/archive.ts'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
+import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
 import { syncDirectory } from '../system/files.ts'
+import { attachRanges, type ReadRange } from './archive-range.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
 import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
 import {
@@ -28,7 +31,7 @@ import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
 export interface Store {
-  /** Loads all stored records except those of the cold tables. */
+  /** Loads the resident records. Archived ones are read on demand, while the store is open. */
   loadAll(): Promise<Tables>
   /** Commits atomically and durably. Writes to volatile tables are ignored. */
   commit(writes: readonly Write[]): Promise<void>
@@ -48,7 +51,12 @@ export interface Copied {
   readonly records: number
 }
 
-const layoutVersion = 1
+const [firstLayout, archiveLayout] = [1, 2]
+/**
+ * A database has version 2 from its first write to one of these tables. Version 1 would not find
+ * archived records, and would collect chunks whose owners it cannot see.
+ */
+const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
 const versionKey = storedKey(ownNamespace, 'version')
 /** Number of marks retained: more commits than fit in the 4 MiB write-ahead log. */
 const marksRetained = 16_384
@@ -92,8 +100,8 @@ export async function openDatabase(
       createIfMissing: !exists,
     })
     await database.open()
-    await checkVersion(database)
-    const found = await survey(database, directory)
+    const layout = await checkVersion(database)
+    const found = { ...(await survey(database, directory)), layout }
     commits = openCommitCount(directory)
     if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
@@ -124,9 +132,10 @@ function requireCommits(directory: string, found: number, counted: number): void
 function storeOn(
   database: Level,
   directory: string,
-  { found, commits }: { readonly found: Survey; readonly commits: CommitCount },
+  { found, commits }: { found: Survey & { layout: number }; commits: CommitCount },
 ): Store {
   const { checks } = found
+  let { layout } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
   const note = (key: string, check: number | undefined): void => {
@@ -148,6 +157,9 @@ function storeOn(
           : { type: 'put', key: stored, value: sealed },
       )
       if (isHot(table)) note(stored, sealed === undefined ? undefined : checksumOf(sealed))
+      if (layout === archiveLayout || !archiveLayoutTables.has(table)) continue
+      layout = archiveLayout
+      batch.push({ type: 'put', key: versionKey, value: sealRecord(versionKey, layout) })
     }
     sequence += 1
     const key = markKey(sequence)
@@ -166,6 +178,9 @@ function storeOn(
         for await (const [key, value] of recordsIn(database, first, end)) records.set(key, value)
         if (records.size > 0) tables.set(table, records)
       }
+      const archive = archiveIn(database, directory)
+      attachArchive(tables, archive.read)
+      attachRanges(tables, archive.range)
       return tables
     },
     commit(writes) {
@@ -200,6 +215,33 @@ function storeOn(
       await tail.catch(() => undefined)
       commits.close()
       await database.close()
+    },
+  }
+}
+
+function archiveIn(
+  database: Level,
+  directory: string,
+): { read: (key: string) => unknown; range: ReadRange } {
+  const stored = (key: string): string => storedKey(namespaceOf('archive'), key)
+  return {
+    read(key) {
+      try {
+        const value = database.getSync(stored(key))
+        return value === undefined ? undefined : openRecord(stored(key), value)
+      } catch (error) {
+        throw storeError(error, `reading the archive in ${directory}`)
+      }
+    },
+    async range({ after, before }, limit) {
+      try {
+        const found = await database
+          .iterator({ gt: stored(after), lt: stored(before), limit })
+          .all()
+        return found.map(([key, value]) => [innerKey(key), openRecord(key, value)])
+      } catch (error) {
+        throw storeError(error, `reading the archive in ${directory}`)
+      }
     },
   }
 }
@@ -252,7 +294,7 @@ async function* recordsIn(
   }
 }
 
-async function checkVersion(database: Level): Promise<void> {
+async function checkVersion(database: Level): Promise<number> {
   const stored = await database.get(versionKey)
   if (stored === undefined) {
     for await (const key of database.keys({ limit: 1 })) {
@@ -262,17 +304,18 @@ async function checkVersion(database: Level): Promise<void> {
           'database',
       )
     }
-    await database.put(versionKey, sealRecord(versionKey, layoutVersion), { sync: true })
-    return
+    await database.put(versionKey, sealRecord(versionKey, firstLayout), { sync: true })
+    return firstLayout
   }
   const version = openRecord(versionKey, stored)
-  if (version !== layoutVersion) {
+  if (version !== firstLayout && version !== archiveLayout) {
     throw new StoreError(
       'VERSION',
-      `its layout version is ${String(version)}, but this gridnode supports version ` +
-        `${layoutVersion}; use the gridnode version that wrote it`,
+      `its layout version is ${String(version)}, but this gridnode supports versions ` +
+        `${firstLayout} and ${archiveLayout}; use the gridnode version that wrote it`,
     )
   }
+  return version
 }
 
 interface Mark {

@@ -1,18 +1,19 @@
 // Stores the text of the newest snapshots in `snapshots/<size>` in the data directory. Invariants:
 // a file with its final name is complete. Readers verify its text against the ledger.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncDirectory, writeSynced } from '../system/files.ts'
+import { syncDirectory } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
 
 export interface SnapshotFiles {
   /** Returns the stored sizes in ascending order. */
   sizes(): number[]
-  /** Returns undefined if there is no snapshot of that size. */
-  read(size: number): string | undefined
+  /** Returns undefined if there is no snapshot of that size. A text may have gigabytes. */
+  pathOf(size: number): string | undefined
   /** Writes a snapshot durably, and deletes the oldest ones beyond the limit. */
-  write(size: number, text: string): void
+  write(size: number, text: string | AsyncIterable<string>): Promise<void>
 }
 
 export const snapshotsDirectory = 'snapshots'
@@ -26,19 +27,26 @@ export function openSnapshotFiles(directory: string): SnapshotFiles {
       .map(Number)
       .sort((a, b) => a - b)
   }
+  const write: SnapshotFiles['write'] = async (size, text) => {
+    mkdirSync(directory, { recursive: true, mode: 0o700 })
+    // The name is constant, so that the next write replaces what a crash has left.
+    const partial = temporaryName(join(directory, 'next'))
+    try {
+      await writeFile(partial, text, { mode: 0o600, flush: true })
+      renameSync(partial, join(directory, String(size)))
+    } finally {
+      rmSync(partial, { force: true })
+    }
+    syncDirectory(directory)
+    for (const old of sizes().slice(0, -filesMax)) rmSync(join(directory, String(old)))
+  }
+  let tail: Promise<void> = Promise.resolve()
   return {
     sizes,
-    read(size) {
+    pathOf(size) {
       const path = join(directory, String(size))
-      return existsSync(path) ? readFileSync(path, 'utf8') : undefined
+      return existsSync(path) ? path : undefined
     },
-    write(size, text) {
-      mkdirSync(directory, { recursive: true, mode: 0o700 })
-      const path = join(directory, String(size))
-      writeSynced(temporaryName(path), Buffer.from(text), { flag: 'w', mode: 0o600 })
-      renameSync(temporaryName(path), path)
-      syncDirectory(directory)
-      for (const old of sizes().slice(0, -filesMax)) rmSync(join(directory, String(old)))
-    },
+    write: (size, text) => (tail = tail.catch(() => undefined).then(() => write(size, text))),
   }
 }

@@ -2,13 +2,15 @@
 // [LOGIN-4] [TOKEN-2].
 //
 // Invariants: a token can do none of this. Only a caller on the admin socket can act for another
-// user or add an administrator's login. A browser can only manage tokens, within [TOKEN-5].
+// user or add an administrator's login. A browser can only manage tokens and vouch, within [TOKEN-5].
 
+import { unreachable } from '../../protocol/base/assert.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
+import { decimalCredits } from '../../protocol/base/units.ts'
 import { tokenBalance } from '../../protocol/machine/home/users/token-budgets.ts'
 import { isActive, keysOf } from '../../protocol/machine/home/users/users.ts'
-import type { KnownKey, StoredVouch } from '../../protocol/machine/model/user-records.ts'
+import type { KnownKey, NewToken, StoredVouch } from '../../protocol/machine/model/user-records.ts'
 import { requestAgeMsMax } from '../../protocol/rules/jobs/request.ts'
 import {
   readKeyRequest,
@@ -18,6 +20,7 @@ import {
 import {
   decodeLoginKey,
   siteKeyHash,
+  tokenSecondsMax,
   type LoginKey,
 } from '../../protocol/rules/jobs/users/token.ts'
 import { readVouch } from '../../protocol/rules/jobs/users/vouch.ts'
@@ -35,6 +38,7 @@ import { clock } from '../system/clock.ts'
 import type { GatewayInfo } from './gateway-info.ts'
 import type { Logins } from './logins.ts'
 import { remoteViewer } from './remote-keys.ts'
+import type { NewLogin } from './remote-logins.ts'
 import type { Users } from './users.ts'
 
 export interface KeyRequestParts {
@@ -48,9 +52,9 @@ export interface KeyRequester {
   /** Whether the request arrived on the admin socket, or from an administrator's browser. */
   readonly isAdmin: boolean
   /** The key with which a remote caller authenticated. It must have signed the request. */
-  readonly key?: string
+  readonly key: string | undefined
   /** Present if the request comes from the web console. */
-  readonly browser?: Viewer
+  readonly browser: Viewer | undefined
   /** Records an action that required the admin socket. */
   log(user: string, args: readonly string[]): void
 }
@@ -95,17 +99,38 @@ export async function handleKeyRequest(
     case 'list_tokens':
       return ok(tokensOf(parts, action.owner ?? user))
     case 'add_token':
+    case 'renew_token':
+    case 'alter_token':
     case 'remove_token': {
-      const isAdded = action.kind === 'add_token'
-      const { name, owner } = action
-      const done = isAdded
-        ? await addToken(parts, request, action, browser)
-        : await removeToken(parts, owner ?? user, name)
+      const { kind, name, owner } = action
+      const done = await changeToken(parts, request, action, browser)
       if (done.ok && owner !== undefined) {
-        requester.log(user, ['token', isAdded ? 'add' : 'remove', name, '--user', owner])
+        const budget = 'budget' in action && kind !== 'add_token' ? action.budget : undefined
+        const amount = budget === undefined ? [] : ['--budget', decimalCredits(budget)]
+        requester.log(user, ['token', kind.replace('_token', ''), name, '--user', owner, ...amount])
       }
       return done
     }
+  }
+}
+
+function changeToken(
+  parts: KeyRequestParts,
+  request: KeyRequest,
+  action: Action<`${string}_token`>,
+  browser: Viewer | undefined,
+): Reply<TokenRow | KeyResponses['remove_token']> {
+  switch (action.kind) {
+    case 'add_token':
+      return addToken(parts, request, action, browser)
+    case 'renew_token':
+      return renewToken(parts, request, action, browser)
+    case 'alter_token':
+      return alterToken(parts, request, action)
+    case 'remove_token':
+      return removeToken(parts, action.owner ?? request.user, action.name)
+    default:
+      return unreachable(action)
   }
 }
 
@@ -113,15 +138,25 @@ export async function handleKeyRequest(
 function checkBrowser(viewer: Viewer, { user, action }: KeyRequest): ApiRefused | undefined {
   if (user !== viewer.user) return refused('not_yours', `expected a request from ${viewer.user}`)
   if (action.kind === 'remove_token') return undefined
-  if (action.kind !== 'add_token' || action.owner !== undefined || action.notes.length > 0) {
-    return refused('not_allowed', "a browser can only create its user's tokens, and revoke tokens")
+  // [LOGIN-4] A browser opens its own tasks to other keys, and gains no access to theirs.
+  if (action.kind === 'vouch' && action.notes.every((note) => signerOf(note) === viewer.key))
+    return undefined
+  if (action.kind === 'alter_token' && action.owner === undefined) return undefined
+  const createsKey = action.kind === 'add_token' || action.kind === 'renew_token'
+  if (!createsKey || action.owner !== undefined || action.notes.length > 0) {
+    return refused('not_allowed', "a browser can only manage its user's tokens, and revoke tokens")
   }
-  return action.seconds <= browserTokenSecondsMax
+  return (action.seconds ?? Infinity) <= browserTokenSecondsMax
     ? undefined
     : refused(
         'not_allowed',
-        'a token created in a browser is valid for at most 30 days; use gridnode token add',
+        'a token created in a browser is valid for at most 30 days; use gridnode token',
       )
+}
+
+function signerOf(note: string): string | undefined {
+  const read = readVouch(note)
+  return read.ok ? read.value.from : undefined
 }
 
 async function checkRequester(
@@ -135,8 +170,12 @@ async function checkRequester(
   if ((requester.key ?? key) !== key) {
     return refused('bad_signature', 'the request was not signed with the key of this login')
   }
-  const token = get(loop.tables, 'keys', key)?.token
+  const { token, how } = get(loop.tables, 'keys', key) ?? {}
   if (token) return { ok: false, refusal: outOfScope(token) }
+  // On a socket, `checkBrowser` would not apply.
+  if (how === 'browser' && !requester.browser) {
+    return refused('not_allowed', "a browser's key can manage keys only in the web console")
+  }
   if (action.kind === 'address' || action.kind === 'self' || action.kind === 'logout') {
     return undefined
   }
@@ -156,7 +195,7 @@ async function checkRequester(
 export async function addLoginKey(
   parts: Omit<KeyRequestParts, 'users'>,
   word: string,
-  login: { readonly user: string; readonly addedBy?: string; readonly isAdmin?: boolean },
+  login: Pick<NewLogin, 'user' | 'addedBy' | 'isAdmin'>,
 ): Reply<KeyInfo> {
   const read = readLoginKey(parts, word)
   if (!read.ok) return read
@@ -221,9 +260,10 @@ function readVouches(
 async function addToken(
   parts: KeyRequestParts,
   request: KeyRequest,
-  { login_key, name, scope, budget, seconds, notes, owner }: Action<'add_token'>,
+  action: Omit<Action<'add_token'>, 'kind'> & Pick<NewToken, 'replaces'>,
   browser: Viewer | undefined,
 ): Reply<TokenRow> {
+  const { login_key, name, scope, budget, seconds, notes, owner, replaces } = action
   const read = readLoginKey(parts, login_key)
   if (!read.ok) return read
   const { key } = read.value
@@ -234,8 +274,61 @@ async function addToken(
   const untilEpochMs = clock.now() + seconds * 1_000
   const origin = browser && { about: `${name}, created in ${browser.browser}` }
   const token = { user, name, scope, budget, untilEpochMs, vouches: vouches.value, ...origin }
-  const added = await parts.users.send({ kind: 'tokenAdded', key, token })
+  const added = await parts.users.send({
+    kind: 'tokenAdded',
+    key,
+    token: { ...token, ...(replaces && { replaces }) },
+    approvedBy: owner === undefined ? request.key : undefined,
+  })
   return added.ok ? ok(tokenRow(parts, key, get(parts.loop.tables, 'keys', key)!)) : added
+}
+
+/** [TOKEN-6] Selects the valid token of this name, or else the one that was created last. */
+async function renewToken(
+  parts: KeyRequestParts,
+  request: KeyRequest,
+  action: Action<'renew_token'>,
+  browser: Viewer | undefined,
+): Reply<TokenRow> {
+  const user = action.owner ?? request.user
+  const rank = (known: KnownKey): number =>
+    isActive(known) ? Number.MAX_SAFE_INTEGER : known.sinceEpochMs
+  const [found] = keysOf(viewOf(parts.loop.tables), user)
+    .filter(
+      ([, { token, state }]) =>
+        token?.name === action.name && !token.parent && state !== 'forgotten',
+    )
+    .sort(([, a], [, b]) => rank(b) - rank(a))
+  if (!found) return noToken(user, action.name)
+  const [replaces, { token, sinceEpochMs, untilEpochMs = 0 }] = found
+  const lifetime = Math.max(1, Math.round((untilEpochMs - sinceEpochMs) / 1_000))
+  const { scope } = token!
+  const { budget = token!.budget, seconds = Math.min(lifetime, tokenSecondsMax) } = action
+  if (scope === 'read' && action.budget !== undefined) return onlyReads(action.name)
+  return addToken(parts, request, { ...action, scope, budget, seconds, replaces }, browser)
+}
+
+async function alterToken(
+  parts: KeyRequestParts,
+  request: KeyRequest,
+  { name, budget, owner }: Action<'alter_token'>,
+): Reply<TokenRow> {
+  const user = owner ?? request.user
+  const found = tokensOf(parts, user).find((token) => token.name === name)
+  if (!found) return noToken(user, name)
+  if (found.scope === 'read') return onlyReads(name)
+  const { key } = found
+  const approvedBy = owner === undefined ? request.key : undefined
+  const done = await parts.users.send({ kind: 'tokenBudgetChanged', key, budget, approvedBy })
+  return done.ok ? ok(tokenRow(parts, key, get(parts.loop.tables, 'keys', key)!)) : done
+}
+
+function noToken(user: string, name: string): ApiRefused {
+  return refused('not_found', `${user} has no token named ${name}; run gridnode token`)
+}
+
+function onlyReads(name: string): ApiRefused {
+  return refused('malformed', `the token ${name} only reads, so it has no budget`)
 }
 
 async function removeToken(
@@ -244,7 +337,7 @@ async function removeToken(
   name: string,
 ): Reply<KeyResponses['remove_token']> {
   const found = tokensOf(parts, user).find((token) => token.name === name)
-  if (!found) return refused('not_found', `${user} has no token named ${name}; run gridnode token`)
+  if (!found) return noToken(user, name)
   const done = await parts.users.send({ kind: 'keyRemoved', user, key: found.key })
   return done.ok ? ok({ ...done.value, openJobs: found.openJobs }) : done
 }

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { LinkRow } from '../http/api/sign-on.ts'
+import type { Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal } from '../http/refusal.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
@@ -18,17 +19,27 @@ import { replaceFile } from '../system/files.ts'
 const fileName = 'login-links.json'
 const linksMax = 1_000
 
-type StoredLink = LinkRow & { readonly hash: string }
+/** The login or browser that issued a link. The admin socket has none. */
+export type Issuer = Pick<Viewer, 'user' | 'key'>
+
+type StoredLink = LinkRow & { readonly hash: string; readonly issuer?: Issuer | undefined }
+
+/**
+ * By file: the links that were taken and can still be restored. A revocation must reach them too,
+ * and it may use another instance.
+ */
+const restorable = new Map<string, readonly StoredLink[]>()
 
 export interface LoginLinks {
   issue(
     link: Pick<LinkRow, 'user' | 'role' | 'issuedBy' | 'accessSeconds'>,
     validSeconds: number,
+    issuer: Issuer | undefined,
   ): Outcome<LinkRow & { readonly code: string }, ApiRefusal>
   list(): readonly LinkRow[]
   /** Deletes the matching links and returns them. */
-  revoke(matches: (link: LinkRow) => boolean): readonly LinkRow[]
-  /** Deletes the link with this code. `restore` undoes that if the login is then refused. */
+  revoke(matches: (link: LinkRow, issuer: Issuer | undefined) => boolean): readonly LinkRow[]
+  /** Deletes the link with this code. `restore` undoes that, unless the link was revoked since. */
   take(code: string): { readonly link: LinkRow; restore(): void } | undefined
 }
 
@@ -55,8 +66,9 @@ export function openLoginLinks(
     if (found.length > 0) write(links.filter((link) => !matches(link)))
     return found
   }
+  const taken = (): readonly StoredLink[] => restorable.get(path) ?? []
   return {
-    issue(fields, validSeconds) {
+    issue(fields, validSeconds, issuer) {
       const links = read()
       if (links.length >= linksMax) {
         return refused('conflict', `${linksMax} login links are open; revoke some first`)
@@ -69,17 +81,27 @@ export function openLoginLinks(
         createdEpochMs: now,
         untilEpochMs: now + validSeconds * 1_000,
       }
-      write([...links, { ...link, hash: sha256Hex(code) }])
+      write([...links, { ...link, hash: sha256Hex(code), issuer }])
       return ok({ ...link, code })
     },
-    list: () => read().map(withoutHash),
-    revoke: (matches) => remove(matches).map(withoutHash),
+    list: () => read().map(rowOf),
+    revoke(matches) {
+      const isRevoked = (link: StoredLink): boolean => matches(link, link.issuer)
+      const kept = taken().filter((link) => !isRevoked(link))
+      restorable.set(path, kept)
+      return remove(isRevoked).map(rowOf)
+    },
     take(code) {
       const wanted = sha256Hex(code)
       const [found] = remove(({ hash }) => hash === wanted)
-      return found && { link: withoutHash(found), restore: () => write([...read(), found]) }
+      if (!found) return undefined
+      restorable.set(path, [...taken(), found].slice(-linksMax))
+      const restore = (): void => {
+        if (taken().includes(found)) write([...read(), found])
+      }
+      return { link: rowOf(found), restore }
     },
   }
 }
 
-const withoutHash = ({ hash: _, ...link }: StoredLink): LinkRow => link
+const rowOf = ({ hash: _, issuer: _issuer, ...link }: StoredLink): LinkRow => link

@@ -2,8 +2,8 @@
 // opens short-lived sessions [NAME-6].
 //
 // Invariants: only the hash of a login code is stored, and a code is valid once: for a few minutes,
-// or for days if the administrator issued it. A session ends when the key that opened it does. All
-// state is bounded.
+// or for days if the administrator issued it. A code, session or ticket ends with the key that
+// requested it. All state is bounded, and one user cannot take all of it.
 
 import { fromHex, sha256Hex, toHex, verify } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -19,12 +19,12 @@ import { outOfScope, type Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
 import { refusalOf } from '../loop/refusals.ts'
-import { get } from '../loop/tables.ts'
+import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import type { LoginLinks } from './login-links.ts'
-import { adminIdleMs, adminMs, openRemoteLogins, type RemoteLogins } from './remote-logins.ts'
+import { adminMs, idleCheck, openRemoteLogins, type RemoteLogins } from './remote-logins.ts'
 import type { Users } from './users.ts'
 
 const minuteMs = 60_000
@@ -73,6 +73,11 @@ export interface Logins extends Pick<ConsoleConfig, 'others'> {
   issueLink(...link: Parameters<LoginLinks['issue']>): Outcome<NewLink, ApiRefusal>
   /** Logs a browser out: revokes its key, and ends its sessions and downloads. */
   end(viewer: Viewer): Reply<undefined>
+  /**
+   * Ends the logins that have lost their role from sign-on, and those of idle administrators. Their
+   * keys would otherwise remain valid at the sockets, for other sites, and after a restart.
+   */
+  endLapsed(): Promise<void>
   /** Opens a session for a browser that presents a login code or a registered key. */
   open(request: Omit<Session, 'site'> & { readonly signature: string }): Reply<SessionResponse>
   /**
@@ -80,6 +85,8 @@ export interface Logins extends Pick<ConsoleConfig, 'others'> {
    * page. The page polls by itself, so a request without it does not count as activity.
    */
   viewerOf(session: string, idleSeconds?: number): Viewer | undefined
+  /** Returns whether the viewer's key is still valid, in the same role. */
+  isCurrent(viewer: Viewer): boolean
   /** Issues a single-use ticket for one download. */
   ticket(path: string, viewer: Viewer): Reply<TicketResponse>
   /**
@@ -88,16 +95,28 @@ export interface Logins extends Pick<ConsoleConfig, 'others'> {
    */
   useTicket(
     ticket: string,
-    isResumed?: boolean,
+    isResumed: boolean,
   ): { readonly path: string; readonly viewer: Viewer } | undefined
 }
 
-interface Code {
+interface Grant {
   readonly user: string
+  readonly untilEpochMs: number
+}
+
+interface Ticket extends Grant {
+  readonly path: string
+  readonly viewer: Viewer
+}
+
+interface Code extends Grant {
   readonly isAdmin: boolean
   readonly auditSeconds: number | undefined
-  readonly untilEpochMs: number
+  /** The key that requested the code. Undefined after sign-on and for an administrator's link. */
+  readonly approvedBy: string | undefined
   readonly signedOn?: Pick<KnownKey, 'account' | 'login'>
+  /** The role that sign-on has granted. */
+  readonly role?: Role
   /** When and by which browser the code was used. */
   used?: string
 }
@@ -116,16 +135,12 @@ export function openLogins({
 }: LoginParts): Logins {
   const isHttps = url.startsWith('https:')
   const codes = new Map<string, Code>()
-  const sessions = new Map<string, { readonly key: string; readonly untilEpochMs: number }>()
-  const resumable = new Map<string, { path: string; viewer: Viewer; untilEpochMs: number }>()
-  const tickets = new Map<
-    string,
-    {
-      readonly path: string
-      readonly viewer: Viewer
-      readonly untilEpochMs: number
-    }
-  >()
+  const sessions = new Map<string, Grant & { readonly key: string }>()
+  const resumable = new Map<string, Ticket>()
+  const tickets = new Map<string, Ticket>()
+  users.onRemoved((user) => {
+    for (const [hash, code] of codes) if (code.user === user) codes.delete(hash)
+  })
   /**
    * By browser key: the timestamps of its recent signatures, and the time of the last user
    * activity.
@@ -137,14 +152,16 @@ export function openLogins({
       readonly usedEpochMs: number
     }
   >()
-  const isIdle = ({ isAdmin, key }: Viewer): boolean =>
-    isAdmin && clock.now() - (seen.get(key)?.usedEpochMs ?? clock.now()) > adminIdleMs
+  const isIdle = idleCheck({ loop, clock }, (key) => seen.get(key)?.usedEpochMs)
+  const remote = openRemoteLogins({ loop, watchers, staySeconds, clock })
+
+  const hasLostRole = ({ signedOn, user, admin, auditor }: KnownKey): boolean =>
+    signedOn === 1 && signOnRole(user) !== (admin ? 'admin' : auditor ? 'auditor' : 'user')
 
   const viewerWith = (key: string): Viewer | undefined => {
     const known = get(loop.tables, 'keys', key)
     const isValid = known?.state === 'good' && (known.untilEpochMs ?? 0) > clock.now()
-    const role = known?.admin ? 'admin' : known?.auditor ? 'auditor' : 'user'
-    return isValid && known.how !== 'remote' && (!known.signedOn || signOnRole(known.user) === role)
+    return isValid && known.how !== 'remote' && !hasLostRole(known)
       ? {
           user: known.user,
           key,
@@ -154,6 +171,11 @@ export function openLogins({
           ...(known.auditor && { isAuditor: true as const, others: 'none' as const }),
         }
       : undefined
+  }
+
+  const isCurrent = ({ key, isAdmin, isAuditor }: Viewer): boolean => {
+    const now = viewerWith(key)
+    return now?.isAdmin === isAdmin && now.isAuditor === isAuditor
   }
 
   /** Consumes the code and registers the key for the user. */
@@ -166,10 +188,20 @@ export function openLogins({
     const taken = codes.has(hash) ? undefined : links.take(code)
     if (taken) {
       const { user, accessSeconds: auditSeconds } = taken.link
-      codes.set(hash, { user, isAdmin: false, auditSeconds, untilEpochMs: clock.now() + codeMs })
+      codes.set(hash, {
+        user,
+        isAdmin: false,
+        auditSeconds,
+        approvedBy: undefined,
+        untilEpochMs: clock.now() + codeMs,
+      })
     }
     const found = codes.get(hash)
-    if (!found || found.untilEpochMs < clock.now()) {
+    const isRevoked =
+      found?.approvedBy === undefined
+        ? found?.role !== undefined && signOnRole(found.user) !== found.role
+        : users.checkProven(found.approvedBy, found.user)
+    if (!found || isRevoked || found.untilEpochMs < clock.now()) {
       return refused(
         'no_login',
         'this link has expired, was used or revoked, or belongs to another site; links from ' +
@@ -187,8 +219,15 @@ export function openLogins({
     const [known, viewer] = [get(loop.tables, 'keys', key), viewerWith(key)]
     const isOtherRole = (known?.auditor === 1) !== (found.auditSeconds !== undefined)
     // A login that has ended has no Log out button, so it must not block one with another role.
-    if (known?.how === 'browser' && isOtherRole && (!viewer || isIdle(viewer))) {
-      await users.send({ kind: 'keyRemoved', user: known.user, key })
+    if (known?.how === 'browser' && isOtherRole && (!viewer || isIdle(viewer.key))) {
+      await users.send({ kind: 'keyRemoved', user: known.user, key, isLogout: true })
+    }
+    if (!viewerWith(key)) {
+      // Renewing the key must not revive what its earlier login left.
+      for (const [id, one] of sessions) if (one.key === key) sessions.delete(id)
+      for (const downloads of [tickets, resumable]) {
+        for (const [id, one] of downloads) if (one.viewer.key === key) downloads.delete(id)
+      }
     }
     const longestMs = Math.min(
       found.isAdmin ? adminMs : isHttps ? Infinity : httpMs,
@@ -200,6 +239,7 @@ export function openLogins({
         kind: 'keyProven',
         request,
         key,
+        approvedBy: found.approvedBy,
         proven: {
           user: found.user,
           how: 'browser',
@@ -228,7 +268,7 @@ export function openLogins({
 
   return {
     others,
-    remote: openRemoteLogins({ loop, watchers, staySeconds, clock }),
+    remote,
     async begin(note, isAdmin) {
       const read = readLogin(note)
       if (!read.ok) return refused('malformed', `invalid login: ${read.refusal}`)
@@ -250,8 +290,7 @@ export function openLogins({
       // A caller on the admin socket is the administrator, who may bind a key without proof.
       const bound = unproven ? await users.bind(user, key) : ok(undefined)
       if (!bound.ok) return bound
-      evictExpired(codes, now)
-      if (codes.size >= codesMax)
+      if (isFull(codes, codesMax, { user, now }))
         return refused('busy', 'too many pending login links; try again later')
       const auditSeconds =
         audit_s === undefined ? undefined : Math.min(audit_s, isHttps ? audit_s : httpMs / 1_000)
@@ -259,6 +298,7 @@ export function openLogins({
         user,
         isAdmin: admin === 1 && audit_s === undefined,
         auditSeconds,
+        approvedBy: key,
         untilEpochMs: now + codeMs,
       })
       if (admin === 1 || auditSeconds !== undefined) {
@@ -273,39 +313,51 @@ export function openLogins({
 
     grant({ user, role, ...signedOn }) {
       const now = clock.now()
-      evictExpired(codes, now)
-      if (codes.size >= codesMax) return refused('busy', 'too many pending logins; try again later')
+      if (isFull(codes, codesMax, { user, now }))
+        return refused('busy', 'too many pending logins; try again later')
       const code = toHex(entropy.randomBytes(16))
       codes.set(sha256Hex(code), {
         user,
         isAdmin: role === 'admin',
         auditSeconds: role === 'auditor' ? staySeconds : undefined,
         untilEpochMs: now + minuteMs,
+        approvedBy: undefined,
         signedOn,
+        role,
       })
       return ok({ code })
     },
 
     links,
-    issueLink({ accessSeconds, ...fields }, validSeconds) {
+    issueLink({ accessSeconds, ...fields }, validSeconds, issuer) {
       const access = accessSeconds !== undefined && {
         accessSeconds: Math.min(accessSeconds, isHttps ? Infinity : httpMs / 1_000),
       }
-      const issued = links.issue({ ...fields, ...access }, validSeconds)
+      const issued = links.issue({ ...fields, ...access }, validSeconds, issuer)
       if (!issued.ok) return issued
       const { code, ...link } = issued.value
       return ok({ ...link, link: `${url}#in=${code}` })
     },
 
     async end({ user, key }) {
-      const revoked = await users.send({ kind: 'keyRemoved', user, key })
-      if (!revoked.ok) return revoked
-      // A later login renews the same key, which must not revive these.
-      for (const [id, one] of sessions) if (one.key === key) sessions.delete(id)
-      for (const downloads of [tickets, resumable]) {
-        for (const [id, one] of downloads) if (one.viewer.key === key) downloads.delete(id)
+      const revoked = await users.send({ kind: 'keyRemoved', user, key, isLogout: true })
+      return revoked.ok ? ok(undefined) : revoked
+    },
+
+    async endLapsed() {
+      const lapsed = [...viewOf(loop.tables).entries('keys')].filter(
+        ([key, known]) =>
+          known.state === 'good' &&
+          (hasLostRole(known) || (known.how === 'remote' ? remote.isIdle(key) : isIdle(key))),
+      )
+      for (const [key, known] of lapsed) {
+        if (known.admin && hasLostRole(known)) links.revoke((_, issuer) => issuer?.key === key)
       }
-      return ok(undefined)
+      await Promise.all(
+        lapsed.map(([key, { user }]) =>
+          users.send({ kind: 'keyRemoved', user, key, isLogout: true }),
+        ),
+      )
     },
 
     async open({ signature, ...request }) {
@@ -329,16 +381,17 @@ export function openLogins({
       }
       const viewer = viewerWith(key)
       if (!viewer) return refused('no_login', 'This browser is no longer logged in.')
-      if (code === '' && isIdle(viewer)) {
+      if (code === '' && isIdle(viewer.key)) {
         return refused('no_login', 'the administrator session ended after an hour of inactivity')
       }
       for (const one of seen.keys()) if (!viewerWith(one)) seen.delete(one)
       const usedEpochMs = code === '' && last ? last.usedEpochMs : now
       seen.set(key, { signed: [...signedBefore, at], usedEpochMs })
-      evictExpired(sessions, now)
-      if (sessions.size >= sessionsMax) return refused('busy', 'too many sessions; try again')
+      const { user } = viewer
+      if (isFull(sessions, sessionsMax, { user, now }))
+        return refused('busy', 'too many sessions; try again')
       const session = toHex(entropy.randomBytes(32))
-      sessions.set(session, { key, untilEpochMs: now + sessionMs })
+      sessions.set(session, { user, key, untilEpochMs: now + sessionMs })
       const { key: _, browser: _name, others: shown, ...who } = viewer
       const seesOthers = who.isAdmin || shown !== 'none'
       return ok({ session, ...who, seesOthers, renewInSeconds: sessionMs / 1000 - 60 })
@@ -349,27 +402,30 @@ export function openLogins({
       const found = sessions.get(session)
       if (!found || found.untilEpochMs < now) return undefined
       const viewer = viewerWith(found.key)
-      if (!viewer || isIdle(viewer)) return undefined
+      if (!viewer || isIdle(viewer.key)) return undefined
       const last = seen.get(found.key)
       const usedEpochMs = Math.max(last?.usedEpochMs ?? now, now - idleSeconds * 1_000)
       seen.set(found.key, { signed: [], ...last, usedEpochMs })
       return viewer
     },
 
+    isCurrent,
+
     async ticket(path, viewer) {
       const now = clock.now()
-      evictExpired(tickets, now)
-      if (tickets.size >= ticketsMax) return refused('busy', 'too many downloads; try again')
+      const { user } = viewer
+      if (isFull(tickets, ticketsMax, { user, now }))
+        return refused('busy', 'too many downloads; try again')
       const ticket = toHex(entropy.randomBytes(16))
-      tickets.set(ticket, { path, viewer, untilEpochMs: now + ticketMs })
+      tickets.set(ticket, { user, path, viewer, untilEpochMs: now + ticketMs })
       return ok({ ticket })
     },
 
-    useTicket(ticket, isResumed = false) {
+    useTicket(ticket, isResumed) {
       const now = clock.now()
       const found = (isResumed ? resumable : tickets).get(ticket)
       tickets.delete(ticket)
-      if (!found || found.untilEpochMs < now || !viewerWith(found.viewer.key)) return undefined
+      if (!found || found.untilEpochMs < now || !isCurrent(found.viewer)) return undefined
       if (!isResumed && resumablePath.test(found.path)) {
         if (resumable.size >= ticketsMax) resumable.delete(resumable.keys().next().value!)
         resumable.set(ticket, { ...found, untilEpochMs: now + resumeMs })
@@ -379,6 +435,16 @@ export function openLogins({
   }
 }
 
-function evictExpired(entries: Map<string, { readonly untilEpochMs: number }>, now: number): void {
-  for (const [name, { untilEpochMs }] of entries) if (untilEpochMs < now) entries.delete(name)
+/** Evicts expired entries. A user may have half of the capacity that the other users leave. */
+function isFull(
+  entries: Map<string, Grant>,
+  max: number,
+  { user, now }: { readonly user: string; readonly now: number },
+): boolean {
+  let own = 0
+  for (const [name, entry] of entries) {
+    if (entry.untilEpochMs < now) entries.delete(name)
+    else if (entry.user === user) own++
+  }
+  return own >= max - entries.size
 }

@@ -1,9 +1,10 @@
-// Runs the periodic work for the site's users: rechecks project membership, removes files that
-// users have left in `people/`, and completes erasures.
+// Runs the periodic work for the site's users: ends lapsed logins, rechecks project membership,
+// removes files that users have left in `people/`, and completes erasures.
 
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
+import type { Logins } from './logins.ts'
 import { collectErasedFiles } from './remove-user.ts'
 import type { Users } from './users.ts'
 
@@ -17,11 +18,13 @@ export interface UserMaintenance {
 
 export function openUserMaintenance({
   users,
+  logins,
   chunks,
   directory,
   logger,
 }: {
   readonly users: Users
+  readonly logins: Pick<Logins, 'endLapsed'>
   readonly chunks: ChunkStore
   readonly directory: string
   readonly logger: Logger
@@ -29,6 +32,7 @@ export function openUserMaintenance({
   let isStopped = false
   let reported = ''
   const round = async (): Promise<void> => {
+    await logins.endLapsed()
     const jobs = await users.recheckMembers()
     if (jobs.length > 0) logger.info('jobs were held because their owners left a project', { jobs })
     const left = users.removeStrayFiles()

@@ -13,10 +13,10 @@ import { clock, type Timer } from '../system/clock.ts'
 
 export interface KeyWatch {
   /**
-   * Calls `onEnded` once, when the key is revoked, expires or loses its user. Returns a function
-   * that unsubscribes.
+   * Calls `onEnded` once, when the key is revoked, expires or loses its user, or when `hasRole`
+   * returns false. The key need not be registered yet. Returns a function that unsubscribes.
    */
-  watch(key: string, onEnded: (refusal: ApiRefusal) => void): () => void
+  watch(key: string, onEnded: () => void, hasRole?: () => boolean): () => void
   /** Notifies the watchers of ended keys without waiting for the next poll. */
   check(): void
 }
@@ -64,7 +64,7 @@ function dateText(epochMs: number): string {
 }
 
 export function openKeyWatch(tables: Tables): KeyWatch {
-  const watchers = new Set<{ key: string; onEnded: (refusal: ApiRefusal) => void }>()
+  const watchers = new Set<{ isValid(now: number): boolean; onEnded(): void }>()
   let timer: Timer | undefined
   const stopIfIdle = (): void => {
     if (watchers.size > 0) return
@@ -74,18 +74,22 @@ export function openKeyWatch(tables: Tables): KeyWatch {
   const check = (): void => {
     const now = clock.now()
     for (const watcher of watchers) {
-      const known = get(tables, 'keys', watcher.key)
-      if (known && isActive(known, now)) continue
+      if (watcher.isValid(now)) continue
       watchers.delete(watcher)
-      const detail = known ? whyEnded(known, now) : 'your login has expired'
-      watcher.onEnded({ reason: 'no_login', detail })
+      watcher.onEnded()
     }
     stopIfIdle()
   }
   return {
     check,
-    watch(key, onEnded) {
-      const watcher = { key, onEnded }
+    watch(key, onEnded, hasRole) {
+      // The record of an expired key may be deleted.
+      const wasKnown = get(tables, 'keys', key) !== undefined
+      const isValid = (now: number): boolean => {
+        const known = get(tables, 'keys', key)
+        return (known ? isActive(known, now) : !wasKnown) && hasRole?.() !== false
+      }
+      const watcher = { isValid, onEnded }
       watchers.add(watcher)
       timer ??= clock.every(pollMs, check)
       return () => {

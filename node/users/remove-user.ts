@@ -4,10 +4,13 @@
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
+import type { Hash } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { addRanges, rangesSize, subtractRanges } from '../../protocol/base/ranges.ts'
 import { keysOf } from '../../protocol/machine/home/users/users.ts'
+import { indexScopes, type IndexRow } from '../../protocol/machine/model/archive-records.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
+import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -17,16 +20,19 @@ import type { ForgetResponse } from '../http/api/users.ts'
 import type { Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
 import { refusalOf } from '../loop/refusals.ts'
-import { get, viewOf } from '../loop/tables.ts'
+import { get, sorted, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { preferencesDirectory } from '../site/backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import { archivedRange } from '../store/archive-range.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
-import { jobsNewestFirst } from '../views/jobs/job-list.ts'
 import { jobSummary } from '../views/jobs/job-view.ts'
+import { newestFirst } from '../views/jobs/lists/job-order.ts'
 import { openLoginLinks } from './login-links.ts'
 import { unbindSubject } from './subjects.ts'
+
+const erasedAtOnce = 500
 
 interface Parts {
   /** Returns the current settings. */
@@ -49,10 +55,13 @@ export async function removeUser(
 ): Reply<ForgetResponse> {
   const { tables } = loop
   const openJobs = (): Job[] =>
-    [...jobsNewestFirst(tables)].filter((job) => job.user === user && job.state.kind === 'open')
+    Array.from(viewOf(tables).entries('jobs'), ([, job]) => job)
+      .filter((job) => job.user === user && job.state.kind === 'open')
+      .sort(newestFirst)
   const hasKeys = keysOf(viewOf(tables), user).some(([, { state }]) => state !== 'forgotten')
   let detail = `${user} has no registered keys at this site`
   const hadSignOn = removeSignOn(directory, user)
+  await revokeInvitations({ loop, watchers }, { user, prefix: '' })
   if (hadSignOn) detail = `removed the login links and the sign-on identity of ${user}`
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || (openJobs().length === 0 && !hadSignOn)) {
@@ -78,10 +87,9 @@ export async function eraseUser(
   { loop, watchers, directory }: Omit<Parts, 'self'> & { readonly directory: string },
   user: string,
 ): Reply<{ readonly detail: string }> {
+  await revokeInvitations({ loop, watchers }, { user, prefix: '' })
   const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
-  const response = await watchers.request((request) =>
-    loop.push({ kind: 'userErased', request, user, pseudonym }),
-  )
+  const response = await eraseRecords({ loop, watchers }, { user, pseudonym })
   if (response.kind !== 'done') return refusalOf(response)
   removeSignOn(directory, user)
   for (const subdirectory of [preferencesDirectory, ownTemplatesDirectory]) {
@@ -89,6 +97,41 @@ export async function eraseUser(
   }
   writeFileSync(join(directory, erasureMark), '')
   return ok({ detail: response.detail })
+}
+
+/** The state machine cannot search the archive, so it is given the user's jobs in groups. */
+async function eraseRecords(
+  { loop, watchers }: Omit<Parts, 'self'>,
+  names: { readonly user: string; readonly pseudonym: string },
+): Promise<MachineResponse> {
+  const scope = indexScopes.user(names.user)
+  let after = `${scope}/`
+  for (let deleted = 0; ;) {
+    const range = { after, before: `${scope}/~` }
+    const { records } = await archivedRange(loop.tables, 'jobIndex', range, erasedAtOnce)
+    const archived = records.map(([, row]) => (row as IndexRow).id)
+    const response = await watchers.request((request) =>
+      loop.push({ kind: 'userErased', request, ...names, archived, deleted }),
+    )
+    if (response.kind !== 'refused' || response.code !== 'more') return response
+    if (records.length === 0 && after === `${scope}/`) return response
+    // Jobs that were archived in the meantime are newer, so the search starts again at the end.
+    after = records.at(-1)?.[0] ?? `${scope}/`
+    deleted += archived.length
+  }
+}
+
+/** [PEER-2] Revokes the unused invitations that the user's keys with this prefix have created. */
+export async function revokeInvitations(
+  { loop, watchers }: Omit<Parts, 'self'>,
+  { user, prefix }: { readonly user: string; readonly prefix: string },
+): Promise<void> {
+  for (const [hash, { issuer, usedBy }] of sorted(loop.tables, 'invites')) {
+    if (usedBy !== '' || !issuer?.startsWith(prefix)) continue
+    if (get(loop.tables, 'keys', issuer)?.user !== user) continue
+    const secretHash = hash as Hash
+    await watchers.request((request) => loop.push({ kind: 'inviteRevoked', request, secretHash }))
+  }
 }
 
 /**
@@ -162,8 +205,10 @@ export async function holdJobsOfFormerMembers(
   return held
 }
 
-/** Returns whether the user had an open login link or an OpenID Connect subject. */
+/** Returns whether the user had or had issued an open login link, or had an OpenID Connect subject. */
 function removeSignOn(directory: string, user: string): boolean {
-  const links = openLoginLinks(directory).revoke((link) => link.user === user)
+  const links = openLoginLinks(directory).revoke(
+    (link, issuer) => link.user === user || issuer?.user === user,
+  )
   return unbindSubject(directory, user) || links.length > 0
 }

@@ -98,7 +98,14 @@ export function openSharedDirectory(parts: SharedDirectoryParts): SharedDirector
       if (nameError !== undefined) return refused('not_yours', nameError)
       const { account, user: name } = login.value
       const proof = { account, ...(name !== user && { login: name }) }
-      const added = await logins.add({ user, key, machine: about, ...proof })
+      const added = await logins.add({
+        user,
+        key,
+        machine: about,
+        isAdmin: false,
+        addedBy: undefined,
+        ...proof,
+      })
       return added.ok
         ? ok({ user, untilEpochMs: get(tables, 'keys', key)?.untilEpochMs ?? 0 })
         : added

@@ -19,8 +19,8 @@ export function userSummaries(context: Parameters<typeof allowanceRow>[0]): User
     const own = countsOf(key.user)
     if (isActive(key, now)) own[key.token ? 'tokens' : 'keys']++
   }
-  for (const [, { user, state }] of view.entries('jobs')) {
-    if (state.kind !== 'ended') countsOf(user).openJobs++
+  for (const [user, { jobs }] of view.entries('shareUse')) {
+    if (!user.includes('/')) countsOf(user).openJobs = jobs
   }
   const users = [...counts]
     .sort(([a], [b]) => compareBytes(a, b))

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
+import { openJobsShare } from '../../protocol/machine/home/users/open-jobs.ts'
 import { isActive, isKeyOf, keysOf } from '../../protocol/machine/home/users/users.ts'
 import type { Event, EventOf } from '../../protocol/machine/model/events.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
@@ -33,15 +34,18 @@ import { refusalOf } from '../loop/refusals.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
+import { resultShareOf } from '../views/site/result-share.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
 import { openGroups } from './groups.ts'
+import { openLoginLinks } from './login-links.ts'
 import { checkUserName } from './login-names.ts'
 import { readLoginProof, removeStrayFiles } from './login-proof.ts'
 import { projectRows } from './project-rows.ts'
 import { openKeyWatch, whyEnded, type KeyWatch } from './remote-keys.ts'
-import { holdJobsOfFormerMembers, removeUser } from './remove-user.ts'
+import { eraseUser, holdJobsOfFormerMembers, removeUser, revokeInvitations } from './remove-user.ts'
 import { isSshSigned } from './ssh-proof.ts'
 
 const nonceMs = 60_000
@@ -50,11 +54,14 @@ const sshChecksPerMinute = 10
 const noteAgeMsMax = 10 * 60_000
 
 type EventFields<Kind> = Kind extends Event['kind'] ? Omit<EventOf<Kind>, 'at' | 'request'> : never
-type KeyEvent = EventFields<'keyProven' | 'keyRemoved' | 'tokenAdded' | 'keysVouched'>
+type KeyEvent = EventFields<
+  'keyProven' | 'keyRemoved' | 'tokenAdded' | 'tokenBudgetChanged' | 'keysVouched'
+>
 
 export interface UsersParts {
   /** Reflects the current config. */
-  self(): Pick<Self, 'site' | 'people'>
+  self(): Pick<Self, 'site' | 'people' | 'jobsOpenMax'>
+  readonly chunks: Pick<ChunkStore, 'usage'>
   readonly directory: string
   readonly loop: Loop
   readonly watchers: Watchers
@@ -90,6 +97,9 @@ export interface Users {
    */
   bind(user: string, key: string): Reply<{ readonly detail: string }>
   remove(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
+  erase(user: string): Reply<{ readonly detail: string }>
+  /** Registers a function that is called with the name of each user who is removed or erased. */
+  onRemoved(listener: (user: string) => void): void
   /**
    * [NAME-8] Puts a job hold on the jobs of users who have left their project, and returns their
    * ids.
@@ -121,7 +131,16 @@ export function openUsers(parts: UsersParts): Users {
   const nonces = new Map<string, number>()
   const rate = openRate(sshChecksPerMinute, 1_000)
   const keyWatch = openKeyWatch(loop.tables)
+  const removalListeners: ((user: string) => void)[] = []
+  const noteRemoved = (user: string): void => {
+    for (const listener of removalListeners) listener(user)
+    keyWatch.check()
+  }
   const view = () => viewOf(loop.tables)
+  const shareOf = (user: string) => ({
+    ...openJobsShare({ view: viewOf(loop.tables), self: self() }, user),
+    ...resultShareOf(loop.tables, parts.chunks.usage(), user),
+  })
   const accounting = () => ({ self: self(), view: view(), now: clock.now() })
 
   const send = async (event: KeyEvent): Reply<{ readonly detail: string }> => {
@@ -129,9 +148,14 @@ export function openUsers(parts: UsersParts): Users {
     keyWatch.check()
     return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
   }
-  const prove = (identity: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) =>
+  const prove = (
+    identity: User,
+    proof: Pick<KnownKey, 'how' | 'account' | 'login'>,
+    approvedBy: string | undefined,
+  ) =>
     send({
       kind: 'keyProven',
+      approvedBy,
       key: identity.key,
       proven: { user: identity.user, about: identity.about, ...proof },
     })
@@ -166,9 +190,14 @@ export function openUsers(parts: UsersParts): Users {
     return undefined
   }
 
-  const bind = async (user: string, text: string): Reply<{ readonly detail: string }> => {
+  const bind = async (
+    user: string,
+    text: string,
+    approvedBy: string | undefined,
+  ): Reply<{ readonly detail: string }> => {
     const proven = { user, how: 'bound' as const, account: -1, about: '' }
-    if (/^[0-9a-f]{64}$/.test(text)) return send({ kind: 'keyProven', key: text, proven })
+    if (/^[0-9a-f]{64}$/.test(text))
+      return send({ kind: 'keyProven', key: text, proven, approvedBy })
     const ssh = parseSshKey(text)
     if (!ssh.ok) return refused('malformed', ssh.refusal)
     const { key, comment } = ssh.value
@@ -176,6 +205,7 @@ export function openUsers(parts: UsersParts): Users {
       kind: 'keyProven',
       key: sha256Hex(`${user} ${key}`),
       proven: { ...proven, about: comment.slice(0, 100), ssh: key },
+      approvedBy,
     })
   }
 
@@ -192,20 +222,40 @@ export function openUsers(parts: UsersParts): Users {
       )
     }
     if (!rate.allow(user)) return refused('busy', 'too many claims; try again in a minute')
-    const known = keysOf(view(), user).flatMap(([, one]) =>
-      one.state === 'good' && one.ssh !== undefined ? [one.ssh] : [],
+    const known = keysOf(view(), user).flatMap(([id, { state, ssh }]) =>
+      state === 'good' && ssh !== undefined ? [{ id, ssh }] : [],
     )
     const signed =
       known.length === 0
         ? { ok: false as const, refusal: `${user} has no SSH key registered at this site` }
-        : await isSshSigned(note, signature, known)
+        : await isSshSigned(
+            note,
+            signature,
+            known.map(({ ssh }) => ssh),
+          )
     if (!signed.ok) return refused('no_proof', `proof by SSH key failed: ${signed.refusal}`)
-    return prove(identity.value, { how: 'ssh', account: -1 })
+    // The check does not tell which key has signed, so all of them must have outlasted it.
+    if (known.some(({ id }) => !isKeyOf(view(), id, user))) {
+      return refused('no_proof', `an SSH key of ${user} was revoked during the proof; try again`)
+    }
+    return prove(identity.value, { how: 'ssh', account: -1 }, known[0]!.id)
+  }
+
+  /** Unlike a logout, this suggests a theft, so the key's login links and invitations end too. */
+  const revoke = async (user: string, prefix: string): Reply<{ readonly detail: string }> => {
+    const done = await send({ kind: 'keyRemoved', user, key: prefix })
+    if (done.ok) {
+      openLoginLinks(directory).revoke(
+        (_, issuer) => issuer?.user === user && issuer.key.startsWith(prefix),
+      )
+      await revokeInvitations(parts, { user, prefix })
+    }
+    return done
   }
 
   const change = async (request: JobRequest): Reply<{ readonly detail: string }> => {
     const { user, keys = {} } = request
-    if (keys.remove !== undefined) return send({ kind: 'keyRemoved', user, key: keys.remove })
+    if (keys.remove !== undefined) return revoke(user, keys.remove)
     if (keys.add === undefined) return ok({ detail: '' })
     // A user key must be proven, because its public half is not secret.
     if (/^[0-9a-f]{64}$/.test(keys.add)) {
@@ -214,7 +264,7 @@ export function openUsers(parts: UsersParts): Users {
         'expected an SSH public key line (a .pub file); to prove a user key, run gridnode account',
       )
     }
-    return bind(user, keys.add)
+    return bind(user, keys.add, request.key)
   }
 
   return {
@@ -288,19 +338,29 @@ export function openUsers(parts: UsersParts): Users {
       }
       const nameError = await checkUserName(loop.tables, login.value, identity.value)
       if (nameError !== undefined) return refused('not_yours', nameError)
-      return prove(identity.value, {
-        how: 'login',
-        account,
-        ...(user !== identity.value.user && { login: user }),
-      })
+      return prove(
+        identity.value,
+        {
+          how: 'login',
+          account,
+          ...(user !== identity.value.user && { login: user }),
+        },
+        undefined,
+      )
     },
-    bind,
+    bind: (user, key) => bind(user, key, undefined),
     async remove(user, options) {
       const done = await removeUser(parts, user, options)
-      keyWatch.check()
+      noteRemoved(user)
       if (done.ok) await this.recheckMembers()
       return done
     },
+    async erase(user) {
+      const done = await eraseUser(parts, user)
+      if (done.ok) noteRemoved(user)
+      return done
+    },
+    onRemoved: (listener) => void removalListeners.push(listener),
     projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
     list(user) {
       const users = Map.groupBy(
@@ -344,7 +404,14 @@ export function openUsers(parts: UsersParts): Users {
       const allowances = [undefined, ...projects].flatMap(
         (project) => this.allowanceOf({ user, ...(project !== undefined && { project }) }) ?? [],
       )
-      return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
+      return {
+        user,
+        site,
+        keys,
+        ...(projects.length > 0 && { projects }),
+        allowances,
+        share: shareOf(user),
+      }
     },
   }
 }

@@ -4,7 +4,7 @@
 // Invariants: amounts only grow, as in the ledger. After a hold's final usage, the accepted amount
 // is the maximum of the home's acceptance, an agreed proposal and a ruling. The requested amount is
 // the minimum of the claim, a forgiveness, an agreed proposal and a ruling. The hold is done when
-// the two meet. Only terms, open holds and accounts are kept in memory.
+// the two meet. Only open holds and accounts must stay in memory.
 
 import { compareBytes, type Sid, type SiteName } from '../base/ids.ts'
 import {
@@ -13,6 +13,7 @@ import {
   zeroMicrocredits,
   type Microcredits,
 } from '../base/units.ts'
+import type { Records } from '../rules/audit/replay-tables.ts'
 import { contractLifeMs } from '../rules/ledger/holds.ts'
 import {
   everybody,
@@ -49,11 +50,15 @@ interface Proposal {
   readonly hold: Sid
 }
 
+type Offer = StatementOf<'contract'> & ContractOffer
+
+const sweepOffersMin = 65_536
+
 interface Accounts {
-  /**
-   * Contracts under which credit holds may still be requested, oldest first, keyed by `home>host`.
-   */
-  readonly terms: Map<string, Map<Sid, StatementOf<'contract'> & ContractOffer>>
+  /** By sid: the offers under which credit holds may still be requested, and some older ones. */
+  readonly terms: Records
+  /** The number of offers at which the expired ones are next deleted. */
+  readonly offers: { count: number; sweepAt: number }
   readonly holds: Map<Sid, HoldHistory>
   readonly proposals: Map<Sid, Proposal>
   readonly settlements: Map<Sid, Omit<Settled, 'said'>>
@@ -63,10 +68,14 @@ interface Accounts {
   readonly newest: Map<string, number>
 }
 
-/** Creates an empty history for the log of the site `log`. */
-export function openHistory(log: SiteName): History {
+/**
+ * Creates an empty history for the log of the site `log`. `terms` stores up to two months of contract
+ * offers, all of which count as dead records.
+ */
+export function openHistory(log: SiteName, terms: Records = new Map()): History {
   const accounts: Accounts = {
-    terms: new Map(),
+    terms,
+    offers: { count: 0, sweepAt: sweepOffersMin },
     holds: new Map(),
     proposals: new Map(),
     settlements: new Map(),
@@ -142,17 +151,20 @@ function replayPairStatement(
 }
 
 function offerTerms(
-  accounts: Accounts,
-  offer: StatementOf<'contract'> & ContractOffer,
-  { sid, at }: StatementRef,
+  { terms, offers, newest }: Accounts,
+  offer: Offer,
+  { sid }: StatementRef,
 ): void {
-  const direction = directionKey(offer.from, offer.to)
-  const offers = accounts.terms.get(direction) ?? new Map<Sid, typeof offer>()
-  for (const [old, before] of offers) {
-    if (before.at + contractLifeMs >= at) break
-    offers.delete(old)
+  terms.set(sid, offer)
+  if (++offers.count < offers.sweepAt) return
+  const isValid = (_: string, value: unknown): boolean => {
+    const { from, to, at } = value as Offer
+    return at + contractLifeMs >= (newest.get(directionKey(from, to)) ?? 0)
   }
-  accounts.terms.set(direction, offers.set(sid, offer))
+  for (const [key, value] of terms.entries()) if (!isValid(key, value)) terms.delete(key)
+  offers.count = terms.size
+  for (const row of terms.dead?.(isValid) ?? []) if (row) offers.count++
+  offers.sweepAt = Math.max(sweepOffersMin, 2 * offers.count)
 }
 
 function update(
@@ -170,8 +182,8 @@ function requestHold(
   request: StatementOf<'hold'>,
   ref: StatementRef,
 ): HistoryEvent[] {
-  const terms = accounts.terms.get(directionKey(request.from, request.to))?.get(request.contract)
-  if (!terms) return []
+  const terms = accounts.terms.get(request.contract) as Offer | undefined
+  if (terms?.from !== request.from || terms.to !== request.to) return []
   accounts.holds.set(ref.sid, {
     sid: ref.sid,
     asked: ref,

@@ -8,7 +8,9 @@
 import type { Sid, SiteName } from '../base/ids.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { microcredits, type Microcredits } from '../base/units.ts'
+import { addUsage, noUsage } from '../rules/jobs/run.ts'
 import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
+import { dayOf } from '../rules/ledger/digest.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
 import type {
   Claim,
@@ -20,7 +22,7 @@ import type {
   StatementRef,
 } from './history.ts'
 
-/** Maximum number of lines in an invoice. A shorter period yields fewer lines. */
+/** An invoice with more accepted amounts has one line for each day, direction and payer instead. */
 export const invoiceLinesMax = 100_000
 
 /** `fromEpochMs` is inclusive and `untilEpochMs` is exclusive. */
@@ -46,6 +48,8 @@ export interface InvoiceLine {
   /** Usage not included in an earlier line. The first line for a claim includes all its usage. */
   readonly used: Usage
   readonly amount: Microcredits
+  /** Only in a day's line: the number of amounts that it sums. The references are the last one's. */
+  readonly items?: number
 }
 
 /** The final usage of one tranche, whether accepted or not. */
@@ -92,21 +96,30 @@ export interface InvoiceWriter {
   result(history: History): Outcome<Invoice, TooManyLines>
 }
 
-export function openInvoice({
-  us,
-  them,
-  period,
-  account,
-}: Pick<Invoice, 'us' | 'them' | 'period' | 'account'>): InvoiceWriter {
+export interface InvoiceOptions {
+  /** Collects `runs`, which cannot be summed, so that too many of them are an error. */
+  readonly withRuns?: boolean
+  readonly linesMax?: number
+}
+
+export function openInvoice(
+  { us, them, period, account }: Pick<Invoice, 'us' | 'them' | 'period' | 'account'>,
+  { withRuns = false, linesMax = invoiceLinesMax }: InvoiceOptions = {},
+): InvoiceWriter {
   let openingBalance = 0n
-  const lines: InvoiceLine[] = []
+  const items: InvoiceLine[] = []
+  const days = new Map<string, InvoiceLine>()
   const settlements: Settled[] = []
   const runs: InvoiceRun[] = []
   const isOurs = (creditor: SiteName, debtor: SiteName): boolean =>
     (creditor === us && debtor === them) || (creditor === them && debtor === us)
   const collect = <Item>(list: Item[], item: Item): void => {
     // One item over the limit is enough to reject the invoice.
-    if (list.length <= invoiceLinesMax) list.push(item)
+    if (list.length <= linesMax) list.push(item)
+  }
+  const addLine = (line: InvoiceLine): void => {
+    if (items.push(line) <= linesMax && days.size === 0) return
+    for (const item of items.splice(0)) if (days.size <= linesMax) addToDay(days, item)
   }
   const when = (at: number): 'before' | 'in' | 'after' =>
     at < period.fromEpochMs ? 'before' : at < period.untilEpochMs ? 'in' : 'after'
@@ -114,7 +127,11 @@ export function openInvoice({
     take(event) {
       switch (event.kind) {
         case 'claimed':
-          if (isOurs(event.hold.host, event.hold.home) && when(event.claim.said.at) === 'in') {
+          if (
+            withRuns &&
+            isOurs(event.hold.host, event.hold.home) &&
+            when(event.claim.said.at) === 'in'
+          ) {
             collect(runs, { hold: event.hold, claim: event.claim })
           }
           return
@@ -122,7 +139,7 @@ export function openInvoice({
           const line = lineOf(event)
           if (!isOurs(line.creditor, line.debtor)) return
           const timing = when(line.accepted.at)
-          if (timing === 'in') collect(lines, line)
+          if (timing === 'in') addLine(line)
           if (timing === 'before') openingBalance += signed(us, line.creditor, owedOf(line))
           return
         }
@@ -141,8 +158,9 @@ export function openInvoice({
       }
     },
     result(history) {
-      if ([lines, settlements, runs].some(({ length }) => length > invoiceLinesMax)) {
-        return refuse({ reason: 'too_many_lines', max: invoiceLinesMax })
+      const lines = [...items, ...days.values()]
+      if ([lines, settlements, runs].some(({ length }) => length > linesMax)) {
+        return refuse({ reason: 'too_many_lines', max: linesMax })
       }
       const moved =
         lines.reduce((sum, line) => sum + signed(us, line.creditor, owedOf(line)), 0n) -
@@ -165,6 +183,22 @@ export function openInvoice({
       })
     },
   }
+}
+
+/** Returns the start of the line's contract id, or the number of items that the line sums. */
+export function contractText({ contract, items }: InvoiceLine): string {
+  return items === undefined ? contract.slice(0, 12) : `${items} ${items === 1 ? 'item' : 'items'}`
+}
+
+function addToDay(days: Map<string, InvoiceLine>, line: InvoiceLine): void {
+  const key = `${dayOf(line.accepted.at)} ${line.creditor} ${line.grant}`
+  const { items = 0, amount = 0n, used = noUsage } = days.get(key) ?? {}
+  days.set(key, {
+    ...line,
+    items: items + 1,
+    amount: microcredits(amount + line.amount),
+    used: addUsage(used, line.used),
+  })
 }
 
 function lineOf(event: Extract<HistoryEvent, { readonly kind: 'accepted' }>): InvoiceLine {
@@ -204,7 +238,7 @@ function sumsFor(
   const count = (field: keyof Usage): number =>
     lines.reduce((sum, { used }) => sum + used[field], 0)
   return {
-    lines: lines.length,
+    lines: lines.reduce((sum, { items = 1 }) => sum + items, 0),
     used: { tasks: count('tasks'), core_s: count('core_s'), gib_s: count('gib_s') },
     amount: total(lines.map(({ amount }) => amount)),
     granted: total(lines.map((line) => line.amount - owedOf(line))),

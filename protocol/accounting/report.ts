@@ -140,9 +140,9 @@ export function reportOf(
   return ok({ by, rows, total })
 }
 
-function matchesQuery(
+export function matchesQuery(
   record: MonthOfUsage,
-  { us, scope, from, until, only }: ReportQuery,
+  { us, scope, from, until, only }: Omit<ReportQuery, 'by'>,
 ): boolean {
   if (record.month < from || record.month > until) return false
   const isOurs = record.home === us

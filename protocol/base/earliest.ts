@@ -24,16 +24,14 @@ export function noteChange(records: Records, key: string, record: unknown): void
   }
 }
 
-/** Returns the minimum of a table of numbers, or undefined if it is empty. */
-export function smallest(records: Records): number | undefined {
-  const heap = heapOf(records, itself)
-  while (heap[0] && records.get(heap[0][0]) !== heap[0][1]) removeFirst(heap)
-  return heap[0]?.[1]
+/** Returns the smallest number of a table's records, or undefined if it is empty. */
+export function smallest(records: Records, numberOf: NumberOf = itself): number | undefined {
+  return withValidTop(records, numberOf)[0]?.[1]
 }
 
 /** Returns the keys of all records whose number is at most `max`, in unspecified order. */
 export function keysUpTo(records: Records, max: number, numberOf: NumberOf = itself): Set<string> {
-  const heap = heapOf(records, numberOf)
+  const heap = withValidTop(records, numberOf)
   const found = new Set<string>()
   const left = [0]
   for (let at = left.pop(); at !== undefined; at = left.pop()) {
@@ -44,6 +42,16 @@ export function keysUpTo(records: Records, max: number, numberOf: NumberOf = its
     left.push(2 * at + 1, 2 * at + 2)
   }
   return found
+}
+
+function withValidTop(records: Records, numberOf: NumberOf): Entry[] {
+  const heap = heapOf(records, numberOf)
+  for (let top = heap[0]; top; top = heap[0]) {
+    const record = records.get(top[0])
+    if (record !== undefined && numberOf(record as never) === top[1]) break
+    removeFirst(heap)
+  }
+  return heap
 }
 
 function heapOf(records: Records, numberOf: NumberOf): Entry[] {

@@ -3,21 +3,29 @@
 // twice. This is the only list of what can be unfinished after a crash.
 
 import type { SiteName } from '../base/ids.ts'
+import { timeText } from '../base/iso-time.ts'
+import { limits } from '../base/limits.ts'
 import { rangesSize } from '../base/ranges.ts'
 import { divUp, formatDuration } from '../base/units.ts'
 import { onStarted as startPeers } from './federation/members.ts'
 import { refreshOffer } from './federation/offers.ts'
+import { applyRetention } from './home/archive/sweep.ts'
 import { closeAuction } from './home/auction.ts'
 import { inherits } from './home/inherited-inputs.ts'
-import { roundsSoon } from './home/placing.ts'
 import { resumeProofs } from './home/proofs.ts'
+import { classifyAll } from './home/queue/classes.ts'
+import { openQueue } from './home/queue/dispatch.ts'
+import { wakeAll } from './home/queue/parking.ts'
 import { documentOf } from './home/records.ts'
 import { fetchResult } from './home/results.ts'
 import { resumeAward } from './home/tranches.ts'
 import { countQueues } from './home/users/queues.ts'
 import { countTokens } from './home/users/token-budgets.ts'
+import { resumeSingletons } from './home/waiting.ts'
+import { adoptAccounts } from './host/accounts.ts'
 import { resumeChecks } from './host/allocations.ts'
 import { reviseGuests } from './host/guest-hours.ts'
+import { announceDowntime } from './host/heartbeat.ts'
 import { findTariffs, publishPrices } from './host/prices.ts'
 import { bookingsOf } from './host/rentals/bookings.ts'
 import { resumeTranche, returnAfterTakeover } from './host/tranches.ts'
@@ -42,6 +50,9 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   countQueues(turn)
   countSpending(turn)
   countTokens(turn)
+  adoptAccounts(turn)
+  resumeSingletons(turn)
+  openQueue(turn)
   // Bids in transit were lost in the crash. Open rounds close with the bids already received.
   for (const [, auction] of Array.from(turn.view.entries('auctions'))) {
     if (auction.closedEpochMs === 0) closeAuction(turn, auction.id)
@@ -62,9 +73,9 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
       turn.toPlace.add(job.id)
     }
   }
+  applyRetention(turn)
   resumeProofs(turn)
   resumeChecks(turn)
-  roundsSoon(turn)
   refreshOffer(turn)
 }
 
@@ -75,8 +86,11 @@ export function onConfigured(turn: Turn): void {
   for (const site of new Set([...links, ...turn.self.credit.limits.keys()])) grantCredit(turn, site)
   countQueues(turn)
   reviseGuests(turn)
+  adoptAccounts(turn)
   countSpending(turn)
-  roundsSoon(turn)
+  applyRetention(turn)
+  classifyAll(turn)
+  wakeAll(turn)
   refreshOffer(turn)
 }
 
@@ -88,21 +102,35 @@ export function onPublicDue(turn: Turn): void {
   const notReady = whyNoPublicStatements(turn)
   if (!notReady) showHeadsOwed(turn)
   else if (notReady.reason === 'not_heard') setTimer(turn, 'speak/own', publicFrom(turn))
-  roundsSoon(turn)
+  wakeAll(turn)
 }
 
 export function onDrainRequested(turn: Turn, event: EventOf<'drainRequested'>): void {
   const { view, now } = turn
-  const { drain, reason, request } = event
-  if (drain) view.put('drained', 'own', { sinceEpochMs: now, reason })
-  else if (view.get('drained', 'own')) view.remove('drained', 'own')
+  const { drain, reason, request, untilEpochMs } = event
+  const downtime = drain && untilEpochMs !== undefined && { untilEpochMs }
+  if (downtime && (untilEpochMs <= now || untilEpochMs > now + limits.downtimeSeconds * 1000)) {
+    const max = formatDuration(limits.downtimeSeconds)
+    const detail = `expected a downtime that ends within the next ${max}, got ${timeText(untilEpochMs)}`
+    return answer(turn, request, { kind: 'refused', code: 'malformed', detail })
+  }
+  const before = view.get('drained', 'own')
+  if (drain) view.put('drained', 'own', { sinceEpochMs: now, reason, ...downtime })
+  else if (before) view.remove('drained', 'own')
+  const unreachable = downtime || before?.untilEpochMs ? announceDowntime(turn) : []
+  const announced = downtime ? downtimeText(untilEpochMs, unreachable) : ''
   refreshOffer(turn)
   const detail = drain
-    ? `the site accepts no new work; current work continues${bookedText(turn)}`
+    ? `the site accepts no new work; current work continues${bookedText(turn)}${announced}`
     : turn.self.draining
       ? 'the configuration still sets scheduler.draining = true'
       : 'the site accepts new work'
   answer(turn, request, { kind: 'done', detail })
+}
+
+function downtimeText(untilEpochMs: number, unreachable: readonly SiteName[]): string {
+  const except = unreachable.length > 0 ? `; not notified yet: ${unreachable.join(', ')}` : ''
+  return `; the homes of running tasks wait for this site until ${timeText(untilEpochMs)}${except}`
 }
 
 /** Describes the rentals that start although the site is drained. */

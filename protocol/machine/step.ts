@@ -13,6 +13,8 @@ import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
+import { restoreWritten } from './home/archive/move-job.ts'
+import { scheduleSweep } from './home/archive/sweep.ts'
 import { abandonCalls, onBidResponse, sendWaitingCalls } from './home/auction.ts'
 import { acceptDueOf, onUsage } from './home/claims.ts'
 import { onClause } from './home/clause.ts'
@@ -20,21 +22,23 @@ import { onEstimateRequested } from './home/estimate.ts'
 import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
 import { onHeartbeat } from './home/leases.ts'
 import { onInputsServed } from './home/locality/staging.ts'
-import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
 import { onHeadShown, proveMarked } from './home/proofs.ts'
+import { dispatch as dispatchJobs } from './home/queue/dispatch.ts'
 import { onQuoteRequested } from './home/quotes.ts'
 import { closeContractsWithAccused } from './home/records.ts'
 import { onPeersWanted } from './home/rentals/peers.ts'
 import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
 import { onVerbRequested } from './home/requests.ts'
 import { onResultFailed, onResultTaken, retryResultsFrom } from './home/results.ts'
+import { adoptMarked } from './home/silence/adoption.ts'
 import { onControlled } from './home/task-control.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
 import { eraseUser } from './home/users/erase-user.ts'
-import { onTokenAdded } from './home/users/tokens.ts'
+import { onTokenAdded, onTokenBudgetChanged } from './home/users/tokens.ts'
 import { onKeyProven, onKeyRemoved, onProjectReceived, onUserRemoved } from './home/users/users.ts'
 import { onKeysVouched } from './home/users/vouches.ts'
 import { onInputsMerged, onInputsMergeFailed } from './home/waiting.ts'
+import { onAccountCleaned } from './host/accounts.ts'
 import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
 import { offerQueryKey, onOfferPriced } from './host/bidder.ts'
 import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderResponse } from './host/bids.ts'
@@ -59,6 +63,7 @@ import {
   onSubmitted,
   returnHeldTranche,
 } from './host/tranches.ts'
+import { scheduleArchiving } from './ledger/archiving.ts'
 import * as days from './ledger/daily.ts'
 import { deliver } from './ledger/delivery.ts'
 import { onEntriesRead } from './ledger/evidence-search.ts'
@@ -66,6 +71,8 @@ import * as evidence from './ledger/evidence.ts'
 import { onCosigned, onHead, onHeadDenied, onHeads, onHeadWanted } from './ledger/heads.ts'
 import { onNoticeDelivered } from './ledger/notices.ts'
 import * as receipts from './ledger/receipts.ts'
+import { onSnapshotRequested } from './ledger/snapshots.ts'
+import { onModules, onModulesWanted, prefetchModules } from './links/module-lists.ts'
 import { onNotReached } from './links/reach.ts'
 import type { Effect } from './model/effects.ts'
 import type { Event } from './model/events.ts'
@@ -102,7 +109,6 @@ export function step(self: Self, tables: Tables, ...events: readonly [Event, ...
     toReport: new Set(),
     toAck: new Set(),
     toPlace: new Set(),
-    freedQueues: new Set(),
     accused: new Set(),
     cosigned: new Set(),
   }
@@ -110,12 +116,16 @@ export function step(self: Self, tables: Tables, ...events: readonly [Event, ...
   for (const event of events) route(turn, event)
   dropBidsToAccused(turn)
   closeContractsWithAccused(turn)
-  placeMarked(turn)
+  adoptMarked(turn)
+  dispatchJobs(turn)
   proveMarked(turn)
   noteTimes(turn)
   ackMarked(turn)
   reportMarked(turn)
   deliver(turn)
+  restoreWritten(turn)
+  scheduleSweep(turn)
+  scheduleArchiving(turn)
   const effects = [...turn.effects, ...turn.trailing]
   // [DELIVER-7] No peer counts this site's public statements; only the high-water mark does.
   if (issuedToAll(self, view) > before) effects.unshift({ kind: 'raiseMark' })
@@ -145,7 +155,7 @@ function route(turn: Turn, event: Event): void {
       onNotReached(turn, event.site)
       return abandonCalls(turn, event.site)
     case 'offerHeard':
-      return storeVerifiedOffer(turn, event.kept) ? roundsSoon(turn) : undefined
+      return storeVerifiedOffer(turn, event.kept)
     case 'callHeard':
       // [ANNOUNCE-12] Thousands of sites may receive the call, so only linked sites respond.
       return isUp(turn, event.from)
@@ -172,6 +182,8 @@ function route(turn: Turn, event: Event): void {
       return onKeyProven(turn, event)
     case 'tokenAdded':
       return onTokenAdded(turn, event)
+    case 'tokenBudgetChanged':
+      return onTokenBudgetChanged(turn, event)
     case 'keysVouched':
       return onKeysVouched(turn, event)
     case 'keyRemoved':
@@ -209,7 +221,9 @@ function route(turn: Turn, event: Event): void {
     case 'placeTaken':
       return evidence.noteInclusions(turn, event.first, event.second)
     case 'snapshotRequested':
-      return days.onSnapshotRequested(turn, event)
+      return onSnapshotRequested(turn, event)
+    case 'snapshotWritten':
+      return recovery.onSnapshotWritten(turn, event)
     case 'pruneRequested':
       return days.onPruneRequested(turn, event)
     case 'entriesDropped':
@@ -222,6 +236,8 @@ function route(turn: Turn, event: Event): void {
       return onOperatorRequest(turn, event)
     case 'trancheStagingProgressed':
       return onStagingProgressed(turn, event)
+    case 'accountCleaned':
+      return onAccountCleaned(turn, event)
     case 'trancheStaged':
       return onStaged(turn, event)
     case 'trancheStagingFailed':
@@ -281,13 +297,9 @@ function onPeerUp(turn: Turn, site: SiteName, clockAheadMs: number | undefined):
   }
   quietOnUp(turn, site)
   onHomeUp(turn, site)
-  onHostUp(turn, site)
   retryResultsFrom(turn, site)
   sendWaitingCalls(turn, site)
-}
-
-function onOffer(turn: Turn, note: string): void {
-  if (storeOffer(turn, note)) roundsSoon(turn)
+  prefetchModules(turn, site)
 }
 
 function onMessage(turn: Turn, from: SiteName, encoded: string): void {
@@ -304,7 +316,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
     case 'members':
       return peers.onMembers(turn, from, message)
     case 'offers': {
-      for (const note of message.notes) onOffer(turn, note)
+      for (const note of message.notes) storeOffer(turn, note)
       return undefined
     }
     case 'announce':
@@ -364,6 +376,10 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
       return onPeersWanted(turn, from, message)
     case 'peers':
       return onPeers(turn, from, message)
+    case 'modules_wanted':
+      return onModulesWanted(turn, from)
+    case 'modules':
+      return onModules(turn, from, message)
     case 'contract_closed':
       return onContractClosed(turn, from, message.contract)
     default:
@@ -377,8 +393,6 @@ function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
   const { from } = statement
   receipts.oweReceipt(turn, logged)
   switch (statement.kind) {
-    case 'credit':
-      return roundsSoon(turn)
     case 'contract':
       return statement.side === 'offer' ? onContractOffer(turn, logged, statement) : undefined
     case 'hold':
@@ -397,6 +411,7 @@ function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
       acceptDueOf(turn, from)
       finishResolvedOf(turn, from)
       return statement.side === 'clause' ? onClause(turn, from, statement.hold) : undefined
+    case 'credit':
     case 'dispute':
     case 'settle':
       return undefined

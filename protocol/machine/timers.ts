@@ -5,11 +5,12 @@ import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../base/ids.ts
 import * as peers from './federation/members.ts'
 import { onReconcileDue } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
+import { onPurgeDue } from './home/archive/purge.ts'
+import { onSweepDue } from './home/archive/sweep.ts'
 import { closeAuction } from './home/auction.ts'
 import { answerClause } from './home/clause.ts'
-import { onPurge } from './home/jobs.ts'
-import { onRefillDue, onRoundDue } from './home/placing.ts'
 import { onProofDue } from './home/proofs.ts'
+import { onDispatchDue } from './home/queue/dispatch.ts'
 import { closeQuote } from './home/quotes.ts'
 import { onLeaseEnd } from './home/reports.ts'
 import { onResultRetry } from './home/results.ts'
@@ -31,6 +32,7 @@ import { onBookingDue } from './host/rentals/deadlines.ts'
 import { onPeersDue } from './host/rentals/peers.ts'
 import { runCommands } from './host/task-control.ts'
 import { onRetry, onStopRetry } from './host/tranches.ts'
+import { archiveLedger } from './ledger/archiving.ts'
 import * as days from './ledger/daily.ts'
 import { resend } from './ledger/delivery.ts'
 import * as evidence from './ledger/evidence.ts'
@@ -73,6 +75,8 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
       return evidence.onEvidenceDue(turn, name)
     case 'day':
       return days.onDay(turn)
+    case 'ledger':
+      return archiveLedger(turn)
     case 'receipts':
       return receipts.onReceiptsDue(turn, name as SiteName)
     case 'wanted':
@@ -83,10 +87,8 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
       return peers.onInviteExpiry(turn, name)
     case 'key':
       return turn.view.get('keys', name)?.token ? onTokenDue(turn, name) : onKeyEnded(turn, name)
-    case 'round':
-      return onRoundDue(turn, name as JobId)
-    case 'refill':
-      return onRefillDue(turn, name as JobId)
+    case 'dispatch':
+      return onDispatchDue(turn)
     case 'late':
     case 'rental':
       return void turn.toPlace.add(name as JobId)
@@ -109,7 +111,9 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'result':
       return onResultRetry(turn, name)
     case 'forget':
-      return onPurge(turn, name as JobId)
+      return onPurgeDue(turn, name as JobId)
+    case 'archive':
+      return onSweepDue(turn)
     case 'bid':
       return onBidExpiry(turn, name)
     case 'bidder':

@@ -2,7 +2,7 @@
 
 import { withContainerProgram } from '../rules/jobs/container-program.ts'
 import type { JobOptions } from './options/job-options.ts'
-import { loadedModules, softwareAttribute } from './script-modules.ts'
+import { requiredModules } from './script-modules.ts'
 import { commandLines } from './script-warnings.ts'
 
 const program = /apptainer|singularity/i
@@ -21,13 +21,15 @@ export function requirementWithContainers(
   return software === undefined ? requirements : withContainerProgram(requirements, software)
 }
 
-/** Returns undefined if the script runs no such program, or tests for it and has a fallback. */
+/**
+ * Returns undefined if the script runs no such program, tests for it and has a fallback, or loads it
+ * as a module, which is a requirement of its own.
+ */
 function containerSoftware(script: string): string | undefined {
   if (!program.test(script)) return undefined
   const lines = commandLines(script.replaceAll('\\\n', ' ')).map(({ text }) => text)
   if (lines.some((line) => existenceCheck.test(line))) return undefined
   const [name] = lines.flatMap((line) => call.exec(line.replaceAll(printing, ''))?.[1] ?? [])
   if (name === undefined) return undefined
-  const module = loadedModules(script).find((one) => /^(apptainer|singularity)/i.test(one))
-  return module === undefined ? name : softwareAttribute(module).replace('software_', '')
+  return requiredModules(script).some((module) => program.test(module)) ? undefined : name
 }

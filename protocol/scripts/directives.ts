@@ -3,7 +3,7 @@
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
-import { encodingError } from './encoding-check.ts'
+import { encodingError, withoutInvisibles } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
 import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
@@ -16,6 +16,8 @@ import {
 import {
   addError,
   applyOption,
+  clusterSpecificError,
+  exclusionIgnored,
   newReading,
   unknownOption,
   type DialectInput,
@@ -88,11 +90,12 @@ export interface ReadOptions {
 
 /** [SCRIPT-3] Parses a script, together with the arguments of its submission command, if any. */
 export function readDirectives(
-  script: string,
+  original: string,
   readOptions: ReadOptions = {},
 ): Outcome<Directives, DirectivesRefusal> {
+  const script = withoutInvisibles(original)
   const dialect = dialectOf(script, readOptions.dialect)
-  const whole = scriptError(script, dialect)
+  const whole = scriptError(original, dialect)
   if (whole) return refuse({ reason: 'bad_script', faults: [whole] })
   const { args, variables, defaults, node } = readOptions
   const input = {
@@ -119,6 +122,7 @@ export function readArguments(
   const reading = readersOf[dialect]({ args })
   // Conditional errors cannot be evaluated without the script, which may override them.
   reading.open.length = 0
+  reading.selection.length = 0
   return finishReading(reading, { grid: newReading(), dialect, overrides: {} })
 }
 
@@ -147,6 +151,7 @@ function finishReading(
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)
   const overrides = overrideJobOptions(joinJobOptions(grid.options), said)
+  settleSelection(reading, overrides)
   const isOverridden = ({ unless }: OverridableError): boolean =>
     unless.some((key) => key in overrides)
   const overridden = reading.open.filter(isOverridden)
@@ -176,6 +181,25 @@ function finishReading(
     understood,
     ...(wantsNode && { wantsNode }),
   })
+}
+
+/** [PLATFORM-6] The selection becomes an option, unless the user has ruled out its use. */
+function settleSelection(reading: Reading, overrides: JobOptions): void {
+  const selection = reading.selection.toSorted((a, b) => a.line - b.line)
+  const [first] = selection
+  if (!first) return
+  if ('requirements' in overrides || overrides.place === 'remote') {
+    for (const one of selection) {
+      const { line, option } = one
+      if (one.kind === 'exclude') reading.ignored.push({ line, option, why: exclusionIgnored })
+      else reading.open.push(clusterSpecificError(one))
+    }
+    return
+  }
+  reading.options.push({ nodeSelection: selection })
+  reading.lines.nodeSelection = first.line
+  reading.written.nodeSelection = first.option
+  reading.settings.push(...selection.map(({ line, option, value }) => ({ line, option, value })))
 }
 
 /** Returns whether the error is about a request for all cores or all memory of a node. */
@@ -240,7 +264,7 @@ function directiveLines(script: string): Foreign[] {
 /** [SCRIPT-1] Returns the requested dialect, or else the dialect of the first directive. */
 export function dialectOf(script: string, requested: Dialect | undefined): Dialect | undefined {
   if (requested !== undefined) return requested
-  switch (directiveLines(script)[0]?.family) {
+  switch (directiveLines(withoutInvisibles(script))[0]?.family) {
     case 'SBATCH':
       return 'slurm'
     case 'PBS':

@@ -188,6 +188,7 @@ function addFiles(merged: JobOptions, add: Add): void {
 
 function addMarket(merged: JobOptions, add: Add): void {
   if (merged.requirements !== undefined) add('require', merged.requirements, 'requirements')
+  if (merged.cpuFeatures) add('CPU features', merged.cpuFeatures.join(', '), 'cpuFeatures')
   if (merged.rank !== undefined) add('rank', merged.rank, 'rank')
   add('policy', merged.policy ?? jobDefaults.policy, 'policy')
   add('budget', formatCredits(merged.budget ?? jobDefaults.budget), 'budget')
@@ -196,7 +197,10 @@ function addMarket(merged: JobOptions, add: Add): void {
   if (merged.sitesMax !== undefined) add('max sites', String(merged.sitesMax), 'sitesMax')
   if (merged.interruptible) add('interruptible', 'hosts may preempt its tasks', 'interruptible')
   if (merged.atMost) add('at most', ceilingsText(merged.atMost), 'atMost')
-  add('place', merged.place ?? jobDefaults.place, 'place')
+  const selected = [...new Set(merged.nodeSelection?.map(({ kind, value }) => `${kind} ${value}`))]
+  if (selected.length > 0) add('node selection', selected.join('; '), 'nodeSelection')
+  if (merged.place === 'home') add('place', merged.place, 'place', 'nodeSelection')
+  else add('place', merged.place ?? jobDefaults.place, 'place')
   if (merged.sites) add('sites', merged.sites.join(', '), 'sites')
   add(
     'start within',

@@ -12,10 +12,18 @@ import { jobDocumentShape, type Dialect, type JobDocument } from '../rules/jobs/
 import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
+import {
+  systemPrograms,
+  withPlatform,
+  type Platform,
+} from '../rules/jobs/platform/platform-term.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
+import type { Roots } from '../rules/jobs/roots.ts'
+import { sitesRequired } from '../rules/jobs/users/task-token.ts'
 import { requirementWithContainers } from './container-calls.ts'
-import { environmentOf } from './job-environment.ts'
+import { environmentOf, inheritedVariables } from './job-environment.ts'
 import type { JobOptions } from './options/job-options.ts'
+import { requiredModules, shellModules } from './script-modules.ts'
 
 export const jobDefaults = {
   cores: 1,
@@ -27,8 +35,7 @@ export const jobDefaults = {
   startWithinSeconds: 7 * 86_400,
 } as const
 
-/** Dependencies whose jobs have been resolved to their ids at the home. */ import { sitesRequired } from '../rules/jobs/users/task-token.ts'
-
+/** Dependencies whose jobs have been resolved to their ids at the home. */
 export type ResolvedDependencies = NonNullable<JobDocument['after']>
 
 export interface JobRequest {
@@ -53,6 +60,9 @@ export interface JobRequest {
   readonly returnsChanges?: boolean
   /** The absolute path under which the job sees its directory. */
   readonly seenAt?: string | undefined
+  readonly roots?: Roots | undefined
+  /** The distribution of the submitting machine, for `options.platform`. */
+  readonly distribution?: string | undefined
 }
 
 export interface BadJob {
@@ -180,10 +190,31 @@ function memoryMibOf(options: JobOptions, cores: number): number {
   return options.memoryMib ?? jobDefaults.memoryMib
 }
 
-function requirementsOf({ script, options }: JobRequest): string {
-  const { gpuModel } = options
-  const requirements = requirementWithContainers(script, options)
+function requirementsOf(request: JobRequest): string {
+  const { gpuModel } = request.options
+  const stated = requirementWithContainers(request.script, request.options)
+  const requirements = withPlatform(stated, platformFor(request))
   return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
+}
+
+/** [PLATFORM-1] A job in an image uses none of a site's software. */
+function platformFor(request: JobRequest): Platform {
+  const { platform = {}, cpuFeatures = [], image, place, nodeSelection = [] } = request.options
+  const none = { cpuFeatures, programs: [], modules: [], shellModules: [] }
+  if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
+  if (image !== undefined) return { ...none, arch: platform.arch }
+  const { script, env } = request
+  return {
+    arch: platform.arch,
+    libc: platform.libc,
+    distribution: platform.distribution && (request.distribution ?? 'unknown'),
+    cpuFeatures,
+    programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
+    modules: [...requiredModules(script, env['HOME']), ...(platform.modules ?? [])],
+    shellModules: inheritedVariables(request).sent.has('LOADEDMODULES')
+      ? shellModules(script, env)
+      : [],
+  }
 }
 
 function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
@@ -205,7 +236,7 @@ function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
   }
 }
 
-function whereOf({ options, dialect, seenAt }: JobRequest) {
+function whereOf({ options, dialect, seenAt, roots }: JobRequest) {
   const { stdoutPath: out, stderrPath: error, joinStreams: join } = options
   const placed = out !== undefined || error !== undefined || join !== undefined
   return {
@@ -215,5 +246,6 @@ function whereOf({ options, dialect, seenAt }: JobRequest) {
     ...(dialect !== undefined && { dialect }),
     ...(placed && { streams: { out: out ?? '', error: error ?? '', join: join === true ? 1 : 0 } }),
     ...(seenAt !== undefined && { seen_at: seenAt }),
+    ...(roots && { roots }),
   }
 }

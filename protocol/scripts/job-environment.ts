@@ -75,7 +75,7 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
 } {
   const sent = new Map<string, string>()
   const withheld: Withheld = { secret: [], unfit: [], scheduler: [] }
-  if (options.wholeEnvironment !== true) return { sent, withheld }
+  const isWhole = options.wholeEnvironment === true
   const named = new Set(
     [...(options.runVariables ?? []), ...(options.environment ?? [])]
       .filter(({ name, value }) => (value ?? env[name]) !== undefined)
@@ -87,6 +87,7 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   let remaining = inheritedLengthMax
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
+    if (!isWhole && !options.inheritedVariables?.includes(name)) continue
     if (isSessionVariable(name)) {
       const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
       if (!isExpected) withheld.scheduler.push(name)

@@ -1,96 +1,137 @@
-// Finds the modules that a script loads, and warns about sites that do not publish them. A shell
-// continues after a failed `module load`, so such a job often exits with 0 and no results. Offers
-// list one version of each module, so only names are compared.
+// Finds the modules that a job needs from the site that runs it [PLATFORM-1]. A shell continues
+// after a failed `module load`, so a job at a site without them often exits with 0 and no results.
+//
+// A module in a conditional branch counts as required: that can only keep a job at its home.
 
+import { isPlatformWord } from '../rules/jobs/platform/platform-term.ts'
 import { commandLines } from './script-warnings.ts'
 
-export interface SiteSoftware {
-  readonly site: string
-  /** The names of the attributes in its offer. */
-  readonly attributes: readonly string[]
+interface ModuleCommand {
+  readonly action: string
+  readonly operands: readonly string[]
+  /** The script handles a failure of the command, or runs it only as an alternative. */
+  readonly isOptional: boolean
 }
 
-const load = /(?:^|[;&|(]|\b(?:then|else|do)\s)\s*(?:module\s+(?:load|add)|ml)\s+([^;&|)<>]*)/g
-const moduleName = /^["']?([A-Za-z][\w+.-]{0,40})(?:\/|["']?$)/
-/** `ml NAME` loads a module, unless NAME is one of Lmod's other commands. */
-const otherCommand = new RegExp(
-  `^(${[
-    'av',
-    'avail',
-    'list',
-    'purge',
-    'spider',
-    'show',
-    'help',
-    'whatis',
-    'unload',
-    'rm',
-    'del',
-    'swap',
-    'switch',
-    'use',
-    'unuse',
-    'reset',
-    'restore',
-    'save',
-    'try-load',
-  ].join('|')})$`,
+const modulesMax = 100
+const commandsMax = 2_000
+const commandPattern =
+  /(^|\|\||[;&|({]|\b(?:then|else|do|if|elif)\s|\s-\w*c\s+["'])\s{0,80}(?:!\s)?(module|ml)\s([^;&|)<>]*)/g
+const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=(["']?)([\w+./ -]{0,200})\2\s*$/
+/** `ml NAME` loads a module, unless NAME is one of these commands. */
+const actions = new Set(
+  (
+    'add av avail del delete describe disable display help is-avail is-loaded key keyword li list ' +
+    'load load-any overview purge r refresh reset restore rm s save savelist show spider sw swap ' +
+    'switch try-add try-load unload unuse update use whatis'
+  ).split(' '),
 )
-const modulesMax = 20
-const sitesShown = 5
+/** After `||`, these end the job instead of providing an alternative. */
+const givesUp = /\b(?:exit|return|die|fail|abort|error|false)\b|\{\s*$/
+const userDirectory = /^[^/]|\$|\/(?:home\w*|users?|u|scratch\w*|work|projects?)\//
 
-/** Returns the attribute under which a site publishes a module. */
-export function softwareAttribute(module: string): string {
-  return `software_${module.toLowerCase().replaceAll(/[^a-z0-9]/g, '_')}`
+/**
+ * Returns the modules that a script needs from a site, in order and as written, such as `gcc/9`. A
+ * name that ends in an unknown variable is cut before that level.
+ *
+ * @param home the user's home directory, to recognize `module use` of a directory below it
+ */
+export function requiredModules(script: string, home?: string): readonly string[] {
+  const names = new Set<string>()
+  const tested = new Set<string>()
+  const isOwn = (path: string): boolean => isOwnModuleDirectory(path, home)
+  for (const { action, operands, isOptional } of moduleCommands(script)) {
+    // Any later module may come from the user's directory.
+    if (action === 'use' && operands.some(isOwn)) break
+    if (action === 'is-avail') for (const name of operands) tested.add(name)
+    const loaded = /^(load|add)$/.test(action)
+      ? operands
+      : /^(sw|swap|switch)$/.test(action)
+        ? operands.slice(-1)
+        : []
+    for (const name of isOptional ? [] : loaded.filter((one) => !tested.has(one)).flatMap(nameOf)) {
+      if (/^use[.-]own$/.test(name) || names.size === modulesMax) return [...names]
+      names.add(name)
+    }
+  }
+  return [...names]
 }
 
-/** Returns the module names in order, without versions. Names in variables are not detected. */
-export function loadedModules(script: string): readonly string[] {
-  const names = commandLines(script.replaceAll('\\\n', ' '))
-    .flatMap(({ text }) => [...text.matchAll(load)])
-    .flatMap(([, args = '']) => {
-      const words = args
-        .trim()
-        .split(/\s+/)
-        .filter((word) => !word.startsWith('-'))
-      if (otherCommand.test(words[0] ?? '')) return []
-      return words
-        .filter((word) => word !== 'load' && word !== 'add')
-        .flatMap((word) => moduleName.exec(word)?.[1] ?? [])
-    })
-  return [...new Set(names)].slice(0, modulesMax)
+/** Returns whether the path of a directory of modulefiles suggests that it belongs to a user. */
+export function isOwnModuleDirectory(path: string, home: string | undefined): boolean {
+  return userDirectory.test(path) || (home !== undefined && path.startsWith(`${home}/`))
 }
 
 /**
- * @param foreign the other sites that may run the job
- * @returns undefined if each of them publishes all modules that the script loads
+ * Returns the modules of the submitting shell that a host must load: not the site's defaults, not
+ * the user's own, not hidden dependencies, and none if the script starts by unloading them.
  */
-export function moduleWarning(
+export function shellModules(
   script: string,
-  foreign: readonly SiteSoftware[],
-): string | undefined {
-  const lacks = ({ attributes }: SiteSoftware, module: string): boolean =>
-    !attributes.includes(softwareAttribute(module))
-  const missing = loadedModules(script).filter((module) =>
-    foreign.some((site) => lacks(site, module)),
-  )
-  if (missing.length === 0) return undefined
-  const sites = foreign.filter((site) => missing.some((module) => lacks(site, module)))
-  const more = sites.length > sitesShown ? ` and ${sites.length - sitesShown} more` : ''
-  const names =
-    sites
-      .slice(0, sitesShown)
-      .map(({ site }) => site)
-      .join(', ') + more
-  const requirement = missing
-    .map((module) => `"${softwareAttribute(module).replace('software_', '')}" in software`)
-    .join(' && ')
-  const fix =
-    sites.length === foreign.length
-      ? 'run the job here with --place home'
-      : `select sites with --require '${requirement}'`
-  return (
-    `'module load' may fail at ${names}, where the published software lacks ` +
-    `${missing.join(' or ')}; use an image (--image), or ${fix}`
-  )
+  env: Readonly<Record<string, string | undefined>>,
+): readonly string[] {
+  if (moduleCommands(script).some(({ action }) => /^(purge|reset|restore|r)$/.test(action)))
+    return []
+  const listed = (name: string): string[] => env[name]?.split(':') ?? []
+  const [files, defaults] = [listed('_LMFILES_'), listed('LMOD_SYSTEM_DEFAULT_MODULES')]
+  return listed('LOADEDMODULES')
+    .filter((_, at) => !env['HOME'] || !files[at]?.startsWith(`${env['HOME']}/`))
+    .filter((name) => /^\w/.test(name) && !defaults.some((one) => `${name}/`.startsWith(`${one}/`)))
+    .filter((name) => !name.includes('/.'))
+    .slice(-modulesMax)
+}
+
+function moduleCommands(script: string): ModuleCommand[] {
+  if (!/\b(?:module|ml)\s/.test(script)) return []
+  const values = new Map<string, string>()
+  const commands: ModuleCommand[] = []
+  const joined = script.replaceAll('\\\n', ' ').replaceAll(/\|\|[ \t]*\n/g, '|| ')
+  for (const { text } of commandLines(joined)) {
+    const [, variable, , value = ''] = assignment.exec(text) ?? []
+    // A variable with several values is unknown.
+    if (variable !== undefined) values.set(variable, values.has(variable) ? '$' : value)
+    const path = /\bMODULEPATH=(\S+)/.exec(text)?.[1]
+    if (path !== undefined) {
+      const operands = wordsOf(path.replaceAll(':', ' '), values)
+      const added = operands.filter((one) => !one.includes('MODULEPATH'))
+      commands.push({ action: 'use', operands: added, isOptional: false })
+    }
+    for (const found of text.matchAll(commandPattern)) {
+      if (commands.length >= commandsMax) return commands
+      const [whole, before = '', program, rest = ''] = found
+      const end = found.index + whole.length
+      const after = text.slice(end, end + 200)
+      // The number of a redirected descriptor is not a module.
+      const words = wordsOf(/^[<>]/.test(after) ? rest.replace(/\s\d$/, '') : rest, values)
+      const alternative = /^(?:[^;&|]|[<>]&|&>)*\|\|(.*)/.exec(after)?.[1]
+      const isLoad = program === 'ml' && !actions.has(words[0] ?? '')
+      commands.push({
+        action: isLoad ? 'load' : (words[0] ?? ''),
+        operands: isLoad ? words : words.slice(1),
+        isOptional:
+          /^(\|\||if|elif)/.test(before) ||
+          (alternative !== undefined && !givesUp.test(alternative)),
+      })
+    }
+  }
+  return commands
+}
+
+/** Splits arguments, substitutes known variables, and drops options. */
+function wordsOf(text: string, values: ReadonlyMap<string, string>): string[] {
+  return text
+    .replaceAll(/\$\{(\w+)\}|\$(\w+)/g, (all, a?: string, b?: string) => values.get(a ?? b!) ?? all)
+    .replace(/(\$\(|`).*/, '$')
+    .replaceAll(/["']/g, '')
+    .split(/\s+/)
+    .filter((word) => word !== '' && !word.startsWith('-'))
+}
+
+/** Returns nothing for a path, a variant, or a name that is entirely unknown. */
+function nameOf(word: string): string[] {
+  const name = word
+    .replace(/(^|\/)[^/]*[$*?{].*/, '')
+    .replace(/@([\w.-]+)$/, '/$1')
+    .replace(/@.*|\/default$|\.lua$|\/$/, '')
+  return /^\w/.test(name) && isPlatformWord(name) ? [name] : []
 }

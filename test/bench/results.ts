@@ -94,10 +94,14 @@ function grouped(value: number): string {
 }
 
 export function printFigures(figures: readonly Figure[]): void {
-  const rows = [
+  printRows([
     ['benchmark', 'gridnode', 'baseline', 'baseline result', 'ratio'],
     ...figures.map((one) => [one.name, one.ours, one.peerName, one.peer, one.ratio]),
-  ]
+  ])
+}
+
+/** Prints a table whose first row is its header. */
+export function printRows(rows: readonly (readonly string[])[]): void {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)))
   for (const row of rows) {
     console.log(

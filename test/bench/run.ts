@@ -17,13 +17,20 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   data: async () => (await import('./data.ts')).dataFigures(),
   submit: async () => (await import('./submit.ts')).submitFigures(),
   start: async () => (await import('./start.ts')).startFigures(),
+  history: async () => (await import('./history.ts')).historyFigures(),
   failover: async () => (await import('./failover.ts')).failoverFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),
   crowd: async () => (await import('./crowd.ts')).crowdFigures(),
   console: async () => (await import('./console.ts')).consoleFigures(),
   image: async () => (await import('./image.ts')).imageFigures(),
   'remote-status': () => measure('remote-status', 'current'),
+  environment: () => measure('environment', 'current'),
   containers: async () => (await import('./containers.ts')).containerFigures(),
+  center: async () => (await import('../sim/center/compare.ts')).scenarioFigures(['center']),
+  queue: async () => {
+    const { queueScenarios } = await import('../sim/center/scenarios.ts')
+    return (await import('../sim/center/compare.ts')).scenarioFigures(queueScenarios)
+  },
 }
 
 /** The end-to-end benchmarks, which work with any version. Each is `federation/NAME.ts`. */
@@ -31,8 +38,10 @@ const endToEnd = [
   'transfers',
   'round-trips',
   'tasks',
+  'stream',
   'many-sites',
   'slurm-array',
+  'slurm-jobs',
   'forward',
   'relays',
   'verify',

@@ -3,6 +3,7 @@
 //   node test/campus/by-hand.ts DIR [PLAN]
 //
 // DIR gets a command for each account, such as DIR/ada@slurm. PLAN is a CampusPlan as JSON.
+// SIGUSR2 restarts all daemons.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -32,7 +33,14 @@ const ctx: Context = {
 }
 
 try {
-  await writeCommands(await openCampus(ctx, JSON.parse(plan) as CampusPlan), directory)
+  const campus = await openCampus(ctx, JSON.parse(plan) as CampusPlan)
+  await writeCommands(campus, directory)
+  process.on('SIGUSR2', () => {
+    Promise.all(campus.sites.map((site) => site.restart())).then(
+      () => process.stdout.write('restarted\n'),
+      (error: unknown) => process.stderr.write(`cannot restart: ${String(error)}\n`),
+    )
+  })
   process.stdout.write(`ready: try ${directory}/ada@SITE [COMMAND]; stop: kill ${process.pid}\n`)
   await stopped
 } finally {

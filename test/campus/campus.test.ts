@@ -1,9 +1,10 @@
 // The campus itself: its sites are separate, their schedulers and modules work for ordinary users,
 // and jobs travel between them.
 // whole check only
-// takes 30 s
+// takes 70 s
 
-import { assert, suite } from '../harness.ts'
+import type { JobDetail } from '../../node/http/api/jobs.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('campus')
@@ -103,3 +104,47 @@ t('the commands of gridnode compat take a directory to another site and back', a
   })
   assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
 })
+
+t(
+  '[LAW-8] a Slurm job outlasts outages of its host, its home and the link, and is paid once',
+  async () => {
+    const [home, host] = [campus.site('embedded'), campus.site('slurm')]
+    const [ada, root] = [home.user('ada'), host.user('root')]
+    // Only the home's lease counts.
+    await home
+      .user('gridnode')
+      .run(`sed -i '/^\\[market\\]/a lease = "10s"' $GRIDNODE_DIR/gridnode.toml && gridnode reload`)
+    const script = 'echo $SLURM_JOB_ID; until [ -e /shared/gate ]; do sleep 0.2; done'
+    const job = (
+      await ada.run(`gridnode submit -q --sites ${host.name} -- sh -c '${script}'`)
+    ).trim()
+    const status = async () =>
+      JSON.parse(await ada.run(`gridnode status --json ${job}`)) as JobDetail
+    const untilRunning = () => eventually(async () => (await status()).tasks.running === 1)
+    const untilLapsed = () => eventually(async () => (await status()).contracts[0]?.adoptable === 1)
+    await untilRunning()
+    const slurmId = await root.run('squeue -h -o %A')
+
+    await host.stop()
+    await untilLapsed()
+    assert.match(await ada.run(`gridnode status ${job}`), /outage +slurm.example is unreachable/)
+    await host.start()
+    await untilRunning()
+
+    const { leaseUntilEpochMs } = (await status()).contracts[0]!
+    await home.stop('KILL')
+    await eventually(() => Date.now() > leaseUntilEpochMs!)
+    await home.start()
+    await untilRunning()
+
+    campus.network.cutLine('slurm')
+    await root.run('touch /shared/gate')
+    await untilLapsed()
+    campus.network.mendLine('slurm')
+    await eventually(async () => (await status()).held === '0')
+    const { state, contracts, lostWork, spent } = await status()
+    const paid = contracts.map(({ accepted }) => accepted).filter((amount) => amount !== '0')
+    assert.equal([state, paid, lostWork], ['done', [spent], undefined])
+    assert.equal(await ada.run(`gridnode logs ${job}`), slurmId)
+  },
+)

@@ -2,14 +2,15 @@
 // takes 60 s
 // whole check only
 
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('environment at a foreign site')
 let campus: Campus
 t.before(async (ctx) => {
-  const slurm = { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2 }] } }
-  campus = await openCampus(ctx, { sites: { embedded: { rhel8: true }, slurm, sge: {} } })
+  const slurm = { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2, features: 'ib,SVE2' }] } }
+  const sge = { set: { 'platform.libc': '"2.17"', 'platform.cpu_features': '["avx"]' } }
+  campus = await openCampus(ctx, { sites: { embedded: { rhel8: true }, slurm, sge } })
 })
 
 const hosts = [
@@ -58,7 +59,6 @@ srun bash -c 'greet $task'
     )
     assert.match(first, scratch)
     assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
-    assert.match(err, 'another site loads its own modules for seqtool/1.0;')
   })
 
   t(`[VAR-8] module in sh, zsh and csh at ${id}`, async () => {
@@ -101,3 +101,105 @@ t('[VAR-2] the stand-in of srun finds a program in the directory', async () => {
   })
   assert.equal(ada.read('here/log'), 'found\n')
 })
+
+/** Submits a script from the embedded site, and returns the notes and the job's id. */
+async function submit(name: string, code: string, options = '') {
+  const ada = campus.site('embedded').user('ada')
+  ada.write(`${name}/job.sh`, `#!/bin/bash\n${code}\n`)
+  const command = `gridnode submit -q -t 1m -m 64MiB ${options} job.sh`
+  const { out, err } = await ada.attempt(command, { cwd: name })
+  return { job: out.trim(), err, ada }
+}
+
+t('[PLATFORM-3] new modules are published, and match as the module system loads them', async () => {
+  const modulefile = '#%Module1.0\n'
+  const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'R/4.3-foss', 'zlib/.1.2']
+  const slurm = campus.site('slurm').user('root')
+  for (const name of names) {
+    slurm.write(`/apps/modulefiles/${name}`, modulefile)
+    campus.site('sge').user('root').write(`/sw/modulefiles/${name}`, modulefile)
+  }
+  slurm.write('/apps/modulefiles/intel/21.lua', 'prepend_path("MODULEPATH", "/apps/by-intel")\n')
+  slurm.write('/apps/modulefiles/chain/1.lua', 'depends_on("intel/21")\n')
+  slurm.write('/apps/by-intel/fftw/3.3.lua', '\n')
+  const matches = async (id: 'slurm' | 'sge', modules: string): Promise<boolean> => {
+    const ada = campus.site('embedded').user('ada')
+    ada.write('probe.sh', `#!/bin/bash\nmodule load ${modules}\n`)
+    const { out, err } = await ada.attempt(
+      `gridnode explain --sites embedded.example,${id}.example probe.sh`,
+    )
+    return !(out + err).includes('the job runs here')
+  }
+  for (const id of ['slurm', 'sge'] as const) {
+    assert.equal(await matches(id, 'base2019'), false)
+    await campus.site(id).user('gridnode').run('gridnode reload')
+  }
+  await eventually(async () => (await matches('slurm', 'intel fftw')) && matches('sge', 'base2019'))
+  const cases = ['base2019 apps/solver gcc/9 zlib/.1.2', 'gcc/13', 'R/4.3', 'fftw', 'chain fftw/3']
+  for (const id of ['slurm', 'sge'] as const) {
+    for (const modules of cases) {
+      const loaded = await campus.site(id).user('bob').attempt(`module load ${modules}`)
+      assert.equal(await matches(id, modules), loaded.code === 0, `${modules} at ${id}`)
+    }
+  }
+})
+
+t('[PLATFORM-5] a job whose module no other site has runs at home, and says why', async () => {
+  const { job, err, ada } = await submit('stays', 'module load gcc/8\necho $GRIDNODE_SITE', '-w')
+  assert.match(err, /the job runs here, .*: the site lacks the module gcc\/8/)
+  assert.equal(await ada.run(`gridnode logs ${job}`), 'embedded.example\n')
+  assert.match(
+    await ada.run(`gridnode why ${job}`),
+    /sge.example .*the site lacks the module gcc\/8/,
+  )
+})
+
+t(
+  '[PLATFORM-4] a CPU feature selects the site, and Slurm receives it as a constraint',
+  async () => {
+    const code = '#SBATCH -C sve2\n/usr/bin/squeue -h -t running -o %f'
+    const { job, err, ada } = await submit('features', code, '-w')
+    assert.equal(await ada.run(`gridnode logs ${job}`), 'SVE2\n', err)
+    assert.match(await ada.run(`gridnode why ${job}`), /sge.example .*lacks the CPU feature sve2/)
+    const old = await ada.run(`gridnode sites --where 'libc < "2.28" && "perl" in programs'`)
+    assert.equal(old.match(/\w+\.example/g)?.join(), 'sge.example')
+  },
+)
+
+t(
+  '[PLATFORM-6] a node selection keeps a job at its home, whose scheduler receives it',
+  async () => {
+    const run = async (id: 'slurm' | 'sge', name: string, lines: string, command: string) => {
+      const ada = campus.site(id).user('ada')
+      ada.write(`${name}/job.sh`, `#!/bin/bash\n${lines}\n~/selection-tools/hello\n`)
+      ada.write('selection-tools/hello', '#!/bin/sh\necho hello\n')
+      const { code, err } = await ada.attempt(
+        `chmod 700 ~/selection-tools{,/hello}; ${command} -o log job.sh`,
+        {
+          cwd: name,
+          compat: command.startsWith('qsub') ? 'grid_engine' : 'slurm',
+        },
+      )
+      assert.equal(code, 0, err)
+      return err + ada.read(`${name}/log`)
+    }
+    const slurm = '#SBATCH -t 1 --constraint="SVE2|ib" -w n1\u200b\n'
+    const [features, complexes, unapplied] = await Promise.all([
+      run('slurm', 'selected', `${slurm}/usr/bin/squeue -h -t running -o '%f %n'`, 'sbatch -W'),
+      run(
+        'sge',
+        'selected',
+        `#$ -cwd -S /bin/bash -l h_rt=60,arch=lx*\n/usr/bin/qstat -u '*' -r`,
+        'qsub -sync y',
+      ),
+      run('sge', 'unapplied', slurm, 'sbatch -W'),
+    ])
+    assert.match(
+      features,
+      /runs at this site: line 2: #SBATCH --constraint with #SBATCH -w selects/,
+    )
+    assert.match(features, /^SVE2\|ib n1\nhello$/m)
+    assert.match(complexes, /runs at this site: line 2[^]*arch=lx\*[^]*^hello$/m)
+    assert.match(unapplied, /not applied, because the site's scheduler is grid-engine[^]*^hello$/m)
+  },
+)

@@ -1,9 +1,9 @@
 // The files of a job at a site with other file systems: their times and links, what is returned by
 // default, and what the owner is told about files that are not.
 // whole check only
-// takes 60 s
+// takes 150 s
 
-import { lstatSync, readlinkSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
@@ -79,19 +79,20 @@ t('a venv works, and links inside the directory stay links in both directions', 
   const { code, err } = await work.attempt(`sbatch -W -t 1 -o out --wrap '. .venv/bin/activate
     python -c "import sys; print(sys.prefix)"; echo 1 >current/a; cat run1/a
     ln -s "$PWD/run1/a" latest'`)
-  assert.equal([code, err], [0, ''])
+  assert.equal(code, 0, err)
+  assert.match(err, /^gridnode: sending .*: .*virtual environment \.venv \(.*\)\n$/)
   assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
   assert.equal([work.read('run1/a'), readlinkSync(work.path('latest'))], ['1\n', 'run1/a'])
   assert.ok(lstatSync(work.path('current')).isSymbolicLink())
 })
 
-t('results for a link to scratch arrive beside the link, and that is said', async () => {
+t('results for a link to scratch arrive in scratch', async () => {
   const work = project('linked')
   await work.run('mkdir -p $SCRATCH/r; ln -s $SCRATCH/r results')
-  const { err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
-  assert.equal(await work.run('cat results.gridnode-*/r1.txt; ls $SCRATCH/r'), '1\n')
-  assert.match(err, /results is not sent: it is a link to \S+, outside /)
-  assert.match(err, /symbolic link \S+results; they are stored in \S+results\.gridnode-/)
+  const { code, err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
+  assert.equal(code, 0, err)
+  assert.equal(await work.run('cat $SCRATCH/r/r1.txt; ls -d results*'), '1\nresults\n')
+  assert.match(err, /results also return to \S+\/r\n/)
 })
 
 t('every file that is not copied back is named, also without a waiting command', async () => {
@@ -113,44 +114,6 @@ t('every file that is not copied back is named, also without a waiting command',
   assert.equal((await work.attempt(`sacct -j ${id}`)).err, '')
   const job = BigInt(id).toString(16).padStart(12, '0')
   assert.match(await work.run(`gridnode status ${job}`), /warning: h was not returned/)
-})
-
-t('paths that do not travel are named at submission', async () => {
-  const work = project('warned')
-  await work.run(
-    'mkdir -p ~/miniconda3/conda-meta ~/miniconda3/etc; touch $SCRATCH/ref.fa ' +
-      '~/miniconda3/etc/conda.sh',
-  )
-  work.write('helper.py', `open("${work.ada.scratch}/ref.fa")\n`)
-  work.write(
-    'job.sh',
-    [
-      '#!/bin/bash',
-      '#SBATCH -H -t 1',
-      'mkdir ../out',
-      'cp a $SCRATCH/',
-      `source ${work.ada.home}/miniconda3/etc/conda.sh`,
-      'python3 helper.py',
-      'cd ~/warned',
-      'cd build; cmake ..; ls /usr/bin /tmp/x $TMPDIR',
-      '',
-    ].join('\n'),
-  )
-  const { err } = await work.attempt('scancel $(sbatch --parsable job.sh)')
-  assert.equal(
-    err
-      .split('\n')
-      .filter(Boolean)
-      .map((line) => line.split(' is ')[0]),
-    [
-      'line 3: ../out',
-      'line 4: $SCRATCH',
-      `line 5: ${work.ada.home}/miniconda3/etc/conda.sh`,
-      'line 7: $HOME (~)',
-      `helper.py, line 1: ${work.ada.scratch}/ref.fa`,
-    ].map((text) => `gridnode: warning: ${text}`),
-  )
-  assert.match(err, /is installed at this site.*--require.*--place home/)
 })
 
 t('a script with directives returns its new and changed files by default', async () => {
@@ -184,3 +147,130 @@ for (const host of ['embedded', 'sge'] as const) {
     )
   })
 }
+
+t('results appear in the order in which they were written', async () => {
+  const work = project('order', 'sge')
+  await work.run('touch -d 2020-01-01 old')
+  const appeared: string[] = []
+  const watcher = watch(work.path(''), (_, name) => appeared.push(name ?? ''))
+  await work.run(`sbatch -W -t 1 --wrap 'echo 0 >rc.tmp; for i in $(seq 300); do echo $i >s$i; done
+    sleep 0.05; (umask 077; echo z >z); sleep 0.05; cp -p old kept; sleep 0.05; mv rc.tmp rc; mkdir empty'`)
+  await eventually(() => appeared.includes('rc'))
+  watcher.close()
+  const results = [...new Set(appeared)].filter((name) => !/^(\.|slurm-)/.test(name))
+  assert.equal([results.length, results[0], results.slice(-3)], [304, 'empty', ['z', 'kept', 'rc']])
+})
+
+t('tasks and jobs that append to one file lose no line', async () => {
+  const work = project('appends')
+  work.write('t.csv', 'id\n')
+  work.write(
+    'job.sh',
+    `#!/bin/sh
+    echo $SLURM_ARRAY_TASK_ID | dd of=t.csv oflag=append conv=notrunc status=none
+    log=new.log; echo same >>"$log"
+    [ -f h.csv ] || echo head >h.csv; echo row >>h.csv
+    echo $SLURM_ARRAY_TASK_ID >last\n`,
+  )
+  const { err } = await work.attempt(`a=$(sbatch --parsable -t 1 -a 1-3 job.sh)
+    b=$(sbatch --parsable -t 1 -a 4 job.sh); echo local >>t.csv
+    sbatch -W -t 1 -d afterok:$a:$b --wrap 'sort -o t.csv t.csv; cat new.log h.csv >seen; echo end >>new.log'`)
+  assert.equal(work.read('t.csv'), '1\n2\n3\n4\nid\nlocal\n', err)
+  assert.equal(work.read('seen'), `${'same\n'.repeat(4)}head\n${'row\n'.repeat(4)}`)
+  assert.equal(work.read('new.log'), `${'same\n'.repeat(4)}end\n`)
+  assert.equal(work.read('h.csv'), `head\n${'row\n'.repeat(4)}`)
+  assert.match(work.read('last'), /^\d\n$/)
+})
+
+t('modes are preserved in both directions, also under a job account', async () => {
+  for (const host of ['sge', 'embedded'] as const) {
+    const work = project(`modes-${host}`, host)
+    const script = `stat -c "%a %n" notes open private >seen; echo b >>notes; chmod 640 open
+      mkdir -m 700 d; mkdir -m 775 d/e; echo k >d/key; chmod 600 d/key; echo x >d/x; chmod 4755 d/x`
+    const modes = 'stat -c %a d d/e d/key d/x | xargs'
+    await work.run(
+      'echo a | tee notes >open; chmod 600 notes; chmod 664 open; mkdir -m 710 private',
+    )
+    await work.run(`gridnode submit --sites ${host}.example --in . --out d/ --out seen \\
+      --fetch ../got-${host} -- sh -c '${script}'`)
+    await work.run(`sbatch -W -t 1 --wrap '${script}'`)
+    for (const directory of ['.', `../got-${host}`]) {
+      assert.equal(
+        await work.run(`cd ${directory}; cat seen; ${modes}`),
+        '600 notes\n664 open\n710 private\n700 775 600 755\n',
+      )
+    }
+    assert.equal(await work.run('stat -c %a notes open private | xargs'), '600 640 710\n')
+  }
+})
+
+/** Blocks a task until the test creates the file at its host. */
+function gate(name: string) {
+  const host = campus.site('sge').user('root')
+  const path = `/shared/${name}`
+  return { wait: `until [ -e ${path} ]; do sleep 0.1; done`, open: () => host.run(`touch ${path}`) }
+}
+
+t(
+  '[VAR-9] output files grow while the task runs, and a later job may send a part of them',
+  async () => {
+    const work = project('live', 'sge')
+    const { wait, open } = gate('live')
+    work.write('job.sh', `#!/bin/sh\necho 1; echo 2 >&2; echo 3\n${wait}\necho 4 >&2; echo 5\n`)
+    await work.run('echo earlier | tee log >out')
+    const ids = await work.run(`sbatch --parsable -t 2 -o out job.sh
+    sbatch --parsable -t 2 -o log -e err --open-mode=append job.sh`)
+    const inode = statSync(work.path('out')).ino
+    const texts = () =>
+      ['out', 'log', 'err'].map((name) => existsSync(work.path(name)) && work.read(name)).join('|')
+    await eventually(() => texts() === '1\n2\n3\n|earlier\n1\n3\n|2\n')
+    const after = ids.trim().replace('\n', ':')
+    await work.run(`sbatch -t 1 -d afterok:${after} -o seen --wrap 'cat out; ls'`)
+    await open()
+    await eventually(async () => (await work.run('squeue -h')) === '')
+    assert.equal(texts(), '1\n2\n3\n4\n5\n|earlier\n1\n3\n5\n|2\n4\n')
+    assert.equal(statSync(work.path('out')).ino, inode)
+    assert.match(work.read('seen'), /^1\n2\n3\n4\n5\n/)
+    assert.ok(!`${work.read('seen')}${await work.run('ls')}`.includes('.gridnode-'))
+  },
+)
+
+t('[VAR-9] a requeued task replaces or continues the output that has already arrived', async () => {
+  const work = project('live-requeue', 'sge')
+  const [first, second] = [gate('first'), gate('second')]
+  work.write(
+    'job.sh',
+    `#!/bin/sh
+    [ -n "$SLURM_RESTART_COUNT" ] || { echo first run; ${first.wait}; scontrol requeue $SLURM_JOB_ID; sleep 60; }
+    echo again; ${second.wait}; echo end\n`,
+  )
+  await work.run(`touch out log; GRIDNODE_BATCH_OPTIONS+=" --budget=5"
+    sbatch -t 2 -o out job.sh; sbatch -t 2 -o log --open-mode=append job.sh`)
+  const texts = () => `${work.read('out')}|${work.read('log')}`
+  await eventually(() => texts() === 'first run\n|first run\n')
+  await first.open()
+  await eventually(() => texts() === 'again\n|first run\nagain\n')
+  await second.open()
+  await eventually(async () => (await work.run('squeue -h')) === '')
+  assert.equal(texts(), 'again\nend\n|first run\nagain\nend\n')
+})
+
+t(
+  '[VAR-9] a task has the umask and limits of the submitter, and the files at its release',
+  async () => {
+    for (const host of ['sge', 'embedded'] as const) {
+      const work = project(`process-${host}`, host)
+      const script = 'umask; ulimit -s; ulimit -n; cat late; git status --short; echo >new'
+      await work.run(`git init -q; echo '[a-z]*' >.git/info/exclude; echo README >>.git/info/exclude
+      umask 007; ulimit -Ss unlimited; ulimit -Sn 777
+      id=$(sbatch --parsable -H -t 1 -o out --wrap '${script}'); echo $id >id
+      until [ ! -e ~/.local/state/gridnode/batch/late/$(printf %012x $id) ]; do sleep 0.1; done`)
+      const release =
+        host === 'sge' ? 'scontrol release $(cat id)' : 'gridnode release $(printf %012x $(cat id))'
+      await work.run(`echo released >late; ${release}`)
+      await eventually(async () => (await work.run('squeue -h')) === '')
+      assert.equal(work.read('out'), '0007\nunlimited\n777\nreleased\n')
+      assert.equal(await work.run('stat -c %a new out'), '660\n660\n')
+    }
+  },
+)

@@ -1,8 +1,9 @@
 // What a task can reach on a site that `gridnode init` has set up: on Slurm through sudo, on Grid
 // Engine under a root daemon, and in the sandbox of the embedded executor.
 // whole check only
-// takes 40 s
+// takes 80 s
 
+import type { AccountHistory, GuestsResponse } from '../../node/http/api/guests.ts'
 import type { HealthResponse } from '../../node/http/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
@@ -56,6 +57,7 @@ for (const [host, home] of [
       for path in ${paths.join(' ')}; do ! ls -d "$path" 2>/dev/null; done
       chmod +x input && touch "$HOME/file" || echo 'cannot write'
       ln -s /srv/gridnode/keys/network.key link
+      mkfifo .gridnode/modes
       umask 077; mkdir closed; cp input closed/copy; chmod 700 . .gridnode`,
     )
     ada.write(`${host}/input`, 'data\n')
@@ -107,6 +109,170 @@ for (const [host, home] of [
   })
 }
 
+async function reconfigure(id: SiteId, edit: string): Promise<void> {
+  const admin = campus.site(id).user('gridnode')
+  await admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
+}
+
+/** Runs a script as a job and returns the job's id and output. */
+async function runJob(user: User, host: SiteId, script: string): Promise<[string, string]> {
+  user.write('pool/job.sh', `#!/bin/sh\n${script}\n`)
+  const job = (await user.run(`${submit(host)} --quiet --wait job.sh`, { cwd: 'pool' })).trim()
+  return [job, await user.run(`gridnode logs ${job}`)]
+}
+
+for (const [host, home, stray, list] of [
+  [
+    'slurm',
+    'sge',
+    '/usr/bin/sbatch --parsable -J "$SLURM_JOB_NAME" -o /dev/null -D / -t 9 --wrap "sleep 500"',
+    'squeue -h',
+  ],
+  ['sge', 'slurm', '/usr/bin/qsub -terse -o /dev/null -j y -wd / -b y sleep 500', "qstat -u '*'"],
+] as const) {
+  t(`[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a guest's stray job and names its owner`, async () => {
+    const site = campus.site(host)
+    const [admin, root] = [site.user('gridnode'), site.user('root')]
+    const [job, out] = await runJob(campus.site(home).user('ada'), host, `id -un; ${stray}`)
+    const [account = '', id = ''] = out.trim().split('\n')
+    assert.match(id, /^\d+$/)
+    await eventually(async () => (await root.run(list)) === '', { what: 'the cancellation' })
+    const { strays = [] } = await site.client.get<GuestsResponse>('/v1/guests')
+    assert.equal(
+      strays.map(({ localId }) => localId),
+      [id],
+    )
+    const owner = `ada@${home}.example`
+    const row = new RegExp(`^${id} +${account} +${owner} `, 'm')
+    assert.match(await admin.run('gridnode guests'), row)
+    assert.match(await admin.run(`gridnode guests who ${id}`), row)
+    const finding = `${owner} submitted scheduler job ${id} as ${account}`
+    await eventually(async () => (await admin.attempt('gridnode health')).out.includes(finding))
+
+    const { jobs } = JSON.parse(
+      await admin.run(`gridnode guests who ${owner} --json`),
+    ) as AccountHistory
+    const own = jobs.find((one) => one.job?.startsWith(job))!
+    assert.match(await admin.run(`gridnode guests who ${own.localId}_0`), `${account}  ${owner}`)
+    assert.match(await admin.run('gridnode guests who ada'), 'or USER@SITE')
+    // The guest's earlier jobs had the same account.
+    assert.equal([...new Set(jobs.map((one) => one.account))], [account])
+    assert.match(site.log(), new RegExp(`submitted a scheduler job.*${account}.*ada.*${job}`))
+    assert.match(site.log(), new RegExp(`did not submit.*${id}.*${account}.*ada`))
+    const denied = await site.user('bob').attempt(`gridnode guests who ${id}`)
+    assert.equal([denied.code === 0, denied.out], [false, ''])
+  })
+}
+
+t('a scheduler job that outlives its forged records is cancelled', async () => {
+  const root = campus.site('slurm').user('root')
+  const ada = campus.site('slurm').user('ada')
+  // The first task claims that its job has run both tasks, and then itself again.
+  ada.write(
+    'forged/job.sh',
+    `#!/bin/sh
+    own=.gridnode/$GRIDNODE_TRANCHE
+    [ "\${PWD##*/}" = 0 ] || exit 0
+    until [ -s ../1/$own.end ]; do sleep 0.1; done
+    cp $own.start ../1/$own.start && cp ../1/$own.end $own.end && printf '1\\n0\\n' >$own.next
+    exec sleep 278`,
+  )
+  await ada.run(`${submit('slurm')} --array 0-1 --wait job.sh`, { cwd: 'forged' })
+  await eventually(async () => (await root.run('squeue -h')) === '', { what: 'the cancellation' })
+})
+
+t('[ACCOUNT-5] nothing of the previous user is left under a reassigned account', async () => {
+  const site = campus.site('slurm')
+  const [admin, root] = [site.user('gridnode'), site.user('root')]
+  await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob4"]/')
+  // The stray job of a local user continues until the account is reassigned. The script hides
+  // the path of the scratch directory, so that the job does not take a copy along.
+  const [, out] = await runJob(
+    site.user('ada'),
+    'slurm',
+    `/usr/bin/sbatch --parsable -H -o /dev/null -D / --wrap true
+    scratch=$(echo _scratch_gridjob4 | tr _ /)
+    for place in /tmp /dev/shm "$scratch"; do
+      mkdir -p "$place/left/closed" && echo secret >"$place/left/closed/file"
+      chmod 0 "$place/left/closed"
+    done
+    chmod 777 "$scratch"`,
+  )
+  const id = out.trim()
+  const scratch = 'stat -c %a /scratch/gridjob4; ls /scratch/gridjob4'
+  assert.equal(await root.run(scratch), '777\nleft\n')
+  await root.run(`for name in gridjob4 gridjob3 bob; do
+    setpriv --reuid=$name --regid=$name --clear-groups sh -c \\
+      "touch /tmp/of-$name; setsid sleep 600 </dev/null >/dev/null 2>&1 &"
+  done`)
+  await eventually(async () =>
+    new RegExp(`^${id} .* active$`, 'm').test(await admin.run('gridnode guests')),
+  )
+  // A node removes only files that are a few seconds old.
+  await eventually(async () => (await root.run('find /local/*/left -prune -cmin +0.12')) !== '')
+  const before = new Date().toISOString()
+
+  const [, seen] = await runJob(
+    campus.site('sge').user('bob'),
+    'slurm',
+    `id -un; ls -d /tmp/left /dev/shm/left 2>/dev/null
+    /usr/bin/squeue -h -o %i | grep -vx "$SLURM_JOB_ID"; pgrep -u gridjob4 -fx 'sleep 600'; :`,
+  )
+  assert.equal(seen, 'gridjob4\n')
+  assert.equal(await root.run(scratch), '700\n')
+  assert.equal(await root.run('ls /tmp/of-*'), '/tmp/of-bob\n/tmp/of-gridjob3\n')
+  const sleepers = "ps -o user= -p $(pgrep -d, -fx 'sleep 600') | sort"
+  assert.equal(await root.run(sleepers), 'bob\ngridjob3\n')
+
+  await site.restart()
+  const who = async (options: string): Promise<string[]> => {
+    const text = await admin.run(`gridnode guests who gridjob4 --json ${options}`)
+    return (JSON.parse(text) as AccountHistory).assignments.map((one) => `${one.user}@${one.home}`)
+  }
+  assert.equal(await who(`--at ${before}`), ['ada@slurm.example'])
+  assert.equal((await who('')).slice(-2), ['ada@slurm.example', 'bob@sge.example'])
+  assert.match(site.log(), /released a pool account.*gridjob4.*ada/)
+  assert.match(site.log(), /assigned a pool account.*gridjob4.*sge\.example.*bob/)
+})
+
+t(
+  '[ACCOUNT-5] a pool account with a home directory is left alone, and health says so',
+  async () => {
+    const site = campus.site('slurm')
+    const root = site.user('root')
+    await root.run(`install -d -o gridjob3 /home/gridjob3
+    sed -i '/^gridjob3:/s|/nonexistent|/home/gridjob3|' /etc/passwd`)
+    await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob3"]/')
+    assert.equal((await runJob(site.user('ada'), 'slurm', 'id -un'))[1], 'gridjob3\n')
+    await root.run("ls /tmp/of-gridjob3 && pgrep -u gridjob3 -fx 'sleep 600'")
+    await eventually(async () =>
+      /gridjob3 passes to other users without a cleanup, because it has a home/.test(
+        (await site.user('gridnode').attempt('gridnode health')).out,
+      ),
+    )
+    await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob1", "gridjob2", "gridjob4"]/')
+  },
+)
+
+t("with sudo, a user's own account must have a private group", async () => {
+  const site = campus.site('slurm')
+  await site.user('root').run(`usermod -g users bob && usermod -aG users,ada gridnode
+    sed -i 's/GRIDNODE_JOBS = /&ada, bob, /' /etc/sudoers.d/gridnode`)
+  await reconfigure('slurm', 's/^map = .*/map = ["* * * = {user}"]/')
+  await site.restart()
+  const home = campus.site('sge')
+  assert.equal((await runJob(home.user('ada'), 'slurm', 'id -un'))[1], 'ada\n')
+  const bob = home.user('bob')
+  const job = (await bob.run(`${submit('slurm')} --quiet -- true`)).trim()
+  await eventually(async () =>
+    /job files of bob through its primary group users/.test(
+      (await bob.attempt(`gridnode why ${job}; gridnode status ${job}`)).out,
+    ),
+  )
+  await bob.attempt(`gridnode cancel ${job}`)
+  await reconfigure('slurm', 's/^map = .*/map = ["* * * = pool"]/')
+})
+
 t("an older site's sandbox shows other file systems, but not the backups", async () => {
   const site = campus.site('embedded')
   const admin = site.user('gridnode')
@@ -145,6 +311,8 @@ t('without the sudo rule, health and the job name the cause', async () => {
   const ada = site.user('ada')
   const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
   await eventually(async () =>
-    /cannot create its task directories/.test((await ada.attempt(`gridnode why ${job}`)).out),
+    /cannot create its task directories|cannot switch to gridjob/.test(
+      (await ada.attempt(`gridnode why ${job}`)).out,
+    ),
   )
 })

@@ -202,7 +202,8 @@ async function observe(
   const ran = await submit(ada, cwd)
   const after = filesIn(ada.path(cwd))
   const changes = Object.keys({ ...before, ...after })
-    .filter((path) => before[path] !== after[path])
+    // An environment is read-only at a host, so Python caches no bytecode in it.
+    .filter((path) => before[path] !== after[path] && !/^\.venv\/.*\.pyc$/.test(path))
     .map((path) => {
       // Compiled Python contains the path and the time of its source.
       const isVolatile = path.endsWith('.pyc') || script.volatile?.includes(path)

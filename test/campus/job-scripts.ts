@@ -38,7 +38,7 @@ export const jobScripts: readonly JobScript[] = [
     name: 'missing-module',
     home: 'slurm',
     writes: 'solution.txt',
-    warned: { everywhere: /licensed-solver/ },
+    warned: { everywhere: /no known site can run.*lacks the module licensed-solver\/9/ },
   },
   {
     name: 'venv',
@@ -79,12 +79,7 @@ export const jobScripts: readonly JobScript[] = [
       echo $epoch >$epoch.ckpt; touch -d "$((age--)) hours ago" $epoch.ckpt; done`,
   },
   { name: 'scratch-workdir', home: 'embedded', writes: 'sorted.txt' },
-  {
-    name: 'scratch-results',
-    home: 'slurm',
-    writes: 'slurm-ID.out',
-    warned: { everywhere: /\$SCRATCH/ },
-  },
+  { name: 'scratch-results', home: 'slurm', writes: 'slurm-ID.out' },
   { name: 'node-local', home: 'sge', writes: 'index.gz' },
   { name: 'array', home: 'embedded', writes: 'results/heart/revcomp.txt', prepare: 'mkdir logs' },
   { name: 'helper', home: 'slurm', writes: 'kept.tsv' },
@@ -93,22 +88,19 @@ export const jobScripts: readonly JobScript[] = [
     home: 'embedded',
     writes: 'run/annotated.txt',
     submit: 'cd run; sbatch $WAIT job.sh',
-    warned: { everywhere: /reference\/names\.tsv/ },
   },
   {
     name: 'parent-directory',
     home: 'slurm',
     writes: 'results/table.txt',
     submit: 'cd run; sbatch $WAIT job.sh',
-    warned: { everywhere: /\.\.\/results/ },
   },
   {
     name: 'home-software',
     home: 'sge',
     writes: 'environment.txt',
-    prepare: `mkdir -p ~/miniconda3/{conda-meta,etc/profile.d}
+    prepare: `mkdir -p ~/miniconda3/{conda-meta,envs/analysis/conda-meta,etc/profile.d}
       cat conda.sh >~/miniconda3/etc/profile.d/conda.sh`,
-    warned: { everywhere: /miniconda3/ },
   },
   { name: 'requeue', home: 'sge', writes: 'model.txt', volatile: ['train.err'] },
   { name: 'resubmit', home: 'embedded', writes: 'segments.txt', warned: { everywhere: /sbatch/ } },

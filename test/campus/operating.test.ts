@@ -19,7 +19,7 @@ import {
 } from '../manual/walk.ts'
 import { readableTree } from '../readable-tree.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
-import { allReleased, checkout, programOf } from '../released/versions.ts'
+import { checkout, latest, programOf } from '../released/versions.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
@@ -40,7 +40,7 @@ t.before(async (ctx) => {
   demandNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
   const network = openStar(ctx, ['a', 'b'])
-  const release = dirname(dirname(programOf(ctx, allReleased.at(-1)!)))
+  const release = dirname(dirname(programOf(ctx, latest)))
   const archive = await writeArchive(checkout, ctx.tmp(), 1)
   const mounts = {
     [checkoutMount]: checkout,
@@ -70,7 +70,6 @@ t.before(async (ctx) => {
   await Promise.all(started)
 })
 
-/** The release needs a writable parent for its data directory, and a chmod for its users. */
 async function installRelease(): Promise<void> {
   await a.quietly(
     'root',
@@ -79,11 +78,10 @@ async function installRelease(): Promise<void> {
     rm -rf /opt/gridnode/node_modules && ln -s /opt/node_modules /opt/gridnode/
     ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
     useradd --system --create-home gridnode && useradd --create-home --groups gridnode ada
-    install -d -o gridnode -m 755 /srv /backup/gridnode
+    install -d -o gridnode -g gridnode -m 700 /srv/gridnode /backup/gridnode
     echo 'export GRIDNODE_DIR=/srv/gridnode' >/etc/profile.d/gridnode.sh
     runuser -u gridnode -- gridnode init --dir /srv/gridnode --found physics --cores 1 \\
       --memory 2GiB --set api.socket_mode=0660 --set market.window=15s a.example
-    chmod 750 /srv/gridnode && chown root /srv
     cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/
     systemctl start gridnode`,
   )

@@ -126,11 +126,15 @@ t('a task cannot submit jobs or touch other jobs, and can cancel itself', async 
     'sbatch --wrap true; scancel 1; scontrol requeue $SLURM_JOB_ID; scancel $SLURM_JOB_ID',
     'sleep 600',
   )
-  const { out } = await work.attempt('sbatch -W --parsable job.sh')
+  const { out, err } = await work.attempt('sbatch -W --parsable job.sh')
+  assert.match(out, /^\d+\n$/, err)
+  const id = out.trim()
+  const shown = await work.run(`ls -A; scontrol show job ${id}`)
+  assert.match(shown, /^out$/m, `${err}${shown}`)
   assert.match(work.read('out'), /^sbatch: error: a gridnode job cannot submit jobs.*singleton/m)
   assert.match(work.read('out'), /^scancel: error: job 1 is not this job/m)
   assert.match(work.read('out'), /^scontrol: error: this job was submitted as not rerunnable/m)
-  assert.match(await work.run(`sacct -n -X -j ${out.trim()} -o state`), /CANCEL/)
+  assert.match(await work.run(`sacct -n -X -j ${id} -o state`), /CANCEL/)
   const plain = await work.attempt(
     'gridnode submit --sites slurm.example --fetch got -- env sbatch --wrap true',
   )

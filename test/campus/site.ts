@@ -62,7 +62,7 @@ export interface CampusSite {
   /** Everything that the daemon has logged. */
   log(): string
   /** Resolves when the API responds. */
-  start(): Promise<void>
+  start(variables?: Readonly<Record<string, string>>): Promise<void>
   /** Resolves when the daemon has exited. */
   stop(signal?: 'TERM' | 'KILL'): Promise<void>
   restart(): Promise<void>
@@ -194,7 +194,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   await startScheduler(root, plan)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
   if (mode === 'root') await root.run(`chown root ${dataDirectory} ${jobsDirectory}`)
-  // The released init replaces the data directory with a private one.
+  // The init of 0.2.0 replaces the data directory with a private one.
   if (id === 'released') await root.run('chown gridnode /srv')
   await plan.prepare?.(site)
   const hasJobAccounts = mode === 'sudo' || mode === 'root'
@@ -311,12 +311,12 @@ function daemonOf(
   let current: { readonly pid: number; readonly ended: Promise<unknown> } | undefined
   // The daemon ends with its machine.
   ctx.after(() => (current = undefined))
-  const start = async (): Promise<void> => {
+  const start: Daemon['start'] = async (variables) => {
     const child = spawn(
       'nsenter',
       [
         ...service.prefix.slice(1),
-        ...Object.entries(env).map((pair) => pair.join('=')),
+        ...Object.entries({ ...env, ...variables }).map((pair) => pair.join('=')),
         'setpriv',
         ...limits,
         'sh',

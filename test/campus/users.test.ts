@@ -3,7 +3,9 @@
 // whole check only
 // takes 40 s
 
+import type { MissingChunks } from '../../node/http/api/chunk-bundle.ts'
 import type { JobDetail } from '../../node/http/api/jobs.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 import type { CampusSite, User } from './site.ts'
@@ -125,15 +127,17 @@ t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async (
   const shown =
     after + (await admin.run('gridnode status -A; gridnode people; gridnode project lab'))
   assert.ok(!/bob|list\.sh/.test(shown), shown)
-  // The spool keeps files for some minutes, so the test makes them older.
-  const holders = (text: string) => root.run(`grep -rlx '${text}' /srv/gridnode || true`)
-  assert.ok((await holders('bob-output')) !== '')
-  await admin.run(
-    'cd /srv/gridnode && find chunks erasure-pending -exec touch -d -1hour {} + && ' +
-      'gridnode reload',
-  )
+  const hashes = [sha256Hex('bob-output\n')]
+  const missing = async () =>
+    (await site.client.post<MissingChunks>('/v1/chunks/missing', { hashes })).missing
+  assert.equal(await missing(), [])
+  // The spool keeps files for some minutes, so the daemon continues an hour later.
+  await root.run(`echo 'const { now } = Date; Date.now = () => now() + 3_600_000' >/etc/later.mjs
+    chmod 644 /etc/later.mjs`)
+  await site.stop()
+  await site.start({ NODE_OPTIONS: '--import=/etc/later.mjs' })
   await eventually(() => !root.exists('/srv/gridnode/erasure-pending'))
-  assert.equal(await holders('bob-output'), '')
+  assert.equal(await missing(), hashes)
 })
 
 t('a large file is rejected as a key without being read', async () => {

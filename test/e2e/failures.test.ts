@@ -2,8 +2,10 @@
 // good; outputs that are not there; requests and frames that make no sense.
 // takes 300 s
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { cpSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { HealthResponse } from '../../node/http/api/health.ts'
 import type {
   JobSummary,
   NodeInfo,
@@ -14,6 +16,7 @@ import type {
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
+import { gridnode } from './command.ts'
 import {
   askedEntriesOf,
   booksHold,
@@ -205,6 +208,30 @@ t.slow('a host that finds its spool full only when it stages gives the task back
   for (const job of jobs) assert.equal((await ended(home(), job)).state, 'done')
 })
 
+t.slow('a host with a full job directory does not bid, and jobs wait for it', async (ctx) => {
+  const jobs = join(site('b').directory, 'spool')
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', jobs]).status !== 0) {
+    ctx.skip('needs root to mount a file system')
+  }
+  const unmount = (): void => void spawnSync('umount', ['--lazy', jobs])
+  ctx.after(unmount)
+  await eventually(async () => {
+    const { state, findings } = await site('b').client.get<HealthResponse>('/v1/health')
+    return state === 'critical' && findings.some(({ text }) => text.includes('(staging.jobs)'))
+  })
+  await eventually(async () => {
+    const offers = await home().client.get<OfferRow[]>('/v1/offers')
+    return offers.find((offer) => offer.site === 'b.example')?.coresFree === 0
+  })
+  const job = await submit(home(), { script: trivial, ...on('b') })
+  await eventually(async () => {
+    const { rounds } = await whyOf(home(), job)
+    return rounds.some(({ rows }) => rows.some(({ reason }) => reason === 'spool'))
+  })
+  unmount()
+  assert.equal((await ended(home(), job)).state, 'done')
+})
+
 t('a home whose spool is full takes no job and keeps nothing of it', async () => {
   const { note, upload } = await prepare({ script: trivial, inputs: [inputOf(30)] })
   await assert.rejects(upload(home()), /spool/)
@@ -219,8 +246,8 @@ t('results that the home has no room for: the job ends and says so', async () =>
     outputs: ['big'],
     ...on('b'),
   })
-  await untilJob(home(), job, ({ taskRows: [row] }) => row?.state === 'returning')
-  await eventually(() => home().log().includes('fetching results failed'))
+  // The reason is the user's share if earlier tests have left results, and otherwise the spool.
+  await untilJob(home(), job, ({ note }) => note.includes('the results wait at b.example: '))
   // Cancelling is the owner's way out; the host has done its part and is paid.
   await cancel(home(), job)
   const detail = await ended(home(), job)
@@ -280,6 +307,11 @@ echo "$GRIDNODE_SITE" >site
   assert.equal(ran, ['1 b.example', '1 c.example', '2 b.example', '2 c.example'])
   const { state, taskRows } = await jobOf(home(), job)
   assert.equal([state, taskRows], [detail.state, detail.taskRows], 'the job ended once')
+  const shown = await gridnode('status', job, '--dir', home().directory)
+  assert.match(shown.out, /lost 2 runs with at least .* while c.example was unreachable/)
+  const guests = await gridnode('guests', '--dir', site('c').directory)
+  assert.match(guests.out, new RegExp(`job ${job}: .* for a.example: the task was placed again`))
+  assert.match(site('c').log(), `discarded guest work of job ${job}`)
 })
 
 t.slow('a home that was away for longer than the lease finds its tasks again', async (ctx) => {
@@ -333,4 +365,40 @@ t('requests that make no sense are refused and change nothing', async () => {
 
 t('all books hold in the end', async () => {
   await booksHold(federation)
+})
+
+// This test is the last one, because its result exceeds the usual limit of the home's spool.
+t.slow('a result that would fill the disk of the database waits at the host', async (ctx) => {
+  const { directory } = home()
+  const copy = { recursive: true, preserveTimestamps: true }
+  const saved = join(ctx.tmp(), 'saved')
+  await home().stop()
+  cpSync(directory, saved, copy)
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=96m,mode=700', 'tmpfs', directory]).status) {
+    ctx.skip('needs root to mount a file system')
+  }
+  ctx.after(async () => {
+    await home().stop()
+    rmSync(saved, { recursive: true })
+    cpSync(directory, saved, copy)
+    spawnSync('umount', ['--lazy', directory])
+    rmSync(directory, { recursive: true })
+    cpSync(saved, directory, copy)
+  })
+  cpSync(saved, directory, copy)
+  home().configure(ctx, { 'staging.spool_max': '"1GiB"' })
+  await home().bringUp()
+  await everybodyMeets(federation)
+  const script = '#!/bin/sh\nhead -c 100000000 /dev/urandom >big\n'
+  const job = await submit(home(), { script, outputs: ['big'], ...on('b') })
+  await untilJob(home(), job, ({ taskRows: [row] }) =>
+    /^the results wait at b.example: .* less a reserve of 64 MiB/.test(row?.detail ?? ''),
+  )
+  const small = await submit(home(), { script: trivial, ...on('b') })
+  assert.equal((await ended(home(), small)).state, 'done')
+  const { bavail, bsize } = statfsSync(directory)
+  assert.ok(bavail * bsize >= 64 * 2 ** 20)
+  assert.equal(spawnSync('mount', ['-o', 'remount,size=256m', directory]).status, 0)
+  const { state, contracts } = await ended(home(), job)
+  assert.equal([state, contracts.length], ['done', 1])
 })

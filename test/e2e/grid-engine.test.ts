@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { freePort } from '../real/free-ports.ts'
 import {
   gridEngineMissing,
   startGridEngine,
@@ -25,6 +26,8 @@ import {
   type Federation,
 } from './federation.ts'
 import { cancel, logOf, resultBytes, submit } from './jobs.ts'
+import { serverScript, startForward } from './remote/forwarding.ts'
+import { checkCopies, checkHalfClose } from './remote/transparency.ts'
 
 const t = suite('a site with Grid Engine')
 let federation: Federation
@@ -111,12 +114,13 @@ t('a cancelled job is gone from Grid Engine', async () => {
   await eventually(async () => (await cluster.command(['qstat', '-u', '*'])).trim() === '')
 })
 
-t('a command and a shell beside a task in Grid Engine, and nothing left of them', async () => {
+t('a command and a shell beside a task in Grid Engine, and nothing left of them', async (ctx) => {
   const script = join(folder, 'wait.sh')
-  writeFileSync(script, '#!/bin/sh\nexport MINE=yes\nwhile [ ! -e go ]; do sleep 0.1; done\n')
+  writeFileSync(script, serverScript)
+  const port = String(await freePort())
   const ada = { user: 'ada', folder }
   const terms = ['--budget', '9000', '--walltime', '30m', '--sites', 'g.example']
-  const handed = await gridnodeAs(home(), ['submit', '--quiet', ...terms, script], ada)
+  const handed = await gridnodeAs(home(), ['submit', '--quiet', ...terms, script, port], ada)
   assert.equal([handed.code, handed.err], [0, ''])
   const job = handed.out.trim()
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
@@ -130,6 +134,13 @@ t('a command and a shell beside a task in Grid Engine, and nothing left of them'
   const shell = await gridnodeAs(home(), ['shell', job], { ...ada, input: 'tty; exit 3\n' })
   assert.match(shell.out, '/dev/pts/')
   assert.equal(shell.code, 3)
+  const env = {
+    GRIDNODE_DIR: home().directory,
+    GRIDNODE_USER: 'ada',
+    GRIDNODE_USER_KEY: join(folder, 'ada'),
+  }
+  await checkHalfClose(await startForward(ctx, home().program, [job, port], env).port())
+  await checkCopies(ctx, job, env)
   // No other run of these tests has the same.
   const nap = `sleep 4${process.pid}`
   const stays = gridnodeAs(home(), ['exec', job, '--', 'setsid', '-w', ...nap.split(' ')], ada)

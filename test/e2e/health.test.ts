@@ -56,4 +56,8 @@ t('config, backup, drain, mail and versions', async (ctx) => {
   await site.bringUp()
   await run('drain')
   assert.match(await run('health'), /^0 OK: a.example is drained/)
+  assert.match(await run('drain', '--until', 'now+2hours'), /^0 .* wait for this site until /)
+  assert.match(await run('health'), /downtime announced until /)
+  assert.match(await run('drain', '--until', 'now+8days'), /^[1-9].* within the next 7d/)
+  assert.match(await run('drain', '--until', 'soon'), /^2 .*--until: expected a time/)
 })

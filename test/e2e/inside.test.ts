@@ -74,16 +74,15 @@ for (const host of ['b.example', 'c.example']) {
     for (const path of ['../../..', 'deep/../../x', '/etc/passwd']) {
       assert.notEqual((await gridnode(third, ['peek', job, path])).code, 0, path)
     }
-    const inside = await done(
-      third,
+    const inside = await gridnode(third, [
       'exec',
       job,
       '--',
       'sh',
       '-c',
       'cat deep/file; echo $GRIDNODE_JOB_ID; echo to the error >&2',
-    )
-    assert.equal(inside.split('\n').toSorted(), ['', 'one', 'to the error', job].toSorted())
+    ])
+    assert.equal(inside, { code: 0, out: `one\n${job}\n`, err: 'to the error\n' })
     const failing = await gridnode(third, ['exec', job, '--', 'sh', '-c', 'exit 7'])
     assert.equal(failing.code, 7)
     const big = 'x'.repeat(300_000)

@@ -53,8 +53,17 @@ async function submit(script: string, ...options: string[]): Promise<string> {
   const path = join(folder, `job-${++scripts}.sh`)
   writeFileSync(path, `#!/bin/sh\n${script}\n`)
   const money = ['--budget', '9000', '--walltime', '15m']
-  const ran = await done(home(), 'submit', '--json', ...money, ...options, path)
-  return (JSON.parse(ran) as { job: string }).job
+  const { code, out, err } = await gridnode(home(), [
+    'submit',
+    '--json',
+    ...money,
+    ...options,
+    path,
+  ])
+  // These scripts signal through the test's directory, which the sites of one machine share.
+  const warning = `warning: the job refers to ${folder} by its absolute path, which no other site provides\n`
+  assert.equal([code, err], [0, script.includes(folder) ? warning : ''])
+  return (JSON.parse(out) as { job: string }).job
 }
 
 const states = ({ taskRows }: JobDetail): TaskRow['state'][] => taskRows.map(({ state }) => state)

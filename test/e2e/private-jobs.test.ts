@@ -173,7 +173,9 @@ async function browserOf(user: string): Promise<Door> {
 }
 
 function requestsOf(user: string): string[] {
-  return [...jobQueries, ...jobActions].flatMap((verb) =>
+  // The owner and operators may purge the job, whose contents the later requests need.
+  const actions = jobActions.filter((verb) => verb !== 'purge' || !['ada', 'olga'].includes(user))
+  return [...jobQueries, ...actions].flatMap((verb) =>
     [{}, { operator: 1 }].map((role) =>
       signRequest(
         {
@@ -200,6 +202,7 @@ const withoutJob = new Set([
   'PUT /v1/chunks/:hash',
   'POST /v1/jobs',
   'POST /v1/preflight',
+  'POST /v1/preflight/share',
   'POST /v1/quotes',
   'POST /v1/quotes/rental',
   'POST /v1/people',

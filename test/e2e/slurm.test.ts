@@ -24,6 +24,7 @@ import {
 } from './federation.ts'
 import { cancel, logOf, resultBytes, submit } from './jobs.ts'
 import { echo, openService, serverScript, startForward } from './remote/forwarding.ts'
+import { checkCopies, checkHalfClose } from './remote/transparency.ts'
 import { program } from './site.ts'
 
 const t = suite('a site with Slurm')
@@ -179,6 +180,10 @@ t('a controller that is away for a while ends no job and takes no new one', asyn
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   await cluster.stopController()
   await eventually(() => host().log().includes('the scheduler is not responding'))
+  await eventually(async () => {
+    const offers = await home().client.get<OfferRow[]>('/v1/offers')
+    return offers.find(({ site }) => site === 's.example')?.coresFree === 0
+  })
   assert.equal((await jobOf(home(), job)).state, 'active')
   const other = await submit(home(), { script: '#!/bin/sh\ntrue\n', ...there })
   await untilJob(home(), other, ({ note }) => note.includes('no site can run the job now'))
@@ -233,14 +238,17 @@ t(
     const job = (
       await gridnodeAs(home(), ['submit', ...limits, 'server.sh', port], user)
     ).out.trim()
-    const forwarding = startForward(ctx, home().program, [job, port], {
+    const env = {
       GRIDNODE_DIR: home().directory,
       GRIDNODE_USER: 'ada',
       GRIDNODE_USER_KEY: join(folder, 'ada'),
-    })
+    }
+    const forwarding = startForward(ctx, home().program, [job, port], env)
     const socket = await openService(await forwarding.port(), 'e')
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
     assert.equal(await echo(socket, bytes), bytes)
+    await checkHalfClose(await forwarding.port())
+    await checkCopies(ctx, job, env)
     const shell = await gridnodeAs(home(), ['shell', job], { ...user, input: 'tty; exit 3\n' })
     assert.equal(shell.code, 3, shell.out + shell.err)
     assert.match(shell.out, /\/dev\/pts\/\d+\r\n/)

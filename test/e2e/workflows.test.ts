@@ -113,7 +113,10 @@ echo "$1" >both
   const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
   assert.equal(
     [said.code, said.err],
-    [0, 'gridnode: warning: line 4: a.big is not sent with the job\n'],
+    [
+      0,
+      `gridnode: warning: line 4: ${directory}/a.big is excluded by .gridnodeignore, so it is not sent\n`,
+    ],
   )
   assert.match(said.out, /^Submitted batch job \d+\n$/)
   const id = said.out.trim().split(' ').at(-1)!
@@ -132,7 +135,10 @@ echo "$1" >both
   // None had the directory itself.
   const { dev, ino } = statSync(directory)
   assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
-  assert.equal([text('in/text'), existsSync(join(directory, 'gone'))], ['one\nmore\n', false])
+  assert.equal(
+    [text('in/text'), existsSync(join(directory, 'gone'))],
+    [`one\n${'more\n'.repeat(3)}`, false],
+  )
   assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
   assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
 })

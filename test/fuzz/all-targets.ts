@@ -4,12 +4,14 @@ import { apiTargets } from './api-targets.ts'
 import { baseTargets } from './base-targets.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
+import { elfTarget } from './elf-target.ts'
 import { federationTargets } from './federation-targets.ts'
 import { kubernetesTargets } from './kubernetes-targets.ts'
 import { leaderTokenTarget } from './leader-token-target.ts'
 import { nodeTargets } from './node-targets.ts'
 import { routeTargets } from './route-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
+import { scanTarget } from './scan-target.ts'
 import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import type { Target } from './target.ts'
@@ -29,6 +31,8 @@ export function allTargets(): Target[] {
     ...apiTargets,
     ...routeTargets,
     leaderTokenTarget,
+    elfTarget,
+    scanTarget,
     ...ticketTargets(),
     ...consoleTargets(),
     ...sessionTargets(),

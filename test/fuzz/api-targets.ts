@@ -1,7 +1,8 @@
 // Fuzzes the script form of `POST /v1/jobs`: its schema, its options and the job that results.
 
+import { supportedOptions } from '../../node/http/openapi/script-options.ts'
 import { submission } from '../../node/http/openapi/submission-body.ts'
-import { readScriptJob, supportedOptions } from '../../node/views/jobs/script-job.ts'
+import { readScriptJob } from '../../node/views/jobs/script-job.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { changeShape } from '../../protocol/rules/jobs/request.ts'
 import { ownOptionAliases } from '../../protocol/scripts/options/native-options.ts'
@@ -43,6 +44,7 @@ export const apiTargets: readonly Target[] = [
         user: 'ada',
         key: '07'.repeat(32),
         site: {},
+        home: { site: 'a.example', scheduler: 'slurm' },
         node: undefined,
         ownJobs: () => [],
         nowEpochMs: 1_800_000_000_000,

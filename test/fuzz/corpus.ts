@@ -8,6 +8,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import type { Event } from '../../protocol/machine/model/events.ts'
 import { encodeMessage, type Message } from '../../protocol/machine/model/messages.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import { moduleListOf } from '../../protocol/rules/jobs/platform/module-list.ts'
 import { encodeEvidence, type Evidence } from '../../protocol/rules/ledger/evidence.ts'
 import { ledgerText } from '../../protocol/rules/ledger/snapshot.ts'
 import {
@@ -174,6 +175,14 @@ function rareMessages(sites: readonly Site[]): Message[] {
       kind: 'reports',
       reports: [{ tranche: tranche as never, revision: 3, phase: 'staging', tasks: [], staged }],
     },
+    { kind: 'modules_wanted' },
+    {
+      kind: 'modules',
+      ...moduleListOf([{ name: 'gcc/9.3' }, { name: 'mpi/4', parents: ['gcc/9.3'] }], {
+        separators: '.',
+        loaded: [],
+      }).modules,
+    },
     { kind: 'history_wanted', issued_e: 1, issued: 0, received_e: 1, received: 2, cursor: '' },
     {
       kind: 'history',
@@ -211,6 +220,21 @@ function rareMessages(sites: readonly Site[]): Message[] {
     },
     { kind: 'auction_closed', auction: 'ab'.repeat(8) },
     { kind: 'pulse', at: 1_750_000_000_000, leased: 'ab'.repeat(32) as never },
+    { kind: 'pulse', at: 1, leased: 'ab'.repeat(32) as never, down_until_ms: 3_600_001 },
+    {
+      kind: 'acks',
+      acks: [
+        {
+          tranche: tranche as never,
+          revision: 2,
+          directive: 'go',
+          lease_seconds: 60,
+          taken: '',
+          dropped: '1-3',
+          loss: 'replaced',
+        },
+      ],
+    },
     { kind: 'pulse_heard', at: 1_750_000_000_000, lease_seconds: 60 },
     { kind: 'evidence_known', known: [{ accused: two.name, epoch: 1 }] },
     {

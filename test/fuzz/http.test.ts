@@ -57,7 +57,7 @@ t(`takes ${requests} changed requests and goes on`, async (ctx) => {
     endpoints,
     node: fakeNode(),
     logger,
-    gate: socketGate({ isAdmin: true }),
+    gate: socketGate({ isAdmin: true, watch: () => undefined }),
   })
   ctx.after(() => server.stop())
   const chance = random(seed, 'http')

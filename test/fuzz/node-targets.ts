@@ -397,7 +397,7 @@ const texts: readonly Target[] = [
       indexRows(rows, rows[0]?.jobId ?? '1', 5)
       const nodes = parseNodes(input)
       if (nodes) {
-        const { queues, node, reasons, gpuModels: _, ...totals } = nodes
+        const { queues, node, reasons, gpuModels: _, nodeFeatures: _features, ...totals } = nodes
         counts(...Object.values(totals), ...(Object.values(node ?? {}) as number[]))
         demand(
           reasons.every((reason) => reason.length > 0),

@@ -78,6 +78,7 @@ import {
   readJobOption,
 } from '../../protocol/scripts/options/job-options.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
+import { withRoots } from '../protocol/rules/jobs/roots-sample.ts'
 import { goodCall, goodOffer } from '../protocol/rules/market/notes.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
@@ -304,6 +305,7 @@ const jobs = (corpus: Corpus): Target[] => [
     seeds: () => [
       jobWith({}).note,
       jobWith({ tasks: '1-9,12', array: 1, environment: [{ name: 'A', value: 'b' }] }).note,
+      jobWith(withRoots).note,
       ...corpus.notes.slice(0, 5),
     ],
     check(input) {

@@ -1,7 +1,7 @@
 // The frames of streamed sessions, and the replies of the process that forwards a port.
 
 import { PassThrough } from 'node:stream'
-import { parsePortReply, readFrames } from '../../node/http/api/session.ts'
+import { parsePortEnd, parsePortReply, readFrames } from '../../node/http/api/session.ts'
 import { keyPairFromSeed } from '../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import {
@@ -17,6 +17,7 @@ export const sampleFrames: readonly SessionFrame[] = [
   { kind: 'request', note: 'note\n' },
   { kind: 'start', note: 'note\n', tranche: 'a'.repeat(16) as TrancheId, task: 1, vouches: ['v'] },
   { kind: 'started' },
+  { kind: 'started', version: 1 },
   { kind: 'refused', code: 'busy', detail: 'too many sessions' },
   { kind: 'ack', bytes: 1 },
   { kind: 'ping' },
@@ -24,6 +25,7 @@ export const sampleFrames: readonly SessionFrame[] = [
   { kind: 'end' },
   { kind: 'exit', code: 3, detail: '' },
   { kind: 'data', bytes: Uint8Array.of(0, 10, 255) },
+  { kind: 'stderr', bytes: Uint8Array.of(0, 10, 255) },
 ]
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
@@ -50,7 +52,7 @@ export function sessionTargets(): Target[] {
     {
       name: 'session-control',
       cost: 1,
-      seeds: () => plain.slice(0, -1).map((frame) => frame.slice(5)),
+      seeds: () => plain.slice(0, -2).map((frame) => frame.slice(5)),
       check(input) {
         const bytes = encodeFrame({ kind: 'data', bytes: Buffer.from(input) }).fill(1, 0, 1)
         const frame = parseFrame(bytes)
@@ -74,6 +76,12 @@ export function sessionTargets(): Target[] {
       seeds: () => ['gridnode-port ok', 'gridnode-port closed 6006 8889'],
       check: (input) =>
         demand((parsePortReply(input)?.listening.length ?? 0) <= 10, 'the list is bounded'),
+    },
+    {
+      name: 'port-end',
+      cost: 1,
+      seeds: () => ['\ngridnode-port-end 0\n', 'srun: note\n\ngridnode-port-end 300000\n'],
+      check: (input) => demand(Number.isSafeInteger(parsePortEnd(input) ?? 0), 'a length is exact'),
     },
   ]
 }

@@ -93,7 +93,10 @@ const gossip = (corpus: Corpus): Target => ({
  * Things that happen at the node itself: true, but late, twice, out of order, of other tranches.
  */
 const events = (corpus: Corpus): Target => {
-  const packed = corpus.events.map(({ at: _, ...event }) => pack(event))
+  // A record cannot hold `undefined`, which is the issuer of an administrator's request.
+  const packed = corpus.events.map(({ at: _, ...event }) =>
+    pack(Object.fromEntries(Object.entries(event).filter(([, value]) => value !== undefined))),
+  )
   return {
     name: 'events at a site',
     cost: 25,

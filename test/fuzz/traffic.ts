@@ -30,13 +30,15 @@ import { jobWith } from '../sim/actors/users.ts'
 import type { Random } from '../sim/random.ts'
 import { genesisOf, identityOf } from '../sim/site/identity.ts'
 import { headShown, proofShown, receiptsShown, replayed } from '../sim/site/show-head.ts'
-import { termsOf } from '../sim/site/terms.ts'
+import { poolOf, termsOf } from '../sim/site/terms.ts'
 
 export type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 
 export interface Hooks {
   /** Sites offer rentals and interruptible capacity, and most jobs use them. */
   readonly hasRentals?: boolean
+  /** Sites run jobs under a pool of two accounts. */
+  readonly hasPool?: boolean
   /** What comes to `to` in place of what `from` said. */
   readonly said?: (from: Site, to: Site, encoded: string, nowMs: number) => readonly string[]
   /** What happens at the site in place of what would, other than messages. */
@@ -74,6 +76,7 @@ export function walk(count: number, turns: number, chance: Random, hooks: Hooks 
   const terms = {
     market: { ...base.market, ...market },
     ...(hooks.hasRentals && termsOf({ rentals, sellsSpare: true })),
+    ...(hooks.hasPool && poolOf(2)),
   }
   const [world, ...sites] = federation(
     count,
@@ -165,6 +168,7 @@ function act(doings: Doings, turn: number): void {
     case 5: {
       happens(site, {
         kind: 'inviteRequested',
+        issuer: undefined,
         request: 'i',
         secretHash: secretHashOf(secret),
         expiresEpochMs: world.nowMs + 600_000,
@@ -357,6 +361,10 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
     case 'publishCall':
       return publish(doings, site, 'announcements', effect.note)
     case 'stageTranche':
+      for (const [account, one] of Array.from(view(site).entries('poolAccounts'))) {
+        const { isClean, assignedEpochMs } = one
+        if (!isClean) happens(site, { kind: 'accountCleaned', account, assignedEpochMs })
+      }
       return void happens(site, { kind: 'trancheStaged', tranche: effect.tranche })
     case 'submitTranche': {
       const { tranche } = effect

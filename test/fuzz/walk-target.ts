@@ -44,6 +44,7 @@ function hostileWalk(seed: number, corpus: Corpus): void {
   let checks = 0
   const traffic = walk(chance.pick([3, 3, 4]), 14, random(seed, 'walk'), {
     hasRentals: seed % 3 === 0,
+    hasPool: seed % 4 === 0,
     said(from, _to, encoded) {
       if (heard.length < heardMax) heard.push(encoded)
       else heard[chance.int(heardMax)] = encoded

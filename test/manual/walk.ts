@@ -151,11 +151,17 @@ export async function followTheRest(site: Terminal): Promise<void> {
   await site.follow('Monitoring')
   assert.match(await site.follow('Prices and credit'), /night[^]*partners/)
   await site.run('root', 'install -d -m 755 /db /db/genomes')
+  await site.follow("Users' software and files")
   await site.follow('Images and remote data')
   await site.run('gridnode', 'gridnode reload')
   await eventually(
     async () => /genomes.*2026\.09/.test(await site.quietly('ada', 'gridnode offers b.example')),
     { what: 'b.example offers its data set' },
+  )
+  const exporting = 'gridnode submit --sites a.example -- cat /proj/patients/list'
+  assert.match(
+    (await site.attempt('ada', exporting)).err,
+    '/proj/patients must not leave this site',
   )
 }
 

@@ -4,8 +4,10 @@
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { batchTasks } from '../../node/scheduler/batch/task-state.ts'
 import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
+import { readEnd } from '../../node/scheduler/processes/task-records.ts'
 import { assert, eventually, type Context, type Suite } from '../harness.ts'
 import { readOutput, type Bench } from './batch-rig.ts'
 import type { Order } from './drill-submitter.ts'
@@ -117,6 +119,12 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
         ['exited', 5],
         ['exited', 5],
       ],
+    )
+    // Slurm records when a node's repeated report arrived, not when the job finished.
+    if (drill.submitProgram !== 'sbatch') return
+    assert.equal(
+      ended.map(({ endedEpochMs }) => endedEpochMs),
+      batchTasks(submission).map(({ base }) => readEnd(base)?.epochMs),
     )
   })
 

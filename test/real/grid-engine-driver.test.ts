@@ -282,7 +282,13 @@ t('shows a task its directory where the job was submitted, and whoever comes in'
   await until(driver, 'running')
   await eventually(() => readOutput(submission, 0).stdout === `${seenAt}\n`)
   const into = assert.accepted(await driver.enter!(submission.tag, 0, never))
-  const visit = [...into.prefix, 'sh', '-c', `pwd; cat '${seenAt}/file'; echo "$JOB_ID" >id`]
+  const visit = [
+    ...into.prefix,
+    ...into.innerPrefix!,
+    'sh',
+    '-c',
+    `pwd; cat '${seenAt}/file'; echo "$JOB_ID" >id`,
+  ]
   const inside = await run(visit, { env: into.environment, cwd: into.cwd, timeoutMs: 600_000 })
   assert.equal([inside.code, inside.stdout], [0, `${seenAt}\nmine\n`], inside.stderr)
   assert.match(readFileSync(join(submission.tasks[0]!.directory, 'id'), 'utf8'), /^\d+\n$/)

@@ -225,8 +225,8 @@ const same: readonly string[] = [
 const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#$ -l h_rt=INFINITY', /expected a finite time limit/],
   ['#$ -N crlf\r', /DOS line ending/],
-  ['#$ -l arch=lx-amd64', /arch/],
-  ['#$ -N x\n#$ -l hostname=*', /hostname/],
+  ['#GRID --place remote\n#$ -l arch=lx-amd64', /arch/],
+  ['#GRID --place remote\n#$ -l hostname=*', /hostname/],
 ]
 
 t('refused by both, or the same to both', async () => {

@@ -44,6 +44,8 @@ export interface NodeOptions {
   readonly gpus?: number
   /** Their `Type` in gres.conf. */
   readonly gpuModel?: string
+  /** Comma-separated. */
+  readonly features?: string
   /** For a node whose host name is `name`: its address, and the arguments that run slurmd there. */
   readonly host?: { readonly address: string; readonly within: readonly string[] }
 }
@@ -284,10 +286,11 @@ function configurationText(
     ...(options.configuration ?? []),
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
     ...nodes.map(
-      ({ name, cpus, port, gpus, gpuModel, host: own }) =>
+      ({ name, cpus, port, gpus, gpuModel, features, host: own }) =>
         `NodeName=${name} NodeHostname=${own ? name : host}` +
         ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}` +
         ` RealMemory=${cpus * 1024} State=UNKNOWN` +
+        (features ? ` Features=${features}` : '') +
         (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : ''),
     ),
     `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES` +

@@ -250,7 +250,7 @@ const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#SBATCH --exclusive', /--exclusive/],
   ['#SBATCH --mem=0', /node sizes vary/],
   ['#SBATCH --time=0', /expected a finite time limit/],
-  ['#SBATCH -C intel', /-C/],
+
   ['#SBATCH --gres=gpu:v100:1,gpu:a100:1', /multiple GPU types/],
   ['#SBATCH --tmp=1G', /--tmp/],
 ]

@@ -3,7 +3,7 @@
 // lie in a folder `shared` beside the checkout, where no commit can change them. Without it the
 // released program itself says what it offers, and leaves data in federation.test.ts.
 // whole check only
-// takes 60 s
+// takes 90 s
 // time limit: 1800 s
 
 import { execFile } from 'node:child_process'
@@ -13,7 +13,7 @@ import { promisify } from 'node:util'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
-import { checkout, programOf, released } from './versions.ts'
+import { checkout, predates, programOf, released } from './versions.ts'
 
 const t = suite('released')
 const check = join(checkout, '..', 'shared', 'released', 'check')
@@ -36,11 +36,16 @@ if (existsSync(check) || !inCi) {
   )
 }
 
+let current: Promise<string[]> | undefined
 for (const version of existsSync(check) ? [] : released) {
   t(`has each command and option of version ${version.name}`, async (ctx) => {
-    const before = await optionsOf(programOf(ctx, version), ['help'])
-    const now = await optionsOf(program, ['help', '--all'])
-    assert.ok(before.includes('submit --array') && before.includes('status -a'), before.join())
+    // Since version 3, plain `help` lists only the common commands.
+    const listAll = predates(version, '3') ? ['help'] : ['help', '--all']
+    const before = await optionsOf(programOf(ctx, version), listAll)
+    const now = await (current ??= optionsOf(program, ['help', '--all']))
+    for (const known of ['submit --array', 'status -a', 'ledger']) {
+      assert.ok(before.includes(known), `${known} is not among ${before.join()}`)
+    }
     assert.equal(
       before.filter((option) => !now.includes(option)),
       [],

@@ -2,7 +2,7 @@
 // jobs on credit and on allocations, and agree on the books, which both find in order. A site is
 // upgraded while a job runs there: today's program finds what the earlier one has stored.
 // whole check only
-// takes 100 s
+// takes 150 s
 // time limit: 1800 s
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -21,11 +21,12 @@ import {
   untilExportsHold,
   untilJob,
 } from '../e2e/federation.ts'
+import { openService, receive, serverScript, startForward } from '../e2e/remote/forwarding.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { randomBytes } from '../seed.ts'
-import { allReleased, programOf, released } from './versions.ts'
+import { allReleased, predates, programOf, released } from './versions.ts'
 
 const set = [
   'market.window=4s',
@@ -187,34 +188,77 @@ mkdir out; sleep 1
     },
   )
 
-  t('[STREAM-1] exec polls a released host or daemon, and forward names it', async () => {
-    const job = await submit(today(), 'until [ -e go ]; do sleep 0.1; done', '--sites', late().name)
-    await untilJob(today(), job, ({ tasks }) => tasks.running === 1)
-    const user = { user: 'ada', folder }
-    // The current commands at the current home, and at a released daemon.
-    for (const [at, old] of [
-      [today(), late()],
-      [{ ...founder(), program }, founder()],
-    ] as const) {
-      assert.equal(await as(at, 'exec', job, '--', 'echo', 'polled'), 'polled\n')
-      const { code, err } = await gridnodeAs(at, ['forward', job, '8888'], user)
-      assert.equal(code, 1)
-      assert.match(err, `${old.name} runs a version that cannot forward ports`)
-    }
-    await gridnodeAs(today(), ['exec', job, '--', 'touch', 'go'], user)
-    await ended(today(), job)
-  })
+  if (predates(version, '3')) {
+    t('[STREAM-1] exec polls a released host or daemon, and forward names it', async () => {
+      const job = await submit(
+        today(),
+        'until [ -e go ]; do sleep 0.1; done',
+        '--sites',
+        late().name,
+      )
+      await untilJob(today(), job, ({ tasks }) => tasks.running === 1)
+      const user = { user: 'ada', folder }
+      // The current commands at the current home, and at a released daemon.
+      for (const [at, old] of [
+        [today(), late()],
+        [{ ...founder(), program }, founder()],
+      ] as const) {
+        assert.equal(await as(at, 'exec', job, '--', 'echo', 'polled'), 'polled\n')
+        const { code, err } = await gridnodeAs(at, ['forward', job, '8888'], user)
+        assert.equal(code, 1)
+        assert.match(err, `${old.name} runs a version that cannot forward ports`)
+      }
+      await gridnodeAs(today(), ['exec', job, '--', 'touch', 'go'], user)
+      await ended(today(), job)
+    })
 
-  t('[DATA-3] a job with per-task inputs is not offered to a released host', async () => {
-    writeFileSync(join(folder, 'sample.fq'), 'read')
-    const latest = sites.at(-1)!
-    const options = ['--each', '*.fq', '--sites', `${founder().name},${latest.name}`]
-    const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
-    const last = await ended(today(), job)
-    assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
-    assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
-    await settled({ sites })
-  })
+    t('[DATA-3] a job with per-task inputs is not offered to a released host', async () => {
+      writeFileSync(join(folder, 'sample.fq'), 'read')
+      const latest = sites.at(-1)!
+      const options = ['--each', '*.fq', '--sites', `${founder().name},${latest.name}`]
+      const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
+      const last = await ended(today(), job)
+      assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
+      assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
+      await settled({ sites })
+    })
+  } else {
+    t('[STREAM-1] exec and forward work with a released command, home or host', async (ctx) => {
+      const env = { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada') }
+      for (const [home, host] of [
+        [today(), late()],
+        [founder(), today()],
+      ] as const) {
+        const port = String(await freePort())
+        const job = await submit(home, `set -- ${port}\n${serverScript}`, '--sites', host.name)
+        await untilJob(home, job, ({ tasks }) => tasks.running === 1)
+        let local = 0
+        for (const own of [earlier, program]) {
+          const at = { ...home, program: own }
+          assert.equal(await as(at, 'exec', job, '--', 'echo', 'inside'), 'inside\n')
+          local = await startForward(ctx, own, ['--dir', home.directory, job, port], env).port()
+          assert.equal(String(await receive(await openService(local, 's'))), host.name)
+        }
+        await receive(await openService(local, 'q'))
+        assert.equal((await ended(home, job)).state, 'done')
+      }
+    })
+
+    t('[DATA-3] a job with per-task inputs runs with a released home or host', async () => {
+      writeFileSync(join(folder, 'sample.fq'), 'read\n')
+      for (const [home, host] of [
+        [today(), founder()],
+        [late(), today()],
+      ] as const) {
+        const options = ['--each', '*.fq', '--sites', host.name]
+        const job = await submit(home, 'cat "$GRIDNODE_INPUT"', ...options)
+        const last = await ended(home, job)
+        assert.equal([last.state, last.sites], ['done', [host.name]], last.note)
+        assert.equal(await as(home, 'logs', job), 'read\n')
+      }
+      await settled({ sites })
+    })
+  }
 
   t('the earlier one takes part in quotes, and runs a plan that was taken', async () => {
     const names = [founder().name, late().name]

@@ -1,17 +1,28 @@
 // Files between today's site and a site of each released version, in both directions: the
-// attributes file never reaches a user, and results beyond a limit fail once.
+// attributes file never reaches a user, and results beyond a limit fail once. Since version 3, links
+// are preserved.
 // whole check only
-// takes 30 s
+// takes 45 s
 
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
-import { gridnodeAs } from '../e2e/command.ts'
+import { gridnodeAs, run } from '../e2e/command.ts'
 import { ended, settled } from '../e2e/federation.ts'
 import { logOf } from '../e2e/jobs.ts'
-import type { Site } from '../e2e/site.ts'
+import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { startFileServer } from '../real/data/file-server.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { predates, released } from './versions.ts'
 
 const t = suite('files and released versions')
 
@@ -47,11 +58,24 @@ for (const version of released) {
     const atToday = await submit(earlier, today, 'cp in out; ln -s /etc out2', ['--out', '**'])
     assert.equal([atToday.detail.state, atToday.names], ['done', ['in', 'out', 'stderr', 'stdout']])
 
+    if (!predates(version, '3')) {
+      symlinkSync('in', join(data, 'link'))
+      for (const [home, host] of [
+        [today, earlier],
+        [earlier, today],
+      ] as const) {
+        const { results } = await submit(home, host, 'readlink link >out; ln -s out back', [])
+        // `fetch` replaces a link with a copy.
+        assert.equal(readFileSync(join(results, 'back'), 'utf8'), 'in\n')
+      }
+    }
+
     const large = await submit(earlier, today, 'echo hi; truncate -s 1G big', ['--out', 'big'])
     assert.match(large.detail.note, "results of 1 GiB exceed the host's limit of 100 MiB")
     assert.equal(readFileSync(join(large.results, 'stdout'), 'utf8'), 'hi\n')
 
-    // [RUN-14] The earlier host ignores the patterns, and starts from a checkpoint of today's host.
+    // [RUN-14] The earlier host starts from a checkpoint of today's host, even if it ignores the
+    // patterns. Since version 3, it also keeps the earlier output.
     const as = { user: 'ada', folder }
     const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
     const options = [
@@ -72,8 +96,77 @@ for (const version of released) {
       what: 'the task saves its state',
     })
     await gridnodeAs(today, ['move', job, '--to', earlier.name], as)
-    assert.equal([(await ended(today, job)).state, await logOf(today, job)], ['done', '7\n'])
+    const output = predates(version, '3') ? '7\n' : 'saved\n7\n'
+    assert.equal([(await ended(today, job)).state, await logOf(today, job)], ['done', output])
+
+    // The earlier host returns no modes and does not join the streams.
+    const work = join(folder, 'work')
+    mkdirSync(work)
+    writeFileSync(join(work, 'notes'), 'a\n', { mode: 0o600 })
+    const env = {
+      GRIDNODE_USER: 'ada',
+      GRIDNODE_USER_KEY: join(folder, 'ada'),
+      GRIDNODE_BATCH_OPTIONS: `--sites=${earlier.name}`,
+      GRIDNODE_BATCH_HELPER: 'off',
+      XDG_STATE_HOME: join(folder, 'state'),
+    }
+    const wrapped = 'echo 1; echo 2 >&2; echo b >>notes; exec sleep 600'
+    const batch = (name: string, ...args: string[]) =>
+      run(program, ['compat', '--dir', today.directory, '--as', `slurm/${name}`, '--', ...args], {
+        env,
+        cwd: work,
+      })
+    const waiting = batch('sbatch', '-W', '-t', '2', '-J', 'live', '-o', 'out', '--wrap', wrapped)
+    const read = (name: string) =>
+      existsSync(join(work, name)) && readFileSync(join(work, name), 'utf8')
+    await eventually(() => read('out') === '1\n2\n', { what: 'the output file grows' })
+    await batch('scancel', '-n', 'live')
+    await waiting
+    assert.equal([read('out'), read('notes')], ['1\n2\n', 'a\nb\n'])
+    assert.equal(statSync(join(work, 'notes')).mode & 0o777, 0o600)
     await settled({ sites: [earlier, today] })
     await bothVerify(pair)
   })
 }
+
+t('[DATA-14] URLs that differ in their query or token have their own content', async (ctx) => {
+  const directives = [
+    'location = /get { rewrite ^ /$arg_file break; }',
+    'location = /dated { etag off; rewrite ^ /$arg_file break; }',
+    'location = /mine { if ($http_authorization ~ " (.)$") { set $own $1; } rewrite ^ /$own break; }',
+  ]
+  const { origin, root } = await startFileServer(ctx, { directives })
+  for (const name of ['a', 'b']) {
+    writeFileSync(join(root, name), name)
+    utimesSync(join(root, name), 1e9, 1e9)
+  }
+  const site = ['--scheduler', 'embedded', '--cores', '1', '--set', `data.from=["${origin}"]`]
+  const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
+  const { folder, earlier, today } = await openPair(ctx, version, { earlier: site, today: site })
+  const as = { user: 'ada', folder }
+  Object.assign(process.env, { TOKEN_A: 'a', TOKEN_B: 'b' })
+  const contentOf = async (home: Site, host: Site, paths: readonly string[]): Promise<string> => {
+    const inputs = paths.flatMap((path, at) => ['--in', `${origin}/${path},name=in${at}`])
+    const options = ['-q', '-t', '1m', '--mem', '64M', '--sites', host.name, ...inputs]
+    const ran = await gridnodeAs(home, ['submit', ...options, '--', 'sh', '-c', 'cat in*'], as)
+    assert.equal(ran.code, 0, ran.err)
+    await ended(home, ran.out.trim())
+    return await logOf(home, ran.out.trim())
+  }
+  const pairOf = (names: string): string[] =>
+    [...names].flatMap((name) => [
+      `get?file=${name}`,
+      `dated?file=${name}`,
+      `mine,token=TOKEN_${name.toUpperCase()}`,
+    ])
+  for (const [home, host] of [
+    [today, earlier],
+    [earlier, today],
+    [today, today],
+  ] as const) {
+    assert.equal(await contentOf(home, host, pairOf('ab')), 'aaabbb')
+    assert.equal(await contentOf(home, host, pairOf('b')), 'bbb')
+  }
+  const many = Array.from({ length: 300 }, (_, at) => `get?file=b&part=${at}`)
+  assert.equal(await contentOf(today, earlier, many), 'b'.repeat(300))
+})

@@ -14,6 +14,16 @@ export interface Pair {
   readonly today: Site
 }
 
+interface SitePlan {
+  readonly name: string
+  readonly program: string
+  /** The arguments of `gridnode init`. */
+  readonly options: readonly string[]
+  /** The member that invites the site. Without one, the site founds a federation. */
+  readonly sponsor?: Site
+  readonly listen?: 'none'
+}
+
 /** @param options the arguments of `gridnode init` for each site */
 export async function openPair(
   ctx: Context,
@@ -21,32 +31,44 @@ export async function openPair(
   options: Record<'earlier' | 'today', readonly string[]>,
 ): Promise<Pair> {
   const folder = ctx.tmp()
-  const add = async (name: keyof typeof options, own: string, founder?: Site): Promise<Site> => {
-    const directory = join(folder, name)
-    const listen = `/ip4/127.0.0.1/tcp/${await freePort()}`
-    await done(
-      own,
-      'init',
-      '--dir',
-      directory,
-      '--listen',
-      listen,
-      ...options[name],
-      ...(founder ? [] : ['--found', 'testers']),
-      `${name}.example`,
-    )
-    if (founder) {
-      const token = await done(founder.program, 'invite', '--dir', founder.directory)
-      await done(own, 'join', '--dir', directory, token.trim())
-    }
-    const site = siteAt(ctx, `${name}.example`, directory, [], own)
-    await site.start()
-    return site
-  }
-  const earlier = await add('earlier', programOf(ctx, version))
-  const today = await add('today', program, earlier)
+  const earlier = await addSite(ctx, folder, {
+    name: 'earlier',
+    program: programOf(ctx, version),
+    options: options.earlier,
+  })
+  const today = await addSite(ctx, folder, {
+    name: 'today',
+    program,
+    options: options.today,
+    sponsor: earlier,
+  })
   await everybodyMeets({ sites: [earlier, today] })
   return { folder, earlier, today }
+}
+
+/** Creates and starts the site `NAME.example` in `folder`. */
+export async function addSite(ctx: Context, folder: string, plan: SitePlan): Promise<Site> {
+  const { name, program: own, options, sponsor } = plan
+  const directory = join(folder, name)
+  const listen = plan.listen ?? `/ip4/127.0.0.1/tcp/${await freePort()}`
+  await done(
+    own,
+    'init',
+    '--dir',
+    directory,
+    '--listen',
+    listen,
+    ...options,
+    ...(sponsor ? [] : ['--found', 'testers']),
+    `${name}.example`,
+  )
+  if (sponsor) {
+    const token = await done(sponsor.program, 'invite', '--dir', sponsor.directory)
+    await done(own, 'join', '--dir', directory, token.trim())
+  }
+  const site = siteAt(ctx, `${name}.example`, directory, [], own)
+  await site.start()
+  return site
 }
 
 /** Both versions verify both ledgers, and neither site accuses the other. */

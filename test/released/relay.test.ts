@@ -1,25 +1,25 @@
-// A site that cannot dial a released site trades with it through a relay, which dials the released
-// site because that cannot call back [RELAY-2].
+// A site that cannot dial a released site trades with it through a relay. The relay dials a site
+// before version 3, which cannot call back [RELAY-2]. Later versions need no port, and can be relays.
 // whole check only
-// takes 20 s
+// takes 45 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { gridnode, gridnodeAs } from '../e2e/command.ts'
+import { gridnodeAs } from '../e2e/command.ts'
 import { everybodyMeets } from '../e2e/federation.ts'
 import { largeResultJob, peerOf, relayBetween } from '../e2e/remote/relays.ts'
-import { siteAt } from '../e2e/site.ts'
+import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import { openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { addSite, openPair } from './pair.ts'
+import { available, lastBefore, latest, programOf } from './versions.ts'
 
 const t = suite('relays')
+const small = ['--scheduler', 'embedded', '--cores', '1']
+const current = [...small, '--set', 'accounts.shared=true']
 
-for (const version of released.slice(-1)) {
+for (const version of available(lastBefore('3'))) {
   t(`version ${version.name} trades through a relay in both directions`, async (ctx) => {
-    const small = ['--scheduler', 'embedded', '--cores', '1']
-    const current = [...small, '--set', 'accounts.shared=true']
     const pair = await openPair(ctx, version, {
       earlier: small,
       today: [...current, '--set', 'network.relay=true'],
@@ -36,25 +36,48 @@ for (const version of released.slice(-1)) {
     await Promise.all([earlier.start(), hub.start()])
     await eventually(async () => (await peerOf(hub, earlier))?.addresses.includes(unused))
 
-    const directory = join(folder, 'closed')
-    await gridnode('init', '--dir', directory, '--listen', 'none', ...current, 'closed.example')
-    const token = (await gridnode('invite', '--dir', hub.directory)).out.trim()
-    await gridnode('join', '--dir', directory, token)
-    const closed = siteAt(ctx, 'closed.example', directory)
-    await closed.start()
-    await everybodyMeets({ sites: [earlier, hub, closed] })
-    assert.equal(await relayBetween(closed, earlier), hub.name)
-
-    for (const [home, host] of [
-      [closed, earlier],
-      [earlier, closed],
-    ] as const) {
-      const submit = ['submit', '--wait', '--walltime', '1m', '--sites', host.name]
-      const ran = await gridnodeAs(home, [...submit, ...largeResultJob(12)], {
-        user: 'ada',
-        folder,
-      })
-      assert.equal(ran.code, 0, ran.out + ran.err)
-    }
+    const closed = await addSite(ctx, folder, {
+      name: 'closed',
+      program,
+      options: current,
+      sponsor: hub,
+      listen: 'none',
+    })
+    await tradeThrough(hub, [closed, earlier], folder)
   })
+}
+
+for (const version of available(latest)) {
+  for (const relay of ['released', 'current']) {
+    t(`version ${version.name} trades without a port through a ${relay} relay`, async (ctx) => {
+      const [folder, old] = [ctx.tmp(), programOf(ctx, version)]
+      const hub = await addSite(ctx, folder, {
+        name: 'hub',
+        program: relay === 'released' ? old : program,
+        options: [...current, '--set', 'network.relay=true'],
+      })
+      const closed = { options: current, sponsor: hub, listen: 'none' } as const
+      const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
+      const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
+      await tradeThrough(hub, [today, earlier], folder)
+    })
+  }
+}
+
+/** Each of the two sites runs a job of the other, with a result that needs several connections. */
+async function tradeThrough(
+  hub: Site,
+  [one, other]: readonly [Site, Site],
+  folder: string,
+): Promise<void> {
+  await everybodyMeets({ sites: [hub, one, other] })
+  assert.equal(await relayBetween(one, other), hub.name)
+  for (const [home, host] of [
+    [one, other],
+    [other, one],
+  ] as const) {
+    const submit = ['submit', '--wait', '--walltime', '1m', '--sites', host.name]
+    const ran = await gridnodeAs(home, [...submit, ...largeResultJob(12)], { user: 'ada', folder })
+    assert.equal(ran.code, 0, ran.out + ran.err)
+  }
 }

@@ -1,16 +1,17 @@
-// A site of each released version keeps trading, as home and as host, with a site that offers
-// rentals and interruptible capacity.
+// A site of a version without rentals and interruptible capacity keeps trading, as home and as
+// host, with a site that offers them. The latest release buys and sells both.
 // whole check only
-// takes 15 s
+// takes 35 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gridnodeAs } from '../e2e/command.ts'
 import { ended, jobOf, settled } from '../e2e/federation.ts'
+import { rent, startingIn } from '../e2e/rentals/renter.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { available, latest, predates, released } from './versions.ts'
 
 const t = suite('rentals and released versions')
 
@@ -25,7 +26,7 @@ const settings = (...more: string[]): string[] => [
   ].flatMap((one) => ['--set', one]),
 ]
 
-for (const version of released) {
+for (const version of released.filter((one) => predates(one, '3'))) {
   t(`[RENT-4] [SPARE-1] version ${version.name} trades at the usual price`, async (ctx) => {
     const pair = await openPair(ctx, version, {
       earlier: settings(),
@@ -67,6 +68,47 @@ for (const version of released) {
     const rented = await as(today, 'rent', ...limits, '--at', `${earlier.name}=1`, '--take', '1')
     assert.equal(rented.code, 1)
     assert.match(rented.err, /earlier\.example.*rent/)
+    await bothVerify(pair)
+  })
+}
+
+for (const version of available(latest)) {
+  t(`[RENT-4] [SPARE-1] version ${version.name} buys and sells at their prices`, async (ctx) => {
+    const offering = settings(
+      'rentals.cores=1',
+      'rentals.soonest=1s',
+      // Microcredits per core-second: 1,000,000 for a job, 2,000,001 rented, and 1 interruptible.
+      'price.rent.for=rentals',
+      'price.rent.core_hour=7200.0036 cr',
+      'price.spare.for=interruptible',
+      'price.spare.core_hour=0.0036 cr',
+    )
+    const pair = await openPair(ctx, version, { earlier: offering, today: offering })
+    const { folder, earlier, today } = pair
+    const ada = { user: 'ada', folder }
+    const costOf = async (home: Site, job: string): Promise<bigint> => {
+      const { state, note } = await ended(home, job)
+      assert.equal(state, 'done', note)
+      await settled({ sites: [earlier, today] })
+      return BigInt((await jobOf(home, job)).spent)
+    }
+    const directions = [
+      [earlier, today],
+      [today, earlier],
+    ] as const
+    for (const [home, host] of directions) {
+      const options = ['-q', '-t', '2m', '--interruptible', '--sites', host.name]
+      const { out } = await gridnodeAs(home, ['submit', ...options, '--', 'sleep', '1'], ada)
+      const cost = await costOf(home, out.trim())
+      assert.ok(cost > 0n && cost < 1_000n, `${home.name} paid ${cost}`)
+    }
+    await Promise.all(
+      directions.map(async ([home, host]) => {
+        const options = ['--at', `${host.name}=1`, ...startingIn(8), '-t', '5s']
+        const cost = await costOf(home, (await rent(home, options, ada)).job)
+        assert.ok(cost > 0n && cost % 2_000_001n === 0n, `${home.name} paid ${cost}`)
+      }),
+    )
     await bothVerify(pair)
   })
 }

@@ -1,7 +1,7 @@
-// Tokens beside the last released version: as a host it admits only the job's own key, and after a
-// downgrade it refuses a token's key.
+// Tokens and released versions. The last version without tokens admits only the job's own key as a
+// host, and refuses a token's key after a downgrade. Tokens of the latest release keep working.
 // whole check only
-// takes 20 s
+// takes 35 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,10 +10,10 @@ import { decodeToken } from '../../protocol/rules/jobs/users/token.ts'
 import { run } from '../e2e/command.ts'
 import { untilJob } from '../e2e/federation.ts'
 import { siteAt, type Site } from '../e2e/site.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import { openPair } from './pair.ts'
-import { programOf, released } from './versions.ts'
+import { openPair, type Pair } from './pair.ts'
+import { available, lastBefore, latest, programOf, type Released } from './versions.ts'
 
 const t = suite('tokens and released versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
@@ -31,7 +31,20 @@ async function withToken(folder: string, home: Site) {
   return as
 }
 
-for (const version of released.slice(-1)) {
+/** Returns one site, created by `version`, as each of the two programs runs it. It is stopped. */
+async function oneSite(ctx: Context, version: Released): Promise<Pair> {
+  const [folder, name, old] = [ctx.tmp(), 'a.example', programOf(ctx, version)]
+  const directory = join(folder, name)
+  const options = ['--dir', directory, '--listen', `/ip4/127.0.0.1/tcp/${await freePort()}`]
+  await run(old, ['init', ...options, ...embedded, '--found', 'testers', name])
+  return {
+    folder,
+    earlier: siteAt(ctx, name, directory, [], old),
+    today: siteAt(ctx, name, directory),
+  }
+}
+
+for (const version of available(lastBefore('3'))) {
   t(`[LOGIN-4] a host of version ${version.name} admits only the job's key`, async (ctx) => {
     const { folder, earlier, today } = await openPair(ctx, version, {
       earlier: embedded,
@@ -46,11 +59,7 @@ for (const version of released.slice(-1)) {
   })
 
   t(`[TOKEN-4] after a downgrade, version ${version.name} refuses a token's key`, async (ctx) => {
-    const [folder, name, old] = [ctx.tmp(), 'a.example', programOf(ctx, version)]
-    const directory = join(folder, name)
-    const options = ['--dir', directory, '--listen', `/ip4/127.0.0.1/tcp/${await freePort()}`]
-    await run(old, ['init', ...options, ...embedded, '--found', 'testers', name])
-    const [today, earlier] = [siteAt(ctx, name, directory), siteAt(ctx, name, directory, [], old)]
+    const { folder, earlier, today } = await oneSite(ctx, version)
     await today.start()
     const as = await withToken(folder, today)
     const job = (await as('token', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
@@ -63,4 +72,45 @@ for (const version of released.slice(-1)) {
     await today.start()
     assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
   })
+}
+
+for (const version of available(latest)) {
+  t(
+    `[LOGIN-4] a token's owner enters its job, with version ${version.name} as home or host`,
+    async (ctx) => {
+      const { earlier, today } = await openPair(ctx, version, {
+        earlier: embedded,
+        today: embedded,
+      })
+      for (const [home, host] of [
+        [today, earlier],
+        [earlier, today],
+      ] as const) {
+        const as = await withToken(ctx.tmp(), home)
+        const options = ['-q', '-t', '5m', '--sites', host.name]
+        const job = (await as('token', home, 'submit', ...options, '--', 'sleep', '300')).out.trim()
+        await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
+        for (const key of ['token', 'own'] as const) {
+          const { out, err } = await as(key, home, 'exec', job, '--', 'echo', 'inside')
+          assert.equal(out, 'inside\n', err)
+        }
+      }
+    },
+  )
+
+  t(
+    `a token of version ${version.name} works after an upgrade, until it is revoked`,
+    async (ctx) => {
+      const { folder, earlier, today } = await oneSite(ctx, version)
+      await earlier.start()
+      const as = await withToken(folder, earlier)
+      const job = (await as('token', earlier, 'submit', '-q', '--hold', '--', 'true')).out.trim()
+      await earlier.stop()
+      await today.start()
+      assert.equal((await as('token', today, 'cancel', job)).code, 0)
+      assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
+      assert.equal((await as('own', today, 'token', 'remove', 'portal')).code, 0)
+      assert.match((await as('token', today, 'submit', '--', 'true')).err, /revoked/)
+    },
+  )
 }

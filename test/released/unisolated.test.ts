@@ -1,5 +1,5 @@
-// A new site on Slurm without job accounts refuses the jobs of the last released version, which
-// shows the reason, until its config accepts the risk.
+// A new site on Slurm without job accounts refuses guest jobs until its config accepts the risk.
+// The last version that does not know this refusal still shows its reason.
 // whole check only
 // takes 10 s
 
@@ -11,11 +11,11 @@ import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { available, lastBefore } from './versions.ts'
 
 const t = suite('a host that cannot isolate tasks')
 
-for (const version of released.slice(-1)) {
+for (const version of available(lastBefore('3'))) {
   t(`[ACCOUNT-1] refuses version ${version.name} and says why`, async (ctx) => {
     const missing = slurmMissing()
     if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)

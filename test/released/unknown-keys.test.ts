@@ -51,6 +51,7 @@ t('are passed over in every record of an offer', () => {
       { kind: 'number', name: 'disks', value: 2 },
     ],
     licences: [{ name: 'solver', count: 3 }],
+    platform: { libc: '2.28' },
     largest: [{ cores: 4, memory_mib: 512, walltime_seconds: 600 }],
     guests: { from_ms: nowMs },
     rentals: { cores: 4, soonest_s: 600, ahead_s: 86_400 },

@@ -5,7 +5,8 @@
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
 import { random, type Random } from './random.ts'
-import { crash, type Machine } from './site/machine.ts'
+import { crash, longOutage, type Machine } from './site/machine.ts'
+import { startMachine } from './site/process.ts'
 import { planRestores } from './site/restoring.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
@@ -69,6 +70,21 @@ export function planFaults(world: FaultWorld): FaultPlan {
     world.log(`partition: ${[...side].map(({ identity }) => identity.site).join(', ') || 'none'}`)
     const long = chance.chance(300)
     time.after(chance.between(1_000, long ? 150_000 : 20_000), () => {
+      cuts.delete(mend)
+      mend()
+    })
+  })
+  every('silence', faults.silenceEveryMs, (chance) => {
+    const machine = chance.pick(machines)
+    const ms = chance.between(1_000, 6_000) * profile.leaseSeconds
+    if (chance.chance(500) && machine.process) {
+      crash(machine, longOutage)
+      return void time.after(ms, () => startMachine(machine))
+    }
+    const mend = cutBetween(network, machines, new Set([machine]))
+    cuts.add(mend)
+    world.log(`partition: ${machine.identity.site}`)
+    time.after(ms, () => {
       cuts.delete(mend)
       mend()
     })

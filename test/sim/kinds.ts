@@ -11,6 +11,8 @@ export interface Faults {
   readonly breakEveryMs: number
   readonly partitionEveryMs: number
   readonly outageEveryMs: number
+  /** A site is stopped or cut off from all others for up to six leases. */
+  readonly silenceEveryMs: number
   readonly diskFailureEveryMs: number
   /** A disk is put back to an earlier state, at one site or at two. */
   readonly restoreEveryMs: number
@@ -187,6 +189,10 @@ export const askedKinds: typeof kinds = [
       breakEveryMs: 30_000,
       stagingFails: 50,
     },
+  },
+  {
+    name: 'platforms',
+    faults: { crashEveryMs: 30_000, loss: 100, doubled: 50, overtaking: 100, breakEveryMs: 30_000 },
   },
 ]
 

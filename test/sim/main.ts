@@ -76,7 +76,9 @@ function overridesSaid(): Overrides {
     throw new Error(`expected --liar to be one of ${lieNames.join(', ')}, got '${liar}'`)
   }
   const names = without?.split(',') ?? []
-  const known = new Set(leavable(profileOf(1, { kind: 'all' })).concat('late', 'skew', 'takeovers'))
+  const known = new Set(
+    leavable(profileOf(1, { kind: 'all' })).concat('late', 'skew', 'takeovers', 'silenceEveryMs'),
+  )
   for (const name of names) {
     if (!known.has(name)) throw new Error(`--without knows ${[...known].join(', ')}, not '${name}'`)
   }

@@ -2,6 +2,7 @@
 // once, so that it can be printed and overridden.
 
 import { microcredits, type Microcredits } from '../../protocol/base/units.ts'
+import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { Strategy } from './actors/strategies.ts'
 import { askedKinds, kinds, rentalKinds, type Faults } from './kinds.ts'
@@ -24,6 +25,8 @@ export interface SiteProfile {
   readonly sellsSpare?: boolean
   /** The daemon plans bookings as for the embedded executor: around tasks, and without margins. */
   readonly isEmbedded?: boolean
+  /** The scheduler starts no task for this long. */
+  readonly maintenanceMs?: number
 }
 
 export interface Profile {
@@ -43,6 +46,8 @@ export interface Profile {
   readonly interimSeconds: number
   readonly exposurePermille: number
   readonly keepResultsSeconds: number
+  /** Defaults to the production limit, which no simulated site reaches. */
+  readonly finishedJobsResident?: number
   /** Where it is said: how long after the healing something may be left to do; else four hours. */
   readonly restMinutes?: number
   /** Where it is said: cores' worth of tasks taken beyond the free ones; in a thousand of all. */
@@ -66,6 +71,12 @@ export interface Profile {
   readonly tokens?: true
   /** Jobs have remote inputs, some of which cannot be fetched. */
   readonly sources?: true
+  /** Sites have different modules, and jobs load some. */
+  readonly platforms?: true
+  /** Several users fill the sites, and homes order their jobs by these rules. */
+  readonly queues?: QueueRules
+  /** Number of pool accounts at each site. */
+  readonly poolAccounts?: number
   /** Number of rentals that users attempt, in addition to `jobs`. */
   readonly rentals?: number
   /** Share of the jobs that are interruptible. Present in all `rentalKinds`. */
@@ -104,11 +115,12 @@ export const noFaults: Faults = {
   stagingFails: 0,
   changes: 0,
   takeovers: 0,
+  silenceEveryMs: 0,
 }
 
 export const kindNames: readonly string[] = [...kinds, ...askedKinds]
   .map(({ name }) => name)
-  .concat(rentalKinds, 'takeovers')
+  .concat(rentalKinds, 'takeovers', 'silences', 'queues')
 
 /** What is said instead of the seed; the names are those of the command line. */
 export interface Overrides {
@@ -168,6 +180,8 @@ function withoutFaults(faults: Faults, names: readonly string[]): Faults {
 export function profileOf(seed: number, overrides: Overrides = {}): Profile {
   if (rentalKinds.includes(overrides.kind ?? '')) return withRentals(seed, overrides)
   if (overrides.kind === 'takeovers') return withTakeovers(seed, overrides)
+  if (overrides.kind === 'silences') return withSilences(seed, overrides)
+  if (overrides.kind === 'queues') return withQueues(seed, overrides)
   const chance = random(seed, 'profile')
   const drawn = chance.pick([...kinds, kinds.at(-1)!, kinds.at(-1)!])
   const kind = [...kinds, ...askedKinds].find(({ name }) => name === overrides.kind) ?? drawn
@@ -202,9 +216,11 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     interimSeconds: terms.pick([8, 20, 60, 900]),
     exposurePermille: terms.pick([200, 500, 1_000]),
     keepResultsSeconds: 6 * 3_600,
+    ...(seed % 2 === 1 && { finishedJobsResident: seed % 4 === 1 ? 0 : 2 }),
     verbs: without.includes('verbs') ? 0 : wishes.pick([0, 6, 15, 40]),
     waitsPermille: without.includes('waits') ? 0 : wishes.pick([0, 300, 600]),
     ...(liar !== undefined && { liar }),
+    ...(kind.name === 'platforms' && { platforms: true, minutes: 2 }),
     ...(kind.name === 'sources' && { sources: true, minutes: 2 }),
     ...(bidderFails !== undefined && !without.includes('bidder') && { bidderFails }),
     ...(isCircle && (overrides.sites ?? sites) > 3 && { linkedToAll: 1 }),
@@ -277,8 +293,65 @@ function withTakeovers(seed: number, overrides: Overrides): Profile {
   }
 }
 
+/** Adds long outages to the faults of the seed's own kind, with leases shorter than most tasks. */
+function withSilences(seed: number, overrides: Overrides): Profile {
+  const { kind: _, ...others } = overrides
+  const chance = random(seed, 'silences')
+  const base = profileOf(seed, { length: 3, ...(chance.chance(500) && { tasks: 20 }), ...others })
+  const faults = { ...base.faults, silenceEveryMs: chance.pick([15_000, 40_000]) }
+  return {
+    ...base,
+    name: `silences ${base.name}`,
+    command: commandFor(seed, overrides),
+    leaseSeconds: chance.pick([10, 10, 20]),
+    faults: withoutFaults(faults, overrides.without ?? []),
+  }
+}
+
+/** Three users overfill a few small sites. In half of the seeds, one site is in maintenance. */
+function withQueues(seed: number, overrides: Overrides): Profile {
+  const { kind: _kind, ...others } = overrides
+  const base = profileOf(seed, { jobs: 24, length: 3, ...others })
+  const { bidderFails: _, linkedToAll: __, ...profile } = base
+  const chance = random(profile.seed, 'queues')
+  const closed = chance.chance(500) ? 1 : undefined
+  return {
+    ...profile,
+    name: `queues ${profile.name}`,
+    command: commandFor(seed, overrides),
+    late: false,
+    verbs: 0,
+    waitsPermille: 0,
+    sites: profile.sites.slice(0, 3).map((site, at) => {
+      const cores = chance.pick([2, 4])
+      return {
+        ...site,
+        size: { ...site.size, cores, memoryMib: cores * 2_048 },
+        creditLimit: microcredits(plenty),
+        ...(at === closed && { maintenanceMs: 13 * 60_000 }),
+      }
+    }),
+    faults: { ...profile.faults, grantEveryMs: 0 },
+    queues: {
+      byDefault: 'normal',
+      queues: [],
+      owners: new Map([
+        ['ada', 0],
+        ['bob', 100],
+        ['cat', 200],
+      ]),
+      agePoints: 0,
+      fairPoints: chance.pick([0, 0, 10_000]),
+      fairHalfLifeSeconds: 3_600,
+      urgent: 0,
+      urgentSeconds: 600,
+      offsetMinutes: 0,
+    },
+  }
+}
+
 export function isFaultless({ name }: Profile): boolean {
-  return !name.startsWith('takeovers') && name.split(/[ -]/).includes('calm')
+  return !/^(takeovers|silences)/.test(name) && name.split(/[ -]/).includes('calm')
 }
 
 /** Two sites, so that the jobs compete for the same budgets. Half of the seeds have allowances. */

@@ -23,6 +23,7 @@ import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
 import { checkInvariants } from './checks/invariants.ts'
 import { checkSite, demand } from './checks/oracle.ts'
+import { watchQueues } from './checks/queue.ts'
 import { checkRentals, watchRentals, type Outcomes } from './checks/rentals.ts'
 import { checkTokenPayments } from './checks/token-budgets.ts'
 import { planFaults } from './faults.ts'
@@ -58,6 +59,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     startUsers(world)
     startRenters(world)
     watchRentals(world)
+    watchQueues(world)
     startOperators(world)
     startAuthorities(world)
     startArchivists(world)
@@ -111,7 +113,8 @@ function startUsers(world: World): void {
   const { profile, time, machines } = world
   for (let index = 0; index < profile.jobs; index++) {
     const chance = random(profile.seed, `user ${index}`)
-    const machine = chance.pick(machines)
+    // A queue forms only if most jobs have the same home.
+    const machine = chance.pick(profile.queues && index % 4 > 0 ? machines.slice(0, 1) : machines)
     const signed = drawJob(profile, index)
     const at = chance.int(chance.chance(500) ? 15_000 : profile.minutes * 40_000)
     let id = signed.id
@@ -177,7 +180,16 @@ function meet(world: World): void {
 }
 
 /** Timers that go on for ever, at a slow pace. */
-const everlasting = new Set(['exchange', 'offer', 'forget', 'invite', 'reconcile', 'day', 'key'])
+const everlasting = new Set([
+  'exchange',
+  'offer',
+  'forget',
+  'archive',
+  'invite',
+  'reconcile',
+  'day',
+  'key',
+])
 
 /** What keeps the federation from being at rest, a sentence each. */
 export function whatIsOpen(world: World): string[] {
@@ -274,5 +286,5 @@ function withLiars(world: World, { process }: Machine): string[] {
 }
 
 export function jobAt(machine: Machine, id: JobId): CoreTables['jobs'] | undefined {
-  return machine.process?.loop.tables.get('jobs')?.get(id) as CoreTables['jobs'] | undefined
+  return machine.process && draft<CoreTables>(machine.process.loop.tables).get('jobs', id)
 }

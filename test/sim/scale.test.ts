@@ -90,7 +90,7 @@ t.slow('an auction costs as much among 100 sites as among 10', () => {
   assert.equal(tableOf([ten, hundred]).length, 20)
 })
 
-t.slow('[ANNOUNCE-20] [AWARD-9] an array uses all of 70 sites and ends after three waves', () => {
+t.slow('[ANNOUNCE-20] [QUEUE-12] an array uses all of 70 sites and ends after three waves', () => {
   const run = runWideArray(70, { seed: 1, tasks: 420, taskMs: 10_000 })
   assert.equal([run.sitesUsed, run.rounds, run.calls], [70, 2, 69])
   // In virtual time, of which the simulated transfers take up to 3 s at each end.

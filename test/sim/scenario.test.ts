@@ -173,8 +173,7 @@ const scenes: { readonly [name: string]: Scene } = {
   'partition-outlasts-the-lease': {
     intro: [
       'Three sites. While b runs a task for a it is cut off for longer than its lease of 20 s: the',
-      'task is placed at c; what b has run it claims when it is heard again, and is paid by its',
-      'reports or voids the hold.',
+      'task is placed at c. When b is heard again, it discards its result and voids the hold.',
     ],
     profile: {
       sites: [site(1, 1_000, 1n), site(1, 1_000, 1n), site(1, 1_000, 2n)],

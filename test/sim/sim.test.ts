@@ -67,6 +67,10 @@ t('runs that find planted bugs keep the laws with nothing planted', () => {
   runAll(sampled([...readFinds().values()], 3).map(profileOfFind))
 })
 
+t('[ACCOUNT-3] [ACCOUNT-5] a pool account has one user, and no cleanup ends a task', () => {
+  for (const seed of sampled(numbers(1, 6), 3)) run({ ...profileOf(seed), poolAccounts: 2 })
+})
+
 // More seeds find no more of the planted bugs. New ones are for `npm run soak`.
 t('seeds 1 to 16 keep the laws', () => {
   runAll(sampled(numbers(1, 16), 4).map((seed) => profileOf(seed)))
@@ -89,6 +93,11 @@ t('[TOKEN-3] the jobs of a token stay within its budget', () => {
   runAll(sampled([1, 269, 19, 24], 4).map((seed) => profileOf(seed, { kind: 'tokens' })))
 })
 
+t('[PLATFORM-3] [PLATFORM-5] a job leaves its home only for a site that has its modules', () => {
+  // With the first seed, a site bids before a restarted home has its offer.
+  runAll(sampled([221_817_409, 1, 2], 1).map((seed) => profileOf(seed, { kind: 'platforms' })))
+})
+
 t('[DATA-4] [DATA-6] only tasks whose sources cannot be fetched fail for them', () => {
   runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
 })
@@ -96,6 +105,21 @@ t('[DATA-4] [DATA-6] only tasks whose sources cannot be fetched fail for them', 
 t('[FAILOVER-10] takeovers keep the laws', () => {
   const { world } = run(profileOf(9, { kind: 'takeovers' }), { keep: true })
   assert.ok(world.lines.some((line) => line.includes('a standby took over')))
+})
+
+t('[LAW-9] full sites serve three users in order, and tasks leave a site in maintenance', () => {
+  const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
+    run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
+      ...(process?.loop.tables.get('counters')?.keys() ?? []),
+    ]),
+  )
+  assert.ok(counters.some((name) => name.startsWith('recalls_')))
+})
+
+t('[LAW-8] outages that outlast the lease destroy no task that nothing has replaced', () => {
+  const { world } = run(profileOf(1, { kind: 'silences' }))
+  const counters = world.machines.map(({ process }) => process!.loop.tables.get('counters'))
+  assert.ok(counters.some((one) => one?.has('tasks_adopted')))
 })
 
 t('whatever disks are put back, no number is used twice and every pair comes together', () => {

@@ -11,6 +11,7 @@ import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { encodeJoinRequest } from '../../protocol/rules/ledger/membership.ts'
 import { simulatedPieces } from './actors/pieces.ts'
 import { checkAllowances } from './allowances.ts'
+import { checkAdoptionSent } from './checks/adoption.ts'
 import { checkBookings } from './checks/bookings.ts'
 import { checkIndex } from './checks/check-index.ts'
 import { checkLeases } from './checks/lives.ts'
@@ -20,7 +21,13 @@ import { createNetwork } from './network.ts'
 import { noFaults, type Profile } from './profile.ts'
 import { random, spread, type Random } from './random.ts'
 import { found, genesisOf, join } from './site/identity.ts'
-import { failOver, openMachine, type Machine, type Surroundings } from './site/machine.ts'
+import {
+  failOver,
+  longOutage,
+  openMachine,
+  type Machine,
+  type Surroundings,
+} from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import { virtualTime } from './virtual-time.ts'
 import type { SubmittedJob, World } from './world-state.ts'
@@ -85,6 +92,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     sent(machine, to, message) {
       messages++
       if (!machine.lie) checkSent(machine, message)
+      checkAdoptionSent(machine, to, message)
       const { site: from } = machine.identity
       world.overheard.push({ from, to, encoded: encodeMessage(message), atMs: time.now() })
       if (world.overheard.length > overheardKept) world.overheard.shift()
@@ -101,8 +109,9 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
       checkIndex(machine)
       checkLeases(machine)
     },
-    crashed(machine) {
+    crashed(machine, why) {
       crashes++
+      if (why === longOutage) return
       if (!world.healed && takeovers.chance(faults.takeovers)) failOver(machine)
       if (!world.healed && downs.chance(faults.changes)) change(machine, downs)
       time.after(world.downMs(), () => startMachine(machine))
@@ -277,6 +286,7 @@ function admit(
       times: 100,
       ask: (name) => ({
         kind: 'inviteRequested',
+        issuer: undefined,
         request: name,
         secretHash: sha256Hex(secret),
         expiresEpochMs,

@@ -74,6 +74,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
       }),
     },
     simulatorKind('sources', 'jobs whose remote inputs fail'),
+    simulatorKind('platforms', 'jobs that need modules, with faults'),
     simulatorKind('rentals', 'rentals at 2 to 8 sites, with faults'),
     simulatorKind('calm-rentals', 'rentals without faults, which must start on time'),
     simulatorKind('interruptible', 'interruptible jobs that are preempted, with faults'),
@@ -89,6 +90,8 @@ export function allCampaigns(root: string): readonly Campaign[] {
       }),
     },
     simulatorKind('takeovers', 'standbys that take over from crashed leaders, with faults'),
+    simulatorKind('queues', 'users with different priorities at full sites, with faults'),
+    simulatorKind('silences', 'outages and partitions that outlast the lease, with faults'),
     ofTests(
       'failover',
       1,

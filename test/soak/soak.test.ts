@@ -83,7 +83,7 @@ t('every campaign runs a file that is there, and tests that are called so', () =
 const wrong: readonly (readonly [args: readonly string[], told: RegExp])[] = [
   [
     ['--only', 'everything'],
-    /^no campaign is called 'everything'; there are: sim, sources, rentals, calm-rentals, interruptible, fuzz, /,
+    /^no campaign is called 'everything'; there are: sim, sources, platforms, rentals, calm-rentals, interruptible, fuzz, /,
   ],
   [['--minutes', 'ten'], /^--minutes takes a number from 0 to 10080, not 'ten'/],
   [['--seed', '-1'], /--seed/],

@@ -115,7 +115,7 @@ export async function checkImageTask(
 
   const entry = assert.accepted(await driver.enter!(task.tag, 7, never))
   const command = ['sh', '-c', 'pwd; greet; cat input /tmp/file; echo $OWN']
-  const [program, ...args] = [...entry.prefix, ...(entry.imagePrefix ?? []), ...command]
+  const [program, ...args] = [...entry.prefix, ...(entry.innerPrefix ?? []), ...command]
   const inside = spawnSync(program!, args, { env: entry.environment, cwd: entry.cwd })
   const expected = `${directory}\nhello\ndata\ntemporary\nimage\n`
   assert.equal(String(inside.stdout), expected, String(inside.stderr))

@@ -86,7 +86,11 @@ async function runInvoice(context: Context): Promise<number> {
     throw usageFailure(`${them} cannot invoice itself; specify another site`)
   }
   const account = args.flag('allocations') ? ('allocations' as const) : undefined
-  const writer = openInvoice({ us: ledger.site, them, period, ...(account && { account }) })
+  const withRuns = format === 'ur' || format === 'apel'
+  const writer = openInvoice(
+    { us: ledger.site, them, period, ...(account && { account }) },
+    { withRuns },
+  )
   let hasAllocationWork = false
   const { history, members } = await walkLedger(context, ledger, (event, known) => {
     const charged = chargedToAuthority(event, known)
@@ -102,7 +106,7 @@ async function runInvoice(context: Context): Promise<number> {
       `this period has more than ${written.refusal.max} items; specify a shorter period`,
     )
   }
-  const isInvoice = args.value('period') !== undefined && format !== 'ur' && format !== 'apel'
+  const isInvoice = args.value('period') !== undefined && !withRuns
   const head = isInvoice
     ? invoiceHead(written.value, await invoiceTerms(context, sources), terminal.nowEpochMs())
     : undefined

@@ -1,10 +1,14 @@
-// `gridnode token`: creates, lists and revokes API tokens. The token's key is generated here, and
+// `gridnode token`: creates, lists, renews and revokes API tokens. The token's key is generated here, and
 // the site receives only its public half.
 
 import { curlPin } from '../../../node/http/api/gateway.ts'
+import type { TokenRow } from '../../../node/http/api/tokens.ts'
 import { keyPairFromSeed, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { parseCredits, parseDurationSeconds } from '../../../protocol/base/units.ts'
+import {
+  parseCredits,
+  parseDurationSeconds,
+  type Microcredits,
+} from '../../../protocol/base/units.ts'
 import {
   encodeLoginKey,
   encodeToken,
@@ -12,10 +16,10 @@ import {
   tokenNamePattern,
   tokenScopes,
   tokenSecondsMax,
-  type TokenScope,
+  type SiteAddress,
 } from '../../../protocol/rules/jobs/users/token.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import { signVouch } from '../../../protocol/rules/jobs/users/vouch.ts'
+import { signVouch, vouchOutlastsMs } from '../../../protocol/rules/jobs/users/vouch.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, credits, day, jsonText, plural, table } from '../../base/output.ts'
@@ -23,21 +27,32 @@ import { freshSeed, openUser } from '../../base/user-key.ts'
 import { requestKeys } from '../../jobs/key-requests.ts'
 
 export const token: Command = {
-  usage: ['[list] [options]', 'add NAME [options]', 'remove NAME [options]'],
+  usage: [
+    '[list] [options]',
+    'add NAME [options]',
+    'renew NAME [options]',
+    'alter NAME [options]',
+    'remove NAME [options]',
+  ],
   about:
     'Manages tokens, with which programs such as portals use this site on your behalf. ' +
     "'add' prints the token once; the site does not store it. Pass it in GRIDNODE_TOKEN, or in " +
     "the HTTP header 'Authorization: Bearer TOKEN'. Its jobs are yours: they are charged to your " +
-    "allowance and run under your mapped account. 'remove' revokes a token immediately, and its " +
-    'jobs continue.',
+    "allowance and run under your mapped account. 'renew' prints a new secret and revokes the " +
+    "old one; the token keeps its scope, jobs and spending, even if it has ended. 'alter' changes " +
+    "the budget and keeps the secret. 'remove' revokes a token immediately, and its jobs continue.",
   options: {
     may: { kind: 'value', value: 'SCOPE', help: 'add: read (default), submit or all' },
     budget: {
       kind: 'value',
       value: 'CREDITS',
-      help: 'add: total that its jobs may cost (default: 100)',
+      help: 'total that its jobs may cost, including past jobs (add: default 100)',
     },
-    for: { kind: 'value', value: 'TIME', help: 'add: lifetime (default: 30d, at most 366d)' },
+    for: {
+      kind: 'value',
+      value: 'TIME',
+      help: 'lifetime from now, at most 366d (add: default 30d; renew: as before)',
+    },
     user: { kind: 'value', value: 'NAME', help: 'act for another user (requires admin.sock)' },
   },
   notes:
@@ -47,6 +62,8 @@ export const token: Command = {
   examples: [
     ['gridnode token add portal --may submit --budget 50 >token', 'create a token'],
     ['gridnode token', 'list your tokens'],
+    ['gridnode token renew portal >token', 'replace its secret, and restart its lifetime'],
+    ['gridnode token alter portal --budget 80', 'raise its budget'],
     ['gridnode token remove portal', 'revoke a token'],
   ],
   run: runToken,
@@ -54,53 +71,140 @@ export const token: Command = {
 
 type Owner = { readonly owner?: string }
 
+/** A token's new key. Its methods sign vouch notes, given the token's expiry time [LOGIN-4]. */
+interface Secret {
+  readonly login_key: string
+  /** Lets the user enter the token's tasks. */
+  readonly vouchFromToken: (untilEpochMs: number) => string
+  /** Lets the token enter the user's tasks, which only the scope `all` may do. */
+  readonly vouchForToken: (untilEpochMs: number) => string
+}
+
+const defaultLimits = { budget: parseCredits('100')!, seconds: 30 * 86_400 }
+
+/** The options of each subcommand that takes a name, besides `--user`. */
+const subcommands = new Map([
+  ['add', { run: add, options: ['may', 'budget', 'for'] }],
+  ['renew', { run: renew, options: ['budget', 'for'] }],
+  ['alter', { run: alter, options: ['budget'] }],
+  ['remove', { run: remove, options: [] }],
+])
+
 async function runToken(context: Context): Promise<number> {
   const { args } = context
   const [action = 'list', name, ...more] = args.words
-  const takesName = action === 'add' || action === 'remove'
-  if (more.length > 0 || (takesName ? name === undefined : action !== 'list' || name)) {
-    throw usageFailure('expected: gridnode token [list], token add NAME, or token remove NAME')
+  const subcommand = subcommands.get(action)
+  if (more.length > 0 || (subcommand ? name === undefined : action !== 'list' || name)) {
+    throw usageFailure('expected: gridnode token [list], or token add, renew, alter or remove NAME')
   }
-  const misplaced = ['may', 'budget', 'for'].find((option) => args.value(option) !== undefined)
-  if (misplaced && action !== 'add') {
-    throw usageFailure(`--${misplaced} applies only to 'gridnode token add'`)
+  for (const option of ['may', 'budget', 'for']) {
+    if (args.value(option) === undefined || subcommand?.options.includes(option)) continue
+    const names = [...subcommands].filter(([, { options }]) => options.includes(option))
+    throw usageFailure(
+      `--${option} applies only to ${names.map(([one]) => `'token ${one}'`).join(', ')}`,
+    )
   }
   const user = args.value('user')
   if (user !== undefined && !userPattern.test(user)) {
     throw usageFailure(`--user: expected a user name, got '${user}'`)
   }
   const owner = user === undefined ? {} : { owner: user }
-  if (name === undefined) await list(context, owner)
+  if (!subcommand || name === undefined) await list(context, owner)
   else if (!tokenNamePattern.test(name)) {
     // The argument may be the token itself, which must not be printed.
     throw usageFailure("expected a token name of at most 64 letters, digits, '.', '_' and '-'")
-  } else await (action === 'add' ? add : remove)(context, name, owner)
+  } else await subcommand.run(context, name, owner)
   return exitCodes.done
 }
 
-function limitsOf({ args }: Context) {
-  const [may = 'read', amount = '100', time = '30d'] = ['may', 'budget', 'for'].map((option) =>
-    args.value(option),
-  )
-  const scope = tokenScopes.find((one) => one === may)
-  if (!scope) throw usageFailure(`--may: expected read, submit or all, got '${may}'`)
+function budgetOf({ args }: Context): { readonly budget?: Microcredits } {
+  const amount = args.value('budget')
+  if (amount === undefined) return {}
   const budget = parseCredits(amount)
-  if (budget === undefined) {
-    throw usageFailure(`--budget: expected an amount of credits such as 50, got '${amount}'`)
-  }
-  if (scope === 'read' && args.value('budget') !== undefined) {
-    throw usageFailure('--budget requires --may submit or --may all; by default a token only reads')
-  }
+  if (budget !== undefined) return { budget }
+  throw usageFailure(`--budget: expected an amount of credits such as 50, got '${amount}'`)
+}
+
+function lifetimeOf({ args }: Context): { readonly seconds?: number } {
+  const time = args.value('for')
+  if (time === undefined) return {}
   const seconds = parseDurationSeconds(time) ?? 0
-  if (seconds < 1 || seconds > tokenSecondsMax) {
-    throw usageFailure(`--for: expected a time such as 12h or 30d, at most 366d, got '${time}'`)
-  }
-  return { scope, budget, seconds }
+  if (seconds >= 1 && seconds <= tokenSecondsMax) return { seconds }
+  throw usageFailure(`--for: expected a time such as 12h or 30d, at most 366d, got '${time}'`)
 }
 
 async function add(context: Context, name: string, owner: Owner): Promise<void> {
+  const may = context.args.value('may') ?? 'read'
+  const scope = tokenScopes.find((one) => one === may)
+  if (!scope) throw usageFailure(`--may: expected read, submit or all, got '${may}'`)
+  const limits = { ...defaultLimits, ...budgetOf(context), ...lifetimeOf(context) }
+  if (scope === 'read' && context.args.value('budget') !== undefined) {
+    throw usageFailure('--budget requires --may submit or --may all; by default a token only reads')
+  }
+  await createSecret(context, 'added', ({ login_key, vouchFromToken, vouchForToken }) => {
+    const untilEpochMs = context.terminal.nowEpochMs() + limits.seconds * 1_000
+    const notes =
+      owner.owner !== undefined || scope === 'read'
+        ? []
+        : [vouchFromToken(untilEpochMs), ...(scope === 'all' ? [vouchForToken(untilEpochMs)] : [])]
+    return requestKeys(context, {
+      kind: 'add_token',
+      login_key,
+      name,
+      notes,
+      scope,
+      ...limits,
+      ...owner,
+    })
+  })
+}
+
+/** Only the site knows the scope and the default lifetime, so the second note follows its response. */
+async function renew(context: Context, name: string, owner: Owner): Promise<void> {
+  const limits = { ...budgetOf(context), ...lifetimeOf(context) }
+  const isOwn = owner.owner === undefined
+  const untilEpochMs = context.terminal.nowEpochMs() + (limits.seconds ?? tokenSecondsMax) * 1_000
+  const { row, secret } = await createSecret(
+    context,
+    'renewed',
+    ({ login_key, vouchFromToken }) => {
+      const notes = isOwn ? [vouchFromToken(untilEpochMs)] : []
+      return requestKeys(context, {
+        kind: 'renew_token',
+        login_key,
+        name,
+        notes,
+        ...limits,
+        ...owner,
+      })
+    },
+  )
+  if (!isOwn || row.scope !== 'all') return
+  const note = secret.vouchForToken(Math.min(untilEpochMs, row.untilEpochMs))
+  await requestKeys(context, { kind: 'vouch', notes: [note] })
+}
+
+async function alter(context: Context, name: string, owner: Owner): Promise<void> {
+  const { budget } = budgetOf(context)
+  if (budget === undefined)
+    throw usageFailure('expected: gridnode token alter NAME --budget CREDITS')
+  const row = await requestKeys(context, { kind: 'alter_token', name, budget, ...owner })
+  await context.terminal.out.write(
+    context.json ? jsonText(row) : `altered token ${name}: ${budgetText(row)}\n`,
+  )
+}
+
+function budgetText({ budget, left }: TokenRow): string {
+  return `budget ${credits(budget)} cr${left === budget ? '' : ` (${credits(left)} cr left)`}`
+}
+
+/** Generates a key, has `register` send it to the site, and prints the token. */
+async function createSecret(
+  context: Context,
+  verb: 'added' | 'renewed',
+  register: (secret: Secret) => Promise<TokenRow>,
+): Promise<{ readonly row: TokenRow; readonly secret: Secret }> {
   const { terminal, json } = context
-  const limits = limitsOf(context)
   const { acceptsRemote, site, key, ...advertised } = await requestKeys(context, {
     kind: 'address',
   })
@@ -111,31 +215,26 @@ async function add(context: Context, name: string, owner: Owner): Promise<void> 
   )
   const addresses = [...new Set([...known, ...advertised.addresses])].slice(0, tokenAddressesMax)
   const seed = freshSeed()
-  const pair = keyPairFromSeed(seed)
-  const row = await requestKeys(context, {
-    kind: 'add_token',
-    login_key: encodeLoginKey(pair, { machine: '', siteKey: key }),
-    name,
-    notes: owner.owner === undefined ? vouchNotes(context, pair, site, limits) : [],
-    ...limits,
-    ...owner,
-  })
+  const secret = secretOf(context, keyPairFromSeed(seed), { site, key })
+  const row = await register(secret)
   const word = encodeToken({ site, key, addresses, user: row.user, seed })
   await terminal.out.write(json ? jsonText({ ...row, token: word }) : `${word}\n`)
-  const budget = row.scope === 'read' ? '' : `, budget ${credits(row.budget)} cr`
+  const budget = row.scope === 'read' ? '' : `, ${budgetText(row)}`
   const until = clockText(row.untilEpochMs, terminal.nowEpochMs())
   if (!json) {
     await terminal.err.write(
-      `added token ${name} for ${row.user} at ${site}: scope ${row.scope}${budget}, expires ` +
+      `${verb} token ${row.name} for ${row.user} at ${site}: scope ${row.scope}${budget}, expires ` +
         `${until}\nThe token is shown only once. Keep it secret.\n` +
         (acceptsRemote ? curlExample(addresses, key) : ''),
     )
   }
-  if (acceptsRemote ? addresses.length > 0 : known.length > 0) return
-  await terminal.err.write(
-    `warning: the token cannot be used yet, because ${site} ` +
-      (acceptsRemote ? 'has no address; set console.url\n' : 'has not set api.remote\n'),
-  )
+  if ((acceptsRemote ? addresses : known).length === 0) {
+    await terminal.err.write(
+      `warning: the token cannot be used yet, because ${site} ` +
+        (acceptsRemote ? 'has no address; set console.url\n' : 'has not set api.remote\n'),
+    )
+  }
+  return { row, secret }
 }
 
 function curlExample(addresses: readonly string[], key: string): string {
@@ -146,21 +245,22 @@ function curlExample(addresses: readonly string[], key: string): string {
   return `To test it: curl -H "Authorization: Bearer $TOKEN" ${target}/v1/jobs\n`
 }
 
-/** [LOGIN-4] The user can enter the token's tasks. Only the scope `all` can enter the user's. */
-function vouchNotes(
+function secretOf(
   { terminal }: Context,
   pair: KeyPair,
-  home: SiteName,
-  { scope, seconds }: { readonly scope: TokenScope; readonly seconds: number },
-): readonly string[] {
-  if (scope === 'read') return []
+  { site: home, key: siteKey }: Pick<SiteAddress, 'site' | 'key'>,
+): Secret {
   const { name: user, signer } = openUser(terminal)
   const [own, added] = [toHex(signer.key.publicKey), toHex(pair.publicKey)]
-  const note = { user, home, until_ms: terminal.nowEpochMs() + seconds * 1_000 }
-  return [
-    signVouch({ ...note, from: added, to: own }, { ...signer, key: pair }),
-    ...(scope === 'all' ? [signVouch({ ...note, from: own, to: added }, signer)] : []),
-  ]
+  return {
+    login_key: encodeLoginKey(pair, { machine: '', siteKey }),
+    vouchFromToken: (untilEpochMs) =>
+      signVouch(
+        { user, home, from: added, to: own, until_ms: untilEpochMs + vouchOutlastsMs },
+        { ...signer, key: pair },
+      ),
+    vouchForToken: (until_ms) => signVouch({ user, home, from: own, to: added, until_ms }, signer),
+  }
 }
 
 async function remove(context: Context, name: string, owner: Owner): Promise<void> {

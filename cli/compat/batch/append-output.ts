@@ -7,33 +7,31 @@
 // Invariants: a process completes any job's stored intent before it appends to the same file. A
 // receipt is retained until the job's record lists its task as copied back.
 
-import type { Stats } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync, mkdirSync, type Stats } from 'node:fs'
 import {
   access,
   constants,
-  mkdir,
   open,
   readdir,
   readFile,
   realpath,
-  rename,
   rm,
   stat,
-  writeFile,
   type FileHandle,
 } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { failure } from '../../base/failure.ts'
-import type { Write } from './atomic-write.ts'
-import { isMissingFile } from './file-hashes.ts'
+import { isMissingFile } from '../../submit/share/file-hashes.ts'
+import { partPrefix } from '../../submit/share/select-files.ts'
 import type { JobRecord, Records } from './records.ts'
-import { partPrefix } from './share.ts'
+
+export type Write = (handle: FileHandle) => Promise<void>
 
 export interface Append {
   readonly record: JobRecord
   readonly task: number
-  /** Identifies the stream and the run of the task. */
+  /** Identifies the stream or file. */
   readonly key: string
   readonly target: string
 }
@@ -43,14 +41,28 @@ interface Intent {
   /** The size of the target before the append. */
   readonly offset: number
   readonly receipt: string
+  /** The content of the receipt. Absent in an intent of an earlier version. */
+  readonly text?: string
 }
 
 const blockBytes = 1 << 20
 
-export async function appendOutput(records: Records, append: Append, write: Write): Promise<void> {
-  const { record, task, key } = append
-  const receipts = join(records.appendDirectory, record.job)
-  const receipt = join(receipts, `${task}-${sha256Hex(key)}`)
+/** Appends once for each key. */
+export function appendOutput(records: Records, append: Append, write: Write): Promise<void> {
+  return appendPiece(records, append, (receipt) =>
+    receipt === undefined ? (handle) => write(handle).then(() => '') : undefined,
+  )
+}
+
+/**
+ * Appends one of several pieces. `next` receives the receipt of the previous piece. It returns
+ * undefined if there is nothing to append, or a function that writes the piece and returns its receipt.
+ */
+export async function appendPiece(
+  records: Records,
+  append: Append,
+  next: (receipt: string | undefined) => ((handle: FileHandle) => Promise<string>) | undefined,
+): Promise<void> {
   const target = await realpath(append.target).catch(async () =>
     join(await realpath(dirname(append.target)), basename(append.target)),
   )
@@ -60,25 +72,51 @@ export async function appendOutput(records: Records, append: Append, write: Writ
   try {
     const name = sha256Hex(`${records.appendDirectory} ${target}`).slice(0, 32)
     const intentFile = join(records.appendDirectory, `${name}.json`)
-    await mkdir(receipts, { recursive: true })
-    await removeReceipts(receipts, record.brought)
     await complete(intentFile, target)
-    if (await statOf(receipt)) return
+    const write = next(readReceipt(records, append))
+    if (!write) return
     const spool = join((await spoolDirectory(target)) ?? records.appendDirectory, partPrefix + name)
-    await download(spool, write)
-    const intent: Intent = { spool, offset: (await statOf(target))?.size ?? 0, receipt }
-    await writeFile(`${intentFile}.part`, JSON.stringify(intent))
-    await rename(`${intentFile}.part`, intentFile)
+    const text = await download(spool, write)
+    const offset = (await statOf(target))?.size ?? 0
+    const intent: Intent = { spool, offset, receipt: receiptPath(records, append), text }
+    replace(intentFile, JSON.stringify(intent))
     await complete(intentFile, target)
   } finally {
     release()
   }
 }
 
-async function removeReceipts(directory: string, tasks: readonly number[]): Promise<void> {
-  for (const name of await readdir(directory)) {
-    if (tasks.includes(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
+/** An interrupted append may not have stored its receipt yet. */
+export function readReceipt(records: Records, append: Append): string | undefined {
+  try {
+    return readFileSync(receiptPath(records, append), 'utf8')
+  } catch (error) {
+    if (isMissingFile(error)) return undefined
+    throw error
   }
+}
+
+export function writeReceipt(records: Records, append: Append, text: string): void {
+  replace(receiptPath(records, append), text)
+}
+
+/** Removes the receipts of the tasks that have been copied back. */
+export async function removeReceipts(records: Records, { job, brought }: JobRecord): Promise<void> {
+  const directory = join(records.appendDirectory, job)
+  const tasks = new Set(brought)
+  for (const name of (await statOf(directory)) ? await readdir(directory) : []) {
+    if (tasks.has(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
+  }
+}
+
+function receiptPath(records: Records, { record, task, key }: Append): string {
+  return join(records.appendDirectory, record.job, `${task}-${sha256Hex(key)}`)
+}
+
+function replace(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(`${path}.part`, text)
+  renameSync(`${path}.part`, path)
 }
 
 /** Prefers the target's directory, because large output may exceed the home directory's quota. */
@@ -90,11 +128,14 @@ async function spoolDirectory(target: string): Promise<string | undefined> {
   )
 }
 
-async function download(spool: string, write: Write): Promise<void> {
+async function download(
+  spool: string,
+  write: (handle: FileHandle) => Promise<string>,
+): Promise<string> {
   await rm(spool, { force: true })
   await using handle = await open(spool, 'wx', 0o600)
   try {
-    await write(handle)
+    return await write(handle)
   } catch (error) {
     await rm(spool, { force: true })
     throw error
@@ -104,7 +145,12 @@ async function download(spool: string, write: Write): Promise<void> {
 /** Executes the stored intent, if any. It is safe to retry after an interruption at any point. */
 async function complete(intentFile: string, target: string): Promise<void> {
   if (!(await statOf(intentFile))) return
-  const { spool, offset, receipt } = JSON.parse(await readFile(intentFile, 'utf8')) as Intent
+  const {
+    spool,
+    offset,
+    receipt,
+    text = '',
+  } = JSON.parse(await readFile(intentFile, 'utf8')) as Intent
   // If the spool is missing, the job that owns the intent downloads the output again.
   if (await statOf(spool)) {
     await using source = await open(spool)
@@ -113,8 +159,7 @@ async function complete(intentFile: string, target: string): Promise<void> {
     for await (const block of source.createReadStream({ start, autoClose: false })) {
       await file.writeFile(block as Buffer)
     }
-    await mkdir(dirname(receipt), { recursive: true })
-    await writeFile(receipt, '')
+    replace(receipt, text)
   }
   await rm(intentFile)
   await rm(spool, { force: true })

@@ -1,6 +1,6 @@
 // Copies results back in a background process that runs as the user. The first submission starts
 // it, and it exits after the last job. Every command that queries jobs also copies results back, so
-// the helper only reduces the delay.
+// the helper only reduces the delay. It also writes the output of running tasks.
 //
 // Invariant: there is one helper per user and daemon, and it misses no job. A submission stores its
 // record before it checks for the helper, and the helper checks for records again after it releases
@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
 import { openRecords, type Records } from './records.ts'
 import { rescanDue } from './rescan.ts'
 import { copyBackOpen } from './rows.ts'
@@ -21,8 +22,6 @@ const firstMs = 1_000
 const lastMs = 5_000
 /** Interval between checks for job directories that are due for a rescan. */
 const rescanPollMs = 200
-/** Maximum time to wait for a daemon that is restarting. */
-const unreachableMsMax = 60_000
 
 /** Returns false if $GRIDNODE_BATCH_HELPER=off. In that case only commands copy results back. */
 export function helperMayRun({ env }: Pick<Terminal, 'env'>): boolean {
@@ -59,36 +58,42 @@ export function startHelper(context: Context): void {
   child.unref()
 }
 
-/** Runs the helper until all jobs submitted to this daemon have been copied back. */ export async function runCopyBackHelper(
-  context: Context,
-): Promise<number> {
+/** Runs the helper until all jobs submitted to this daemon have been copied back. */
+export async function runCopyBackHelper(context: Context): Promise<number> {
   const { terminal, directory } = context
   const records = openRecords(terminal)
   const isOpen = (): boolean => records.open().some(({ node }) => node === directory)
-  let reachedEpochMs = terminal.nowEpochMs()
   while (isOpen()) {
     const release = await records.helperLock(directory)
     if (!release) return exitCodes.done
     const stop = new AbortController()
+    context.client().awaitJob(stop.signal)
     const late = listLateFiles(context, records, stop.signal)
+    const follower = openFollower(context, records)
+    const following = followOutput(context, follower, stop.signal)
     try {
       for (let pauseMs = firstMs; isOpen(); pauseMs = Math.min(lastMs, pauseMs * 1.2)) {
-        try {
-          if (await copyBackOpen(context, records)) pauseMs = firstMs
-          reachedEpochMs = terminal.nowEpochMs()
-        } catch (error) {
-          if (!(error instanceof CommandFailure)) throw error
-          if (terminal.nowEpochMs() - reachedEpochMs > unreachableMsMax) return error.exitCode
-        }
+        if (await copyBackOpen(context, records, (rows) => follower.track(rows))) pauseMs = firstMs
         await terminal.sleep(pauseMs)
       }
     } finally {
       stop.abort()
-      await late
+      await Promise.all([late, following])
       release()
     }
   }
   return exitCodes.done
+}
+
+async function followOutput(
+  { terminal }: Context,
+  follower: Follower,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    await follower.poll(signal)
+    await terminal.sleep(followRoundMs)
+  }
 }
 
 /** Rescans job directories concurrently with the copy-back, which may be slow. */

@@ -11,15 +11,17 @@ import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { uploadedText, uploadWarnings } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
+import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
+import { openPathRules, type PathRules } from '../../submit/share/path-rules.ts'
 import { mergeResults, type Merge } from './merge-results.ts'
 import { endRecordName, type JobRecord, type Records } from './records.ts'
-import { shareAt, type Share } from './share.ts'
 import { streamFiles } from './stream-files.ts'
-import { writeStreams } from './write-streams.ts'
+import { outputFilesOf, writeStreams } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
 const notesMax = 20
@@ -44,15 +46,19 @@ export async function copyBack(
     const release = await records.lock(root)
     if (!release) continue
     try {
-      const ordered = found.toSorted(
-        (a, b) => (a.row.endedEpochMs ?? 0) - (b.row.endedEpochMs ?? 0),
-      )
+      const ordered = found.toSorted((a, b) => inEndedOrder(a.row, b.row))
       // Another process may have copied some of these while this one waited for the lock.
       for (const { row } of ordered) await copyJobBack(context, records, row)
     } finally {
       release()
     }
   }
+}
+
+/** Active jobs come last: their finished tasks may have changed the results of a finished parent. */
+function inEndedOrder(a: BatchRow, b: BatchRow): number {
+  const endOf = (row: BatchRow): number => row.endedEpochMs ?? Number.MAX_SAFE_INTEGER
+  return endOf(a) - endOf(b) || a.submittedEpochMs - b.submittedEpochMs
 }
 
 /** Returns whether a task's files have been copied back, so that it may be shown as finished. */
@@ -72,7 +78,7 @@ function hasNewResults(record: JobRecord, row: BatchRow): boolean {
 async function copyJobBack(context: Context, records: Records, row: BatchRow): Promise<void> {
   let record = records.get(row.job)
   if (!record || record.whole) return
-  const share = shareAt(record.root, context.terminal)
+  const rules = openPathRules(record.top ?? record.root, context.terminal)
   const sent = records.listing(row.job)
   const ended = row.taskRows
     .filter(({ state }) => finalStates.includes(state))
@@ -81,7 +87,7 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
   try {
     for (const { task } of ended) {
       if (record.brought.includes(task)) continue
-      const one = { share, record, sent, row, task, crowded }
+      const one = { rules, record, sent, row, task, crowded }
       await storeNotes(records, one, await copyTaskBack(context, one))
       record = { ...record, brought: [...record.brought, task] }
       records.put(record)
@@ -96,7 +102,8 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
 }
 
 interface Task {
-  readonly share: Share
+  readonly rules: PathRules
+
   readonly record: JobRecord
   /** The directory listing that was sent to the task. */
   readonly sent: TreeListing
@@ -109,7 +116,7 @@ interface Task {
 type Messages = Pick<Merge, 'notes' | 'conflicts'>
 
 async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
-  const { share, row, task, crowded } = one
+  const { rules, record, row, task, crowded } = one
   const client = context.client()
   let tree: ResultTree
   try {
@@ -117,38 +124,56 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   } catch (error) {
     // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
-    return { notes: [], conflicts: [] }
+    const notes = row.isPurged ? ['its results were purged before they were copied back'] : []
+    return { notes, conflicts: [] }
   }
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
   await writeStreams(context, one, tree)
+  const files = tree.files.filter(
+    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
+  )
+  const results = returnedResults(record, { ...tree, files })
   const given = tree.given ?? one.sent
-  const sent = one.record.hasPartialResults ? returnedPart(given, tree) : given
+  // A sent file that is missing from partial results has not been deleted.
+  const sent = record.hasPartialResults ? returnedPart(given, results) : given
   const { unreturned, uploads } = tree
+  const hasFailed = row.taskRows.some((other) => other.task === task && other.state === 'failed')
   const notes = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
+    ...(hasFailed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
   ]
-  if (sent.links?.length && !tree.links) {
+  if (sent.links?.length && !tree.links && !record.directories?.length) {
     notes.push(
       'the host runs an earlier version of gridnode, which does not preserve symbolic links or ' +
         'file times',
     )
   }
-  const files = tree.files.filter(
-    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
-  )
-  const merge = { context, share, job: row.job, task, sent, crowded, notes, conflicts: [] }
-  await mergeResults(merge, { ...tree, files })
+  const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
+  const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
+  const merge = { ...source, record: one.record, sent, outputFiles, crowded, notes, conflicts: [] }
+  await mergeResults(merge, results)
+
   return merge
+}
+
+function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {
+  if (!returnsOnlyRoots) return tree
+  return {
+    files: tree.files.filter(({ path }) => isRootPath(path)),
+    directories: tree.directories.filter(isRootPath),
+    links: tree.links?.filter(({ path }) => isRootPath(path)) ?? [],
+  }
 }
 
 function returnedPart(sent: TreeListing, tree: ResultTree): TreeListing {
   const paths = new Set([...tree.files, ...(tree.links ?? [])].map(({ path }) => path))
   const directories = new Set(tree.directories)
   return {
+    ...sent,
     files: sent.files.filter(([path]) => paths.has(path)),
     directories: sent.directories.filter((path) => directories.has(path)),
     links: sent.links?.filter(({ path }) => paths.has(path)) ?? [],

@@ -102,6 +102,10 @@ export function defaultOptions(env: Readonly<Record<string, string | undefined>>
   for (let at = 0; at < words.length; at++) {
     const match = /^--([a-z-]+)(?:=(.*))?$/.exec(words[at]!)
     const name = match?.[1] ?? ''
+    if (words[at] === '--no-share') {
+      found.push({ noShare: true })
+      continue
+    }
     if (!isJobOptionName(name) || ['in', 'out', 'each', 'out-to'].includes(name)) {
       throw usageFailure(
         `GRIDNODE_BATCH_OPTIONS: expected an option of gridnode submit such as ` +

@@ -16,6 +16,7 @@ import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
 import { readId, type NamedJob } from './job-ids.ts'
+import { rescanHeld } from './rescan.ts'
 
 export async function sendJobRequest(
   context: Context,
@@ -24,6 +25,7 @@ export async function sendJobRequest(
   constraint: RequestParams = {},
 ): Promise<void> {
   const { job, tasks } = named
+  if (verb === 'release') await rescanHeld(context, job)
   await requestControl(
     context,
     { job, site: '' },

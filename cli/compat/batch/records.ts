@@ -10,7 +10,6 @@
 import {
   appendFileSync,
   existsSync,
-  linkSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -24,20 +23,20 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../../node/http/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { isStale, lock } from '../../base/lock-file.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import type { Destination, Share } from '../../submit/share/share.ts'
 
 export type Dialect = 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
 
-export interface JobRecord {
+export interface JobRecord extends Destination {
   readonly job: string
   /** The data directory of the daemon to which the job was submitted. */
   readonly node: string
   readonly dialect: Dialect
   readonly name: string
-  /**
-   * Absolute path of the directory that is sent. `directory` is also absolute, and is inside it.
-   */
-  readonly root: string
+  /** The absolute path at which the script starts. It is inside `root`. */
   readonly directory: string
   readonly submittedEpochMs: number
   readonly command: string
@@ -49,6 +48,8 @@ export interface JobRecord {
     /** The files that are appended to instead of replaced. */
     readonly append?: { readonly out: boolean; readonly error: boolean }
   }
+  /** The submitter's umask, for the output files. Absent in a record of an earlier version. */
+  readonly umask?: number
   /** The job's dependencies. Their files are copied back first. */
   readonly after?: readonly string[]
   /**
@@ -56,6 +57,10 @@ export interface JobRecord {
    * results is not deleted.
    */
   readonly hasPartialResults?: true
+  /** The job is from `gridnode submit`, so the results in its own directory wait for `fetch`. */
+  readonly returnsOnlyRoots?: true
+  /** What was not sent. A workflow manager hides these lines, so they go to a failed task's error file. */
+  readonly omissions?: readonly string[]
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */
@@ -66,8 +71,11 @@ export interface JobRecord {
 export interface PendingRescan {
   readonly job: string
   readonly node: string
-  readonly root: string
-  readonly parts?: readonly string[]
+  /** Absent in the records of version 0.3.0 and older, whose jobs start with their original files. */
+  readonly share?: Share
+  /** The archives of the job's layers. */
+  readonly archives?: readonly ManifestFile[]
+
   /** Hash of the input tree that was sent at submission. */
   readonly tree: string
   /** Submission time. */
@@ -85,7 +93,10 @@ export interface Records {
   /** Returns the directory listing that was sent with the job. */
   listing(job: string): TreeListing
   remove(job: string): void
-  scheduleRescan(rescan: PendingRescan): void
+  /** Stores how a job's directory is rescanned, and schedules that for now if `isPending`. */
+  scheduleRescan(rescan: PendingRescan, isPending: boolean): void
+  /** Returns undefined if the job's directory cannot be rescanned. */
+  rescanOf(job: string): PendingRescan | undefined
   pendingRescans(node: string): readonly PendingRescan[]
   awaitsRescan(job: string): boolean
   finishRescan(job: string): void
@@ -107,8 +118,6 @@ export const endRecordName = '.gridnode-drmaa-end'
 
 const recordsMax = 20_000
 const lockWaitMs = 20_000
-const lockPollMs = 40
-const emptyMsMax = 60_000
 /** Limit per job. Further notes appear only in the error files of its tasks. */
 const notesBytesMax = 16 * 1024
 
@@ -121,6 +130,7 @@ export function openRecords(terminal: Terminal): Records {
     'late',
   ].map((name) => join(directory, name)) as [string, string, string, string]
   const notesDirectory = join(directory, 'notes')
+  const scanDirectory = join(directory, 'scans')
   const appendDirectory = join(directory, 'append')
   for (const one of [
     openDirectory,
@@ -128,6 +138,7 @@ export function openRecords(terminal: Terminal): Records {
     sentDirectory,
     rescanDirectory,
     notesDirectory,
+    scanDirectory,
     appendDirectory,
   ]) {
     mkdirSync(one, { recursive: true, mode: 0o700 })
@@ -154,6 +165,7 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(openDirectory, job), { force: true })
     rmSync(join(sentDirectory, job), { force: true })
     rmSync(join(rescanDirectory, job), { force: true })
+    rmSync(join(scanDirectory, job), { force: true })
     rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
   return {
@@ -170,7 +182,11 @@ export function openRecords(terminal: Terminal): Records {
     listing: (job) =>
       JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
     remove,
-    scheduleRescan: (rescan) => write(join(rescanDirectory, rescan.job), JSON.stringify(rescan)),
+    scheduleRescan(rescan, isPending) {
+      write(join(scanDirectory, rescan.job), JSON.stringify(rescan))
+      if (isPending) write(join(rescanDirectory, rescan.job), JSON.stringify(rescan))
+    },
+    rescanOf: (job) => read<PendingRescan>(join(scanDirectory, job)),
     pendingRescans: (node) =>
       readdirSync(rescanDirectory)
         .flatMap((job) => read<PendingRescan>(join(rescanDirectory, job)) ?? [])
@@ -219,53 +235,6 @@ function prune(directory: string): void {
   for (const { name } of aged.slice(0, names.length - recordsMax * 0.9)) {
     rmSync(join(directory, name), { force: true })
   }
-}
-
-async function lock(
-  file: string,
-  terminal: Terminal,
-  waitMs: number,
-): Promise<(() => void) | undefined> {
-  const until = terminal.nowEpochMs() + waitMs
-  for (;;) {
-    try {
-      writeFileSync(file, String(process.pid), { flag: 'wx', mode: 0o600 })
-      return () => rmSync(file, { force: true })
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
-    }
-    if (isStale(file)) {
-      removeStaleLock(file)
-      continue
-    }
-    if (terminal.nowEpochMs() >= until) return undefined
-    await terminal.sleep(lockPollMs)
-  }
-}
-
-/** Returns whether the process that holds the lock has exited. */
-function isStale(file: string): boolean {
-  try {
-    const text = readFileSync(file, 'utf8')
-    // An empty file was either just created, or its creator died before writing the pid.
-    if (text === '') return Date.now() - statSync(file).mtimeMs > emptyMsMax
-    process.kill(Number(text), 0)
-    return false
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'ESRCH'
-  }
-}
-
-/** Removes a stale lock, and restores it if another process has acquired it in the meantime. */
-function removeStaleLock(file: string): void {
-  const aside = `${file}.${process.pid}`
-  try {
-    renameSync(file, aside)
-    if (!isStale(aside)) linkSync(aside, file)
-  } catch {
-    // Another process won the race.
-  }
-  rmSync(aside, { force: true })
 }
 
 function stateDirectory({ env: { XDG_STATE_HOME: states, HOME: home } }: Terminal): string {

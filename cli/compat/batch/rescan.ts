@@ -5,14 +5,17 @@
 // Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
 // files.
 
+import type { BatchRow } from '../../../node/http/api/batch.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { requestControl } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
+import { digestOf } from '../../submit/share/file-hashes.ts'
+import { listShare, selectAgain, type Listing } from '../../submit/share/list-share.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
-import type { PendingRescan, Records } from './records.ts'
-import { digestOf, listShare, shareAt, type Listing, type Share } from './share.ts'
+import { openRecords, type PendingRescan, type Records } from './records.ts'
 
 /** Time that a program has after submission to write the job's files. */
 export const rescanDelayMs = 1_000
@@ -26,10 +29,18 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
   return {
     files: manifest.files.map(
       (file) =>
-        [file.path, digestOf(file.chunks), file.executable, file.modifiedEpochUs ?? 0] as const,
+        [
+          file.path,
+          digestOf(file.chunks),
+          file.executable,
+          file.modifiedEpochUs ?? 0,
+          file.sizeBytes,
+          file.mode ?? 0,
+        ] as const,
     ),
     directories: manifest.directories,
     links: manifest.links ?? [],
+    directoryModes: manifest.directoryModes ?? [],
   }
 }
 
@@ -40,44 +51,75 @@ export async function rescanDue(context: Context, records: Records): Promise<num
     ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + rescanDelayMs,
   )
   // Jobs from the same directory share one scan.
-  const groups = Map.groupBy(due, ({ root, parts }) => JSON.stringify([root, parts]))
+  const groups = Map.groupBy(due, ({ share, archives }) => JSON.stringify([share, archives]))
   for (const group of groups.values()) {
     await rescanDirectory(context, records, group)
   }
   return rescans.length - due.length
 }
 
+/**
+ * Gives a held job the files as they are now, before it is released. The results of all tasks are
+ * compared with one listing, so this is possible only until the first task is placed.
+ */
+export async function rescanHeld(context: Context, job: string): Promise<void> {
+  const records = openRecords(context.terminal)
+  if (records.get(job)?.whole !== false) return
+  const query = { jobs: job, state: 'all' }
+  const [row] = await context.client().get<readonly BatchRow[]>('/v1/batch', query)
+  if (!row?.onHold) return
+  const rescan = row.taskRows.length === 0 && row.waiting === '' && records.rescanOf(job)
+  // An earlier rescan may have replaced the tree, and the owner may have changed the begin time.
+  const again = rescan && { ...rescan, tree: '', epochMs: 0 }
+  if (again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job))))
+    return
+  await context.terminal.err.write(
+    `gridnode: job ${decimalOf(job)} does not see the changes to its directory since it was sent\n`,
+  )
+}
+
+/** Returns whether all jobs have received the current files. */
 async function rescanDirectory(
   context: Context,
   records: Records,
   rescans: readonly PendingRescan[],
-): Promise<void> {
-  const { root, parts } = rescans[0]!
-  const share: Share = { ...shareAt(root, context.terminal), ...(parts && { parts }) }
+  keepsBegin = false,
+): Promise<boolean> {
+  const { share, archives = [] } = rescans[0]!
   const isRecent = (epochMs: number): boolean =>
     context.terminal.nowEpochMs() < epochMs + startDelayMs / 2
   let now: { readonly tree: string; readonly bytes: number; readonly listing: Listing } | undefined
   try {
-    const listing = await listShare(share, context.terminal)
-    const snapshot = packSnapshot(listing.manifest, listing.chunks)
-    if (rescans.some(({ tree }) => tree !== snapshot.treeHash)) {
-      await uploadSnapshot(snapshot, context.client(), noLine)
+    const selection = share && selectAgain(share, context.terminal)
+    if (selection) {
+      const listing = await listShare(share, selection, context.terminal)
+      const { manifest, chunks } = listing
+      const snapshot = packSnapshot(
+        { ...manifest, files: [...manifest.files, ...archives] },
+        chunks,
+      )
+      if (rescans.some(({ tree }) => tree !== snapshot.treeHash)) {
+        await uploadSnapshot(snapshot, context.client(), noLine)
+      }
+      now = { tree: snapshot.treeHash, bytes: snapshot.sizeBytes, listing }
     }
-    now = { tree: snapshot.treeHash, bytes: snapshot.sizeBytes, listing }
   } catch (error) {
     const isChanging = error instanceof CommandFailure && error.code === 'inputs_changed'
     // Files are still being written; retry in the next round.
-    if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return
+    if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return false
   }
   const left = [...rescans]
+  let isCurrent = now !== undefined
   await Promise.all(
     Array.from({ length: concurrentRequests }, async () => {
       for (let rescan = left.shift(); rescan; rescan = left.shift()) await begin(rescan)
     }),
   )
+  return isCurrent
 
   async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {
     const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
+    if (keepsBegin && !hasChanged) return
     try {
       await requestControl(
         context,
@@ -87,7 +129,7 @@ async function rescanDirectory(
           nonce: freshNonce(),
           isOperator: false,
           change: {
-            begin_ms: beginEpochMs,
+            ...(!keepsBegin && { begin_ms: beginEpochMs }),
             ...(hasChanged && { inputs: now!.tree, inputs_bytes: now!.bytes }),
           },
         },
@@ -96,6 +138,7 @@ async function rescanDirectory(
       if (hasChanged && record && !record.whole) records.put(record, listingOf(now!.listing))
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error
+      isCurrent = false
       if (error.code === 'unreachable' && isRecent(epochMs)) return
       // The job was cancelled, or has already started with its original files.
     }

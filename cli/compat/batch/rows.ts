@@ -18,8 +18,11 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import type { Query } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
+import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { copyBack, isCopiedBack } from './copy-back.ts'
 import { readId, type NamedJob } from './job-ids.ts'
 import { openRecords, type JobRecord, type Records } from './records.ts'
@@ -73,6 +76,8 @@ export interface LineQuery {
   readonly ids?: readonly string[]
   readonly state: 'open' | 'all'
   readonly user?: string | undefined
+  /** Without ids, the daemon may omit the jobs that ended before this time. */
+  readonly since?: number | undefined
 }
 
 export interface Found {
@@ -82,6 +87,7 @@ export interface Found {
 }
 
 const idsMax = 1_000
+const rowsMax = 10_000
 /** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
 const purgedAgeMs = 3_600_000
 
@@ -89,33 +95,19 @@ const purgedAgeMs = 3_600_000
 export async function findLines(context: Context, query: LineQuery): Promise<Found> {
   const records = openRecords(context.terminal)
   const named = query.ids?.map((text) => ({ text, named: readId(text) }))
-  const rows: BatchRow[] = []
-  const jobs = named && [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
-  const pieces = jobs ? inBatches(jobs) : [undefined]
-  for (const piece of pieces) {
-    rows.push(
-      ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
-        ...(piece && { jobs: piece.join(',') }),
-        state: jobs ? 'all' : query.state,
-        user: query.user,
-        limit: 10_000,
-      })),
-    )
+  if (!named) {
+    const lines: (readonly Line[])[] = []
+    for await (const page of linePages(context, query)) lines.push(page)
+    return { lines: lines.flat(), unknown: [] }
   }
-  const alone = jobs !== undefined && !rows.some(({ job }) => followsOpen(records, job))
-  await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
-  const lines = rows
-    .flatMap((row) => linesOf(row, records.get(row.job)))
-    // The delay is caused by the rescan and was not requested by the owner.
-    .map((line): Line =>
-      line.state === 'parked' && records.awaitsRescan(line.row.job)
-        ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
-        : line,
-    )
-  // Print after computing the lines, so that a job never shows as finished before its messages.
-  const notes = records.takeNotes(jobs)
-  if (notes !== '') await context.terminal.err.write(notes)
-  if (!named) return { lines, unknown: [] }
+  const rows: (readonly BatchRow[])[] = []
+  const jobs = [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
+  for (const piece of inBatches(jobs)) {
+    const ids = { jobs: piece.join(','), state: 'all', user: query.user, limit: rowsMax }
+    rows.push(await context.client().get<readonly BatchRow[]>('/v1/batch', ids))
+  }
+  const alone = !rows.flat().some(({ job }) => followsOpen(records, job))
+  const lines = await linesAfterCopyBack(context, records, rows.flat(), { jobs, alone })
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
   const unknown = named.filter(
     ({ named: one }) => !one || selectLines(byJob.get(one.job) ?? [], [one]).length === 0,
@@ -131,6 +123,54 @@ export async function findLines(context: Context, query: LineQuery): Promise<Fou
     }),
     unknown: unknown.map(({ text }) => text),
   }
+}
+
+/** Yields the lines of all jobs that match, newest first, some thousand jobs at a time. */
+export async function* linePages(
+  context: Context,
+  { state, user, since }: Omit<LineQuery, 'ids'>,
+): AsyncIterable<readonly Line[]> {
+  const records = openRecords(context.terminal)
+  const page = (more: Query): Promise<readonly BatchRow[]> =>
+    context.client().get('/v1/batch', { state, user, limit: rowsMax, ...more })
+  const bounds = state === 'all' && since ? { since: Math.max(0, Math.floor(since)) } : undefined
+  let rows = await (bounds ? orWithEarlierVersion(page(bounds), () => page({})) : page({}))
+  for (let alone = false; ; alone = true) {
+    yield await linesAfterCopyBack(context, records, rows, { jobs: undefined, alone })
+    // A page lacks the jobs that were purged while it was sent, so a short one may not be the last.
+    if (rows.length < rowsMax / 2) return
+    const isFull = rows.length === rowsMax
+
+    rows = await orWithEarlierVersion(page({ ...bounds, before: cursorAt(rows.at(-1)!) }), () => {
+      if (!isFull) return Promise.resolve([])
+      throw failure(
+        'conflict',
+        `the running daemon cannot list more than ${rowsMax} jobs; upgrade and restart it`,
+      )
+    })
+  }
+}
+
+/** Unless the rows are `alone`, the user's other finished jobs are copied back too. */
+async function linesAfterCopyBack(
+  context: Context,
+  records: Records,
+  rows: readonly BatchRow[],
+  { jobs, alone }: { readonly jobs: readonly string[] | undefined; readonly alone: boolean },
+): Promise<readonly Line[]> {
+  await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
+  const lines = rows
+    .flatMap((row) => linesOf(row, records.get(row.job)))
+    // The delay is caused by the rescan and was not requested by the owner.
+    .map((line): Line =>
+      line.state === 'parked' && records.awaitsRescan(line.row.job)
+        ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
+        : line,
+    )
+  // Print after computing the lines, so that a job never shows as finished before its messages.
+  const notes = records.takeNotes(jobs)
+  if (notes !== '') await context.terminal.err.write(notes)
+  return lines
 }
 
 /** Selects the requested lines, narrowing groups of pending tasks to the requested tasks. */
@@ -161,9 +201,15 @@ function followsOpen(records: Records, job: string): boolean {
 }
 
 /** Copies back the outstanding results of all jobs. Returns true if it made progress. */
-export async function copyBackOpen(context: Context, records: Records): Promise<boolean> {
+export async function copyBackOpen(
+  context: Context,
+  records: Records,
+  onRows: (rows: readonly BatchRow[]) => void,
+): Promise<boolean> {
   const before = JSON.stringify(records.open())
-  await copyBack(context, records, await withOpen(context, records, []))
+  const rows = await withOpen(context, records, [])
+  onRows(rows)
+  await copyBack(context, records, rows)
   return JSON.stringify(records.open()) !== before
 }
 

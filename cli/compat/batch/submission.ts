@@ -2,7 +2,7 @@
 // environment. The copy-back record is stored before the job is submitted.
 
 import { realpathSync } from 'node:fs'
-import { isAbsolute, join, relative } from 'node:path'
+import { isAbsolute, join, relative, resolve } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -14,14 +14,19 @@ import {
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
+import { ownUmask } from '../../base/file-modes.ts'
 import { printable } from '../../base/output.ts'
+import { liveLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
-import { pathWarnings } from '../../submit/path-warnings.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
+import { planJobShare } from '../../submit/share/job-share.ts'
+import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
+import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
+import { destinationOf } from '../../submit/share/share.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { beginEpochMs, resolveDependencies } from '../../submit/start-conditions.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
@@ -32,7 +37,6 @@ import { defaultOptions } from './defaults.ts'
 import { readId } from './job-ids.ts'
 import { openRecords, type Dialect, type JobRecord } from './records.ts'
 import { listingOf, startDelayMs } from './rescan.ts'
-import { openShare, type OmittedPath } from './share.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -65,7 +69,7 @@ export interface Submitted {
 
 /** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
-const leftShown = 10
+
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
@@ -79,7 +83,7 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
     directoryOf: () => realpathSync(batch.directory),
   })
   try {
-    return await submitWithRetries(context, batch, inputs, weaker)
+    return await submitWithRetries(context, batch, inputs)
   } finally {
     inputs.data?.localImage?.close()
   }
@@ -89,11 +93,10 @@ async function submitWithRetries(
   context: Context,
   batch: BatchJob,
   inputs: JobInputs,
-  weaker: JobOptions,
 ): Promise<Submitted> {
   for (let tries = 1; ; tries++) {
     try {
-      return await submitOnce(context, batch, inputs, weaker)
+      return await submitOnce(context, batch, inputs)
     } catch (error) {
       const again =
         error instanceof CommandFailure &&
@@ -109,23 +112,37 @@ async function submitOnce(
   context: Context,
   batch: BatchJob,
   inputs: JobInputs,
-  weaker: JobOptions,
 ): Promise<Submitted> {
   const { terminal } = context
-  const share = await openShare(batch.directory, terminal, batch.script)
   const directory = realpathSync(batch.directory)
   const { data } = inputs
-  const { snapshot, manifest, left, isSent } = await readBatchInputs(context, share, {
+  const planned = await planJobShare(context, {
+    script: batch.script,
+    args: batch.args,
+    directory,
+    options: overrideJobOptions(
+      inputs.options,
+      variableOptions(batch, { directory, env: terminal.env }),
+    ),
+    inheritsEnvironment: batch.wholeEnvironment,
+    sends: 'directory',
+    isMoved: batch.hasNoDirectory ?? false,
+    // A local image is sent once as the image, and not again as part of the directory.
+    ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
+  })
+  const { share } = planned
+  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const { roots, archives, options: shared } = await sendLayers(context, planned, line)
+  const { snapshot, manifest } = await readBatchInputs(context, planned, {
     directory,
     inputs,
+    archives,
   })
   const client = context.client()
   await uploadSnapshot(snapshot, client, noLine)
   const user = openUser(terminal)
-  const checkpoint = batch.options.checkpoint ?? weaker.checkpoint
-  const options = overrideJobOptions(weaker, {
-    ...batch.options,
-    ...(inputs.options.array && { array: inputs.options.array }),
+  const { checkpoint } = shared
+  const options = overrideJobOptions(shared, {
     // With --out-to, the host uploads whatever the patterns match.
     outputs: data?.outTo
       ? inputs.options.outputs!.map((one) => join(relative(share.root, directory), one))
@@ -135,7 +152,6 @@ async function submitOnce(
       checkpoint: checkpoint.map((one) => join(relative(share.root, directory), one)),
     }),
     ...streamOptions(batch.streams, relative(share.root, directory)),
-    ...variableOptions(batch, { directory, env: terminal.env }),
   })
   const records = openRecords(terminal)
   const after = await resolveDependencies(context, plainIds(options.dependencies), {
@@ -151,7 +167,10 @@ async function submitOnce(
   const draft = jobDocument({
     options,
     fallbackName: batch.fallbackName,
-    script: placedScript(batch, { root: share.root, directory }),
+    script: placedScript(
+      { ...batch, script: withShellSetup(batch.script, planned) },
+      { root: share.root, directory },
+    ),
     args: batch.args,
     inputs: snapshot,
     data: snapshot.data,
@@ -161,7 +180,7 @@ async function submitOnce(
     dialect: batch.dialect,
     after,
     beginEpochMs: isLate ? Math.max(begins, now + startDelayMs) : begins || undefined,
-    ...(!batch.hasNoDirectory && { seenAt: share.root }),
+    ...(!batch.hasNoDirectory && { seenAt: share.root, roots }),
   })
   const { document: drawn, notes } = await preflight(context, draft, options)
   const document =
@@ -170,32 +189,38 @@ async function submitOnce(
       : drawn
   const { note, sid } = signJob(document, user.signer)
   const isPartial = data !== undefined && (data.local.length > 0 || data.outTo !== undefined)
+  const omissions = omissionLines(planned)
   const record: JobRecord = {
     job: jobIdOf(sid),
     node: context.directory,
     dialect: batch.dialect,
     name: document.name,
-    root: share.root,
+    ...destinationOf(share),
+    ...(omissions.length > 0 && { omissions }),
     directory,
     submittedEpochMs: terminal.nowEpochMs(),
     command: batch.command,
     streams: batch.streams,
+    umask: ownUmask(),
     ...(after.length > 0 && { after: after.map(({ job }) => job) }),
     ...(isPartial && { hasPartialResults: true }),
     brought: [],
     whole: false,
   }
   records.put(record, listingOf({ manifest }))
-  if (isLate) {
-    records.scheduleRescan({
-      job: record.job,
-      node: context.directory,
-      root: share.root,
-      ...(share.parts && { parts: share.parts }),
-      tree: snapshot.treeHash,
-      epochMs: now,
-      beginEpochMs: begins,
-    })
+  if (!data) {
+    records.scheduleRescan(
+      {
+        job: record.job,
+        node: context.directory,
+        share,
+        archives,
+        tree: snapshot.treeHash,
+        epochMs: now,
+        beginEpochMs: begins,
+      },
+      isLate,
+    )
   }
   try {
     const { job } = await postJob(context, {
@@ -206,9 +231,9 @@ async function submitOnce(
       secrets: data?.secrets,
       isSilent: true,
     })
-    await reportOmitted(context, left)
-    await warnOfPaths(context, { batch, options, root: share.root, directory, isSent })
-    await reportVariables(terminal, options, { root: share.root })
+    for (const text of shareLines(planned))
+      await terminal.err.write(`gridnode: ${printable(text)}\n`)
+    await reportVariables(terminal, options)
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
     return { job, id: decimalOf(job) }
@@ -223,43 +248,6 @@ async function warnOfLongId({ terminal }: Context, document: JobDocument): Promi
   const message = 'the job is too large for a short id (GRIDNODE_SHORT_IDS); using a long id'
   await terminal.err.write(`gridnode: ${message}\n`)
   return document
-}
-
-/** Reports the files that are not sent, so that a job never silently runs on partial data. */
-async function reportOmitted({ terminal }: Context, left: readonly OmittedPath[]): Promise<void> {
-  const lines = left.slice(0, leftShown).map(({ path, why }) => `${path} is not sent: ${why}`)
-  if (left.length > leftShown) lines.push(`and ${left.length - leftShown} more are not sent`)
-  if (lines.length === 0) return
-  await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
-}
-
-async function warnOfPaths(
-  { terminal }: Context,
-  {
-    batch,
-    options,
-    root,
-    directory,
-    isSent,
-  }: {
-    readonly batch: BatchJob
-    readonly options: JobOptions
-    readonly isSent: (path: string) => boolean
-    readonly root: string
-    readonly directory: string
-  },
-): Promise<void> {
-  const warnings = pathWarnings({
-    script: batch.script,
-    root,
-    directory,
-    env: terminal.env,
-    staysHome: options.place === 'home',
-    maySubmit: !!options.maySubmit,
-    hasImage: options.image !== undefined,
-    isSent: (path) => isSent(relative(root, path)),
-  })
-  for (const text of warnings) await terminal.err.write(`gridnode: warning: ${printable(text)}\n`)
 }
 
 /** Normalizes dependency ids: `12.server` and `12[]` refer to job 12. */

@@ -1,10 +1,17 @@
 // Builds the environment options of a job that a batch command submits.
 
+import {
+  encodeProcessSettings,
+  processVariable,
+  propagateVariable,
+} from '../../../protocol/rules/jobs/process-settings.ts'
 import type {
   EnvironmentOption,
   JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
-import type { Dialect } from './records.ts'
+import { ownUmask } from '../../base/file-modes.ts'
+import { propagatedLimits } from '../../submit/resource-limits.ts'
+import type { Dialect, JobRecord } from './records.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -12,6 +19,7 @@ interface Batch {
   readonly dialect: Dialect
   readonly options: JobOptions
   readonly wholeEnvironment: boolean
+  readonly streams: JobRecord['streams']
 }
 
 const whereVariables: Readonly<Record<Dialect, string>> = {
@@ -26,11 +34,20 @@ export function variableOptions(
   batch: Batch,
   { directory, env }: { readonly directory: string; readonly env: Environment },
 ): JobOptions {
+  const named = resolved(batch.options.environment ?? [], env)
+  const propagate = named.findLast(({ name }) => name === propagateVariable)?.value
+  const { out, error, join } = batch.streams
+  const settings = encodeProcessSettings({
+    umask: ownUmask().toString(8).padStart(3, '0'),
+    joinsStreams: out !== '' && out !== '/dev/null' && (join || error === out),
+    limits: batch.dialect === 'slurm' ? propagatedLimits(propagate) : [],
+  })
   return {
     environment: [
       // The submission directory may differ from the share root.
       { name: whereVariables[batch.dialect], value: directory },
-      ...resolved(batch.options.environment ?? [], env),
+      ...named.filter(({ name }) => name !== propagateVariable),
+      { name: processVariable, value: settings },
     ],
     ...(batch.wholeEnvironment && { wholeEnvironment: true }),
   }

@@ -1,6 +1,9 @@
 // Waits until all tasks of a job have finished and their results are copied back.
 
 import type { Context } from '../../base/command.ts'
+import { helperMayRun } from './copy-back-helper.ts'
+import { openFollower } from './follow-streams.ts'
+import { openRecords } from './records.ts'
 import { endedStates, findLines, type Line } from './rows.ts'
 
 const firstMs = 250
@@ -14,6 +17,9 @@ export async function waitForJob(
   id: string,
   onLines: (lines: readonly Line[]) => Promise<void> = async () => {},
 ): Promise<number> {
+  const { terminal } = context
+  context.client().awaitJob()
+  const follower = helperMayRun(terminal) ? undefined : openFollower(context, openRecords(terminal))
   for (let pauseMs = firstMs; ; pauseMs = Math.min(lastMs, pauseMs * 1.5)) {
     const { lines, unknown } = await findLines(context, { ids: [id], state: 'all' })
     if (unknown.length > 0) return 1
@@ -21,7 +27,9 @@ export async function waitForJob(
     if (lines.length > 0 && lines.every(({ state }) => endedStates.has(state))) {
       return Math.max(...lines.map(exitOf))
     }
-    await context.terminal.sleep(pauseMs)
+    follower?.track([...new Set(lines.map(({ row }) => row))])
+    await follower?.poll()
+    await terminal.sleep(pauseMs)
   }
 }
 

@@ -1,58 +1,231 @@
-// Writes a task's standard output and standard error to the files specified in the job's options.
+// Writes a task's standard output and standard error to the files specified in the job's options:
+// piece by piece while the task runs (follow-streams.ts), and the rest when it has finished.
+//
+// Invariants: a file is written in place, so that `tail -f` works. A receipt records the length and
+// checksum of what each stream has contributed, and only a stream that starts with those bytes is
+// continued. A file that is not appended to finally has exactly the output of the last run.
 
-import { mkdir } from 'node:fs/promises'
-import { dirname, isAbsolute, join } from 'node:path'
+import { statSync } from 'node:fs'
+import { mkdir, open, rename, type FileHandle } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../../node/http/api/batch.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import { appendOutput } from './append-output.ts'
-import { writeOutput, type Write } from './atomic-write.ts'
-import { openRecords, type JobRecord } from './records.ts'
+import { partPrefix } from '../../submit/share/select-files.ts'
+import {
+  appendPiece,
+  readReceipt,
+  removeReceipts,
+  writeReceipt,
+  type Append,
+} from './append-output.ts'
+import { resultBytes } from './download-results.ts'
+import { openRecords, type JobRecord, type Records } from './records.ts'
+import { statusOf } from './result-paths.ts'
 import { streamFiles } from './stream-files.ts'
 
-export interface EndedTask {
+export interface BatchTask {
   readonly record: JobRecord
   readonly row: BatchRow
   readonly task: number
 }
 
-export async function writeStreams(
-  context: Context,
-  one: EndedTask,
-  tree: ResultTree,
-): Promise<void> {
-  const client = context.client()
-  const { record, row, task } = one
+export type StreamName = 'stdout' | 'stderr'
+
+export interface OutputFile extends Append {
+  readonly streams: readonly StreamName[]
+  readonly appends: boolean
+}
+
+/** The start of a stream that has been written to its file. */
+export interface Written {
+  /** Identifies the run of the task. */
+  readonly tranche: string
+  readonly bytes: number
+  readonly crc: number
+}
+
+export type Progress = { readonly [Name in StreamName]?: Written } & { readonly isFinal?: true }
+
+/** New output of a running task. `after` describes the stream including these bytes. */
+export interface Piece {
+  readonly stream: StreamName
+  readonly bytes: Uint8Array
+  readonly after: Written
+}
+
+export function outputFilesOf({ record, row, task }: BatchTask): OutputFile[] {
   const { out, error } = streamFiles(record, row, task)
   const { append } = record.streams
-  for (const { names, into, appends } of [
-    { names: error === out ? ['stdout', 'stderr'] : ['stdout'], into: out, appends: append?.out },
-    { names: error === out ? [] : ['stderr'], into: error, appends: append?.error },
-  ]) {
-    if (into === '' || into === '/dev/null' || names.length === 0) continue
-    const target = isAbsolute(into) ? into : join(record.directory, into)
-    const files = names.flatMap((name) => tree.files.find(({ path }) => path === name) ?? [])
-    const write: Write = async (handle) => {
-      for (const { path, sizeBytes } of files) {
-        let size = 0
-        for await (const piece of client.bytes(`/v1/jobs/${row.job}/tree/file`, { task, path })) {
-          await handle.writeFile(piece)
-          size += piece.length
-        }
-        if (size !== sizeBytes) {
-          throw failure(
-            'cut_short',
-            `incomplete download of ${path}: received ${size} of ${sizeBytes} bytes`,
-          )
-        }
-      }
+  const files: readonly (readonly [string, readonly StreamName[], boolean | undefined])[] =
+    error === out
+      ? [[out, ['stdout', 'stderr'], append?.out]]
+      : [
+          [out, ['stdout'], append?.out],
+          [error, ['stderr'], append?.error],
+        ]
+  return files
+    .filter(([path]) => path !== '' && path !== '/dev/null')
+    .map(([path, streams, appends = false]) => {
+      const target = resolve(record.directory, path)
+      return { record, task, key: JSON.stringify([streams, target]), target, streams, appends }
+    })
+}
+
+/** Returns undefined if nothing has been written to the file for this task. */
+export function progressOf(records: Records, file: OutputFile): Progress | undefined {
+  const receipt = readReceipt(records, file)
+  return receipt === undefined ? undefined : (JSON.parse(receipt) as Progress)
+}
+
+/**
+ * Adds output of a running task, unless another process has written since `known` was read.
+ *
+ * @param isRestart the pieces begin a new run, which replaces the earlier one or is appended to it
+ */
+export async function writePieces(
+  records: Records,
+  file: OutputFile,
+  update: {
+    readonly known: Progress | undefined
+    readonly pieces: readonly Piece[]
+    readonly isRestart: boolean
+  },
+): Promise<void> {
+  const { known, pieces, isRestart } = update
+  const isCurrent = (receipt: string | undefined): boolean => receipt === JSON.stringify(known)
+  const write = async (handle: FileHandle): Promise<string> => {
+    for (const { bytes } of pieces) await handle.writeFile(bytes)
+    const after = Object.fromEntries(pieces.map((piece) => [piece.stream, piece.after]))
+    return JSON.stringify({ ...(!isRestart && known), ...after })
+  }
+  await whileLocked(records, file.record, async () => {
+    const record = records.get(file.record.job)
+    if (!record || record.whole || record.brought.includes(file.task)) return
+    await create(file)
+    if (file.appends) {
+      return appendPiece(records, file, (receipt) => (isCurrent(receipt) ? write : undefined))
     }
-    await mkdir(dirname(target), { recursive: true })
-    if (appends) {
-      // A task that is requeued after it has ended appends again.
-      const started = row.taskRows.find((other) => other.task === task)?.startedEpochMs
-      const key = JSON.stringify([names, started, files.map(({ digest }) => digest)])
-      await appendOutput(openRecords(context.terminal), { record, task, key, target }, write)
-    } else await writeOutput(target, write)
+    if (!isCurrent(readReceipt(records, file))) return
+    await using handle = await open(file.target, 'a')
+    if (isRestart) await handle.truncate()
+    writeReceipt(records, file, await write(handle))
+  })
+}
+
+/** Completes the output files of a finished task. */
+export async function writeStreams(
+  context: Context,
+  one: BatchTask,
+  tree: ResultTree,
+): Promise<void> {
+  const records = openRecords(context.terminal)
+  const source = { context, job: one.row.job, task: one.task }
+  const read = (stream: StreamName): AsyncIterable<Uint8Array> | readonly never[] => {
+    const file = tree.files.find(({ path }) => path === stream)
+    return file?.sizeBytes ? resultBytes(source, file) : []
+  }
+  await whileLocked(records, one.record, async () => {
+    await removeReceipts(records, one.record)
+    for (const file of outputFilesOf(one)) {
+      if (file.appends) await finishAppended(records, file, read)
+      else await finishReplaced(records, file, read)
+    }
+  })
+}
+
+type ReadStream = (stream: StreamName) => AsyncIterable<Uint8Array> | readonly never[]
+
+const finalReceipt = JSON.stringify({ isFinal: true } satisfies Progress)
+
+async function finishAppended(records: Records, file: OutputFile, read: ReadStream): Promise<void> {
+  await create(file)
+  return appendPiece(records, file, (receipt = '{}') => {
+    const progress = JSON.parse(receipt) as Progress
+    if (progress.isFinal) return undefined
+    return async (handle) => {
+      for (const stream of file.streams) {
+        const isContinued = await writeRest(handle, read(stream), progress[stream])
+        if (!isContinued) await writeRest(handle, read(stream), undefined)
+      }
+      return finalReceipt
+    }
+  })
+}
+
+async function finishReplaced(records: Records, file: OutputFile, read: ReadStream): Promise<void> {
+  const progress = progressOf(records, file)
+  if (progress?.isFinal) return
+  // The size differs after an interruption, or if another task or program has written to the file.
+  let isContinued =
+    progress !== undefined &&
+    statSync(file.target, { throwIfNoEntry: false })?.size === writtenBytes(progress)
+  if (isContinued) {
+    await using handle = await open(file.target, 'a')
+    for (const stream of file.streams) {
+      isContinued &&= await writeRest(handle, read(stream), progress?.[stream])
+    }
+  }
+  if (!isContinued) await writeWhole(file, read)
+  writeReceipt(records, file, finalReceipt)
+}
+
+/** A new file gets its name when it is complete, because no program can be following it. */
+async function writeWhole(file: OutputFile, read: ReadStream): Promise<void> {
+  const { target, record, task } = file
+  const part = join(dirname(target), `${partPrefix}${record.job}-${task}.out`)
+  const into = statusOf(target) ? target : part
+  await create({ ...file, target: into })
+  {
+    await using handle = await open(into, 'w')
+    for (const stream of file.streams) await writeRest(handle, read(stream), undefined)
+  }
+  if (into === part) await rename(part, target)
+}
+
+export function writtenBytes({ stdout, stderr }: Progress): number {
+  return (stdout?.bytes ?? 0) + (stderr?.bytes ?? 0)
+}
+
+/** Writes what follows `written`. Writes nothing and returns false if the stream starts otherwise. */
+async function writeRest(
+  handle: FileHandle,
+  pieces: ReturnType<ReadStream>,
+  written: Written | undefined,
+): Promise<boolean> {
+  let [left, crc] = [written?.bytes ?? 0, 0]
+  for await (const piece of pieces) {
+    const skipped = Math.min(left, piece.length)
+    if (skipped > 0) crc = crc32(piece.subarray(0, skipped), crc)
+    left -= skipped
+    if (left > 0) continue
+    if (crc !== (written?.crc ?? 0)) return false
+    await handle.writeFile(piece.subarray(skipped))
+  }
+  return left === 0
+}
+
+/** The process that copies results back may have another umask than the submitter had. */
+async function create({ target, record: { umask } }: OutputFile): Promise<void> {
+  if (statSync(target, { throwIfNoEntry: false })) return
+  await mkdir(dirname(target), { recursive: true })
+  const mode = 0o666 & ~(umask ?? 0)
+  await using handle = await open(target, 'a', mode)
+  // Some file systems have no modes.
+  if (umask !== undefined) await handle.chmod(mode).catch(() => undefined)
+}
+
+async function whileLocked(
+  records: Records,
+  { job }: JobRecord,
+  work: () => Promise<void>,
+): Promise<void> {
+  const release = await records.lock(`streams ${job}`)
+  if (!release) throw failure('busy', 'another command is writing the output files')
+  try {
+    await work()
+  } finally {
+    release()
   }
 }

@@ -116,15 +116,23 @@ async function handleRequest(
     case 'ps':
       return [String(states[stateOf(await tasksOf(context, over, [first]))])]
     case 'wait':
-      return wait(context, request, first)
+      return wait(context, request, first).catch((error: unknown) => pollAgain(context, error))
     case 'synchronize':
-      return synchronize(context, request, { isLast: first === 'dispose', ids: rest })
+      return synchronize(context, request, { isLast: first === 'dispose', ids: rest }).catch(
+        (error: unknown) => pollAgain(context, error),
+      )
     default:
       if (!Object.hasOwn(controlErrors, call)) {
         throw new DrmaaError(drmaaErrors.argument, `unknown call '${call}'`)
       }
       return control(context, open, { verb: call as keyof typeof controlErrors, id: first })
   }
+}
+
+/** The library polls until the caller's own timeout, so a request must not block for an outage. */
+async function pollAgain(context: Context, error: unknown): Promise<never> {
+  if (!(error instanceof CommandFailure && (await context.client().tolerates(error)))) throw error
+  throw new DrmaaError(drmaaErrors.timeout, error.message)
 }
 
 async function run(

@@ -111,7 +111,10 @@ export async function qstat(context: Context, args: readonly string[]): Promise<
   if (users.length === 0) users.push(userName(context.terminal))
   const allUsers = users.includes('*')
   const kinds = parsed.value('s') ?? 'prs'
-  const { lines } = await findLines(context, { state: kinds.includes('z') ? 'all' : 'open' })
+  const { lines } = await findLines(context, {
+    state: kinds.includes('z') ? 'all' : 'open',
+    user: allUsers || users.length > 1 ? undefined : users[0],
+  })
   const shown = lines.filter(
     (line) => (allUsers || users.includes(line.row.user)) && isOfKind(line, kinds),
   )

@@ -16,6 +16,7 @@ import {
   findLines,
   isPending,
   type Line,
+  type LineQuery,
 } from '../batch/rows.ts'
 import { ctime } from '../batch/value-text.ts'
 import {
@@ -66,14 +67,14 @@ export async function bjobs(context: Context, args: readonly string[]): Promise<
   })
   const { out, err } = context.terminal
   const ids = parsed.operands.filter((word) => word !== '0')
+  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   rejectGroups('bjobs', parsed)
   const found = await findLines(context, {
-    ...(ids.length > 0 && { ids }),
+    ...selectionOf(ids, owner),
     state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
   })
   const { unknown } = found
   const lines = parsed.has('A') ? found.lines : eachTask(found.lines)
-  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const shown = lines.filter(
     (line) =>
       (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
@@ -298,11 +299,11 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
     options: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
   })
   const ids = parsed.operands.filter((word) => word !== '0')
+  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const { lines: found, unknown } = await findLines(context, {
-    ...(ids.length > 0 && { ids }),
+    ...selectionOf(ids, owner),
     state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
   })
-  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   const lines = eachTask(found).filter(
     (line) =>
       (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
@@ -360,8 +361,8 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
     ],
   })
   const ids = parsed.operands.filter((word) => word !== '0')
-  const found = await findLines(context, { ...(ids.length > 0 && { ids }), state: 'all' })
   const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
+  const found = await findLines(context, { ...selectionOf(ids, owner), state: 'all' })
   const lines = eachTask(found.lines).filter((line) => {
     const isDone = line.state === 'done'
     const matchesOutcome = parsed.has('d') === parsed.has('e') || isDone === parsed.has('d')
@@ -399,4 +400,8 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
       ` Total CPU time consumed: ${seconds.toFixed(1).padStart(9)}\n`,
   )
   return exitCodes.done
+}
+
+function selectionOf(ids: readonly string[], owner: string): Pick<LineQuery, 'ids' | 'user'> {
+  return ids.length > 0 ? { ids } : { user: owner === 'all' ? undefined : owner }
 }

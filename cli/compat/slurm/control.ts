@@ -35,6 +35,7 @@ import {
   uid,
 } from './fields.ts'
 import { hostlist, hostnames } from './hostlist.ts'
+import { minJobAgeMs } from './queries.ts'
 import { gres, nodeState, offersOf } from './sinfo.ts'
 
 const scancelOptions = [
@@ -259,6 +260,7 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<reado
   const { lines, unknown } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
     state: 'all',
+    since: context.terminal.nowEpochMs() - minJobAgeMs,
   })
   if (unknown.length > 0) {
     throw new CommandFailure(1, 'not_found', 'slurm_load_jobs error: Invalid job id specified')
@@ -286,7 +288,7 @@ function jobBlock(line: Line, now: number): string {
   return [
     `JobId=${id}${array} JobName=${row.name}`,
     `UserId=${row.user}(${uid()}) GroupId=${row.user}(${process.getgid?.() ?? 0}) MCS_label=N/A`,
-    `Priority=${row.priority} Nice=0 Account=${row.project || '(null)'} QOS=normal`,
+    `Priority=${row.effectivePriority ?? row.priority} Nice=0 Account=${row.project || '(null)'} QOS=normal`,
     `JobState=${slurmStates[line.state].long} Reason=${reason(line)} Dependency=(null)`,
     `Requeue=1 Restarts=0 BatchFlag=1 Reboot=0 ExitCode=${exitCode(line)}`,
     `RunTime=${ran} TimeLimit=${limit} TimeMin=N/A`,

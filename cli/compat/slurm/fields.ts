@@ -153,8 +153,10 @@ export const slurmFields: readonly SlurmField[] = [
   ),
   field('ReasonList', 'R', 'NODELIST(REASON)', 20, nodesOrReason),
   field('Reason', 'r', 'REASON', 22, reason),
-  field('Priority', 'Q', 'PRIORITY', 10, ({ row }) => String(row.priority)),
-  field('PriorityFraction', 'p', 'PRIORITY', 10, ({ row }) => (row.priority / 4_096).toFixed(10)),
+  field('Priority', 'Q', 'PRIORITY', 10, ({ row }) =>
+    String(row.effectivePriority ?? row.priority),
+  ),
+  field('PriorityFraction', 'p', 'PRIORITY', 10, priorityFraction),
   field('WorkDir', 'Z', 'WORK_DIR', 20, ({ row, record }) => record?.directory ?? row.seenAt),
   field('Command', 'o', 'COMMAND', 20, ({ record }) => record?.command ?? ''),
   field('Comment', 'k', 'COMMENT', 14, () => ''),
@@ -336,6 +338,11 @@ export function eligibleTime(line: Line): string {
 
 function endTime(line: Line): string {
   return line.endedEpochMs === undefined ? 'Unknown' : slurmInstant(line.endedEpochMs)
+}
+
+/** The effective priority has no maximum, so its fraction approaches 1. */
+function priorityFraction({ row: { priority, effectivePriority: value } }: Line): string {
+  return (value === undefined ? priority / 4_096 : value / (value + 3_072)).toFixed(10)
 }
 
 export function reason({ state, wait }: Line): string {

@@ -5,7 +5,7 @@ import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, withVariables, type Parsed } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import { eachTask, endedStates, findLines, isOwn, type Line } from '../batch/rows.ts'
+import { eachTask, endedStates, findLines, linePages, isOwn, type Line } from '../batch/rows.ts'
 import { atSites, sitesOfClusters } from './clusters.ts'
 import { sacctDocument, squeueDocument } from './documents.ts'
 import {
@@ -22,7 +22,7 @@ import { findLongName } from './long-names.ts'
 import { instantOf, midnight } from './times.ts'
 
 /** How long squeue shows a finished job, like Slurm's MinJobAge. sacct shows it for longer. */
-const minJobAgeMs = 300_000
+export const minJobAgeMs = 300_000
 
 const squeueOptions = [
   'noheader h',
@@ -91,6 +91,8 @@ export async function squeue(context: Context, args: readonly string[]): Promise
   const { lines, unknown } = await findLines(context, {
     ...(named && { ids: named }),
     state: states === undefined ? 'open' : 'all',
+    since: now - minJobAgeMs,
+    ...(!named && { user: parsed.has('me') ? userName(context.terminal) : onlyUser(parsed) }),
   })
   const recent = lines.filter((line) => now - (line.row.endedEpochMs ?? now) <= minJobAgeMs)
   if (named && (unknown.length > 0 || recent.length === 0) && named.length === 1) {
@@ -98,9 +100,10 @@ export async function squeue(context: Context, args: readonly string[]): Promise
     throw new CommandFailure(1, 'not_found', message)
   }
   const order = parsed.value('sort') ?? (parsed.has('start') ? 'S' : undefined)
+  const ordered = parsed.has('start') ? inQueueOrder(recent) : recent
   const shown = sortedBy(
     order,
-    atSites(parsed.has('array') ? eachTask(recent) : recent, sites).filter((line) =>
+    atSites(parsed.has('array') ? eachTask(ordered) : ordered, sites).filter((line) =>
       matchesFilters(line, parsed, states, context),
     ),
     now,
@@ -146,6 +149,17 @@ export async function squeue(context: Context, args: readonly string[]): Promise
   return exitCodes.done
 }
 
+/** Sorts the tasks at hosts first, then those in the home's queue, then those that are ineligible. */
+function inQueueOrder(lines: readonly Line[]): readonly Line[] {
+  const positionOf = ({ state, site, row }: Line): number =>
+    state !== 'waiting'
+      ? Number.MAX_SAFE_INTEGER
+      : site === ''
+        ? (row.scheduling?.position ?? 0)
+        : 0
+  return lines.toSorted((a, b) => positionOf(a) - positionOf(b))
+}
+
 /** Implements `-S i,-t`: sorts by --format letters. A minus sign sorts in descending order. */
 function sortedBy(keys: string | undefined, lines: readonly Line[], now: number): readonly Line[] {
   if (keys === undefined) return lines
@@ -182,6 +196,12 @@ function parseStates(text: string | undefined): ReadonlySet<string> | 'all' | un
     .split(',')
     .map((word) => word.trim())
   return words.includes('ALL') ? 'all' : new Set(words)
+}
+
+/** Returns the user that `--user` names, if it names one, so that the daemon sends no other jobs. */
+function onlyUser(parsed: Parsed): string | undefined {
+  const users = parsed.values('user').flatMap((text) => text.split(','))
+  return users.length === 1 && users[0] !== '' ? users[0] : undefined
 }
 
 function matchesFilters(
@@ -323,27 +343,34 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
     : undefined
   const states = parseStates(parsed.value('state'))
   const mine = !named && !parsed.has('user') && !parsed.has('allusers')
-  const { lines } = await findLines(context, {
-    ...(named && { ids: named }),
-    state: 'all',
-    ...(mine && { user: userName(context.terminal) }),
-  })
   const from = instantOf(parsed.value('starttime'), named ? 0 : midnight(now), now)
   const until = instantOf(parsed.value('endtime'), Infinity, now)
   const sites = await sitesOfClusters(context, 'sacct', parsed.value('clusters'))
-  const shown = atSites(parsed.has('array') ? eachTask(lines) : lines, sites)
-    .filter(
-      (line) =>
-        (line.row.endedEpochMs ?? Infinity) >= from &&
-        line.row.submittedEpochMs <= until &&
-        matchesFilters(line, parsed, states ?? 'all', context),
-    )
-    .toSorted((a, b) => a.row.submittedEpochMs - b.row.submittedEpochMs)
+  const user = mine ? userName(context.terminal) : onlyUser(parsed)
+  /** Returns the converted pages, oldest first. Only these are kept, because there may be millions of jobs. */
+  const shown = async <T>(convert: (lines: readonly Line[]) => T): Promise<T[]> => {
+    const pages: T[] = []
+    const found = named
+      ? [(await findLines(context, { ids: named, state: 'all' })).lines]
+      : linePages(context, { state: 'all', user, since: from })
+    for await (const lines of found) {
+      const selected = atSites(parsed.has('array') ? eachTask(lines) : lines, sites).filter(
+        (line) =>
+          (line.row.endedEpochMs ?? Infinity) >= from &&
+          line.row.submittedEpochMs <= until &&
+          matchesFilters(line, parsed, states ?? 'all', context),
+      )
+      pages.unshift(
+        convert(selected.sort((a, b) => a.row.submittedEpochMs - b.row.submittedEpochMs)),
+      )
+    }
+    return pages
+  }
   const format = parsed.has('brief')
     ? 'JobID,State,ExitCode'
     : (parsed.value('format') ?? sacctFormat)
   if (parsed.has('json')) {
-    await context.terminal.out.write(sacctDocument(shown, now))
+    await context.terminal.out.write(sacctDocument((await shown((lines) => lines)).flat(), now))
     return exitCodes.done
   }
   const columns = format
@@ -378,10 +405,12 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
     if (!parsable) text += print(columns.map(({ width }) => '-'.repeat(Math.abs(width))))
   }
   const instant = instantWriter(context)
-  for (const line of shown) {
-    text += print(columns.map(({ field }) => instant(field.value(line, now))))
-  }
-  await context.terminal.out.write(text)
+  const pages = await shown((lines) =>
+    lines
+      .map((line) => print(columns.map(({ field }) => instant(field.value(line, now)))))
+      .join(''),
+  )
+  for (const page of [text, ...pages]) await context.terminal.out.write(page)
   return exitCodes.done
 }
 

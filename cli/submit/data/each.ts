@@ -14,7 +14,7 @@ import {
   type OutputPattern,
 } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { failure, messageOf, usageFailure } from '../../base/failure.ts'
-import { statusOf } from '../path-warnings.ts'
+import { statusOf } from '../local-paths.ts'
 
 export interface EachPattern {
   /** The leading directories that have no wildcard, with a trailing slash; may be empty. */

@@ -6,8 +6,9 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { dataListPath, localImagePath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../base/command.ts'
+import { printable } from '../../base/output.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import {
   findInputs,
@@ -17,7 +18,9 @@ import {
   totalBytes,
   type ChunkLocation,
   type Snapshot,
+  type Withholds,
 } from '../inputs.ts'
+import { openPathRules } from '../share/path-rules.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import { summarizeData, type ResolvedData } from './data-summary.ts'
 import type { JobInputs } from './job-inputs.ts'
@@ -26,18 +29,37 @@ export interface InputTree extends Snapshot {
   readonly data?: JobData
 }
 
+const namedMax = 5
+
 /** Reads and hashes all local inputs, without uploading them. */
 export async function readInputTree(
   context: Context,
   { local, data }: JobInputs,
   line: LiveLine,
 ): Promise<InputTree> {
-  if (!data) return takeSnapshot(local, line, (size) => checkSpoolLimit(context, size))
-  const found = await findInputs(local)
-  await checkSpoolLimit(context, totalBytes(found.files) + (data.localImage?.sizeBytes ?? 0))
+  const { terminal } = context
+  const rules = openPathRules(terminal.cwd, terminal)
+  const withheld: string[] = []
+  const withholds: Withholds = (real, source) =>
+    rules.privacyOf(real) !== undefined && withheld.push(source) > 0
+  const check = async (sizeBytes: number): Promise<void> => {
+    if (withheld.length > 0) await terminal.err.write(`${printable(withheldText(withheld))}\n`)
+    await checkSpoolLimit(context, sizeBytes)
+  }
+  if (!data) return takeSnapshot(local, line, check, withholds)
+  const found = await findInputs(local, withholds)
+  await check(totalBytes(found.files) + (data.localImage?.sizeBytes ?? 0))
   const chunks = new Map<Hash, ChunkLocation>()
   const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
   return packWithData(data, { manifest, chunks }, line)
+}
+
+function withheldText(paths: readonly string[]): string {
+  const more = paths.length > namedMax ? ` and ${paths.length - namedMax} more` : ''
+  return (
+    `note: not sent, because they may contain credentials: ${paths.slice(0, namedMax).join(', ')}` +
+    `${more}; to send such a file, name it with --in`
+  )
 }
 
 /** Returns the sizes that the tree would have, without reading the files. */
@@ -55,7 +77,15 @@ export async function measureInputTree({
 /** Adds the list and the image to files that are already hashed, and their chunks to `chunks`. */
 export async function packWithData(
   data: ResolvedData,
-  { manifest, chunks }: { readonly manifest: Manifest; readonly chunks: Map<Hash, ChunkLocation> },
+  {
+    manifest,
+    chunks,
+    archives = [],
+  }: {
+    readonly manifest: Manifest
+    readonly chunks: Map<Hash, ChunkLocation>
+    readonly archives?: readonly ManifestFile[]
+  },
   line: LiveLine,
 ): Promise<InputTree> {
   const { listBytes, key } = summarizeData(data, manifest)
@@ -73,6 +103,9 @@ export async function packWithData(
     executable: 0 as const,
   }))
   const added = [{ ...list, executable: 0 as const }, ...(await hashInputs(images, chunks, line))]
-  const snapshot = packSnapshot({ ...manifest, files: [...manifest.files, ...added] }, chunks)
+  const snapshot = packSnapshot(
+    { ...manifest, files: [...manifest.files, ...added, ...archives] },
+    chunks,
+  )
   return { ...snapshot, data: key }
 }

@@ -11,7 +11,7 @@ import { CommandFailure, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
-import { statusOf } from '../path-warnings.ts'
+import { statusOf } from '../local-paths.ts'
 import type { ResolvedData } from './data-summary.ts'
 import type { DataRequest } from './resolve-data.ts'
 

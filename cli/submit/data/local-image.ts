@@ -11,7 +11,7 @@ import { formatBytes } from '../../../protocol/base/units.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { statusOf } from '../path-warnings.ts'
+import { statusOf } from '../local-paths.ts'
 import { identifyImage, type ImageFile } from './image-file.ts'
 
 export interface LocalImage extends ImageFile {

@@ -5,18 +5,22 @@ import { DataError } from '../../../node/data/interface.ts'
 import { pinSource, type Connection } from '../../../node/data/pin.ts'
 import * as s3 from '../../../node/data/s3.ts'
 import { clock } from '../../../node/system/clock.ts'
+import { sha256Hex, sign } from '../../../protocol/base/crypto.ts'
 import { dataEntriesMax, type Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { secretsMax, type Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
+import { s3SecretPrefix, withVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import { isS3Url, type UrlOption } from '../../../protocol/scripts/options/data-options.ts'
 import { usageFailure } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import type { User } from '../../base/user-key.ts'
 import { checkCount, inTaskOrder, matchOfKey, splitPattern } from './each.ts'
 
 export interface Resolver extends Connection {
   readonly env: Terminal['env']
   readonly line: LiveLine
+  user(): User
   /** The secrets so far, by their content. */
   readonly secrets: Map<string, Secret>
   readonly origins: Set<string>
@@ -33,7 +37,18 @@ export async function resolveUrl(resolver: Resolver, option: UrlOption): Promise
   const path = option.name ?? lastName(url)
   if (path === '') throw usageFailure(`${url} has no file name; add ,name=NAME`)
   const source = await pinSource(resolver, { ...option, url, ...access })
-  return [{ ...source, path, ...(secret && { secret }) }]
+  if (secret === undefined) return [{ ...source, path }]
+  if (source.sha256) return [{ ...source, path, secret }]
+  return [{ ...source, url: withVariant(url, variantOf(resolver.user(), access)), path, secret }]
+}
+
+/**
+ * [DATA-14] Signatures are deterministic, so the user's later jobs share the cache entry. Without
+ * the key, a host cannot test guesses of the query or token.
+ */
+function variantOf({ signer }: User, access: object): string {
+  const text = `gridnode/v1/variant\n${JSON.stringify(access)}`
+  return sha256Hex(sign(signer.key, Buffer.from(text))).slice(0, 32)
 }
 
 /** Returns the matches of an S3 pattern in the order of their tasks, each under its last name. */
@@ -135,7 +150,8 @@ function s3Source(resolver: Resolver, object: s3.S3Object, path: string): Placed
 function s3SecretOf(resolver: Resolver, url: string): { readonly secret?: string } {
   const origin = url.slice(0, url.indexOf('/', url.indexOf('//') + 2))
   resolver.origins.add(origin)
-  const create = (name: string) => s3.s3Secret(s3.s3SettingsOf(resolver.env), url, name)
+  const create = (name: string) =>
+    s3.s3Secret(s3.s3SettingsOf(resolver.env), url, s3SecretPrefix + name)
   const secret = secretNamed(resolver, `s3 ${origin}`, create)
   return secret === undefined ? {} : { secret }
 }

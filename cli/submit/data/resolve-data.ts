@@ -29,8 +29,9 @@ import { failure, usageFailure } from '../../base/failure.ts'
 import { plural } from '../../base/output.ts'
 import { bar, liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { openUser, type User } from '../../base/user-key.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
-import { statusOf } from '../path-warnings.ts'
+import { statusOf } from '../local-paths.ts'
 import type { ResolvedData } from './data-summary.ts'
 import { localMatches, splitPattern } from './each.ts'
 import { openLocalImage } from './local-image.ts'
@@ -73,11 +74,13 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   const [origins, abort] = [new Set<string>(), new AbortController()]
   setMaxListeners(4 * concurrentPins, abort.signal)
   const client = openHttpClient({ environment: terminal.env })
+  let user: User | undefined
   const state: Resolving = {
     client: recordingOrigins(client, origins),
     signal: abort.signal,
     env: terminal.env,
     line: liveLine(terminal.err, () => terminal.nowEpochMs()),
+    user: () => (user ??= openUser(terminal)),
     secrets: new Map(),
     origins,
     notes: new Set(queryWarnings(request)),

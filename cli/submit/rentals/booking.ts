@@ -34,7 +34,6 @@ export type Booked =
 const pollMs = { first: 50, max: 2_000 } as const
 /** The home ends an unconfirmed rental at its start [RENT-9]. This allows for a wrong clock. */
 const graceMs = 10 * 60_000
-const reconnectMsMax = 60_000
 
 /** Returns the constraints that take a plan [RENT-6]. */
 export function bookingChange(plan: RentalPlan, at: Rental['machines']): JobChange {
@@ -100,18 +99,13 @@ async function outcomeOf(
   signal: AbortSignal,
 ): Promise<JobDetail | undefined> {
   const { terminal } = context
-  let seenEpochMs = terminal.nowEpochMs()
-  const untilEpochMs = Math.max(seenEpochMs, plan.startEpochMs) + graceMs
+  const untilEpochMs = Math.max(terminal.nowEpochMs(), plan.startEpochMs) + graceMs
+  context.client().awaitJob(signal)
   for (let pauseMs: number = pollMs.first; !signal.aborted; pauseMs *= 1.25) {
-    try {
-      const detail = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
-      const { confirmed = false, failure: reason } = detail.rental ?? {}
-      const isDecided = confirmed || reason !== undefined || detail.endedEpochMs !== undefined
-      if (isDecided && !signal.aborted) return detail
-      seenEpochMs = terminal.nowEpochMs()
-    } catch (error) {
-      if (!isUnreachable(error) || terminal.nowEpochMs() > seenEpochMs + reconnectMsMax) throw error
-    }
+    const detail = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
+    const { confirmed = false, failure: reason } = detail.rental ?? {}
+    const isDecided = confirmed || reason !== undefined || detail.endedEpochMs !== undefined
+    if (isDecided && !signal.aborted) return detail
     if (terminal.nowEpochMs() > untilEpochMs) {
       throw failure('timeout', unknownText(context, job, 'the start has passed'))
     }

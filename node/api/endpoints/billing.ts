@@ -9,9 +9,10 @@ import {
 } from '../../../protocol/rules/jobs/users/billing-rules.ts'
 import type { AdjustmentResponse } from '../../http/api/report.ts'
 import { json, noParams } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { creditsArg } from '../admin-log.ts'
+import { chargedJobs } from '../ledger/job-usage-records.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -51,8 +52,12 @@ export const billingEndpoints = [
         reason,
       }),
     ),
-    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
-      adjust(node, { verb: 'refund', ...params }),
+    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> => {
+      const [job = params.job, other] = await chargedJobs(node.tables, params.job)
+      return other === undefined
+        ? adjust(node, { verb: 'refund', ...params, job })
+        : refused('conflict', `several jobs start with ${params.job}; add more digits`)
+    },
   ),
 
   /** Adds to an allowance for its current period. */

@@ -174,7 +174,10 @@ export const consoleJobEndpoints = [
       }
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
-      const scripted = withPreflight(node, readDraft(alone, await draftContext(node, viewer)))
+      const scripted = withPreflight(
+        node,
+        readDraft(alone, await draftContext(node, viewer, alone)),
+      )
       const changed = get(node.tables, 'jobOrders', job.id)?.changed ?? {}
       const latest = { ...document, ...alteredIn(changed) }
       const inputs = parseHash(latest.inputs)
@@ -224,7 +227,7 @@ export const consoleJobEndpoints = [
 
 /** Invalid site defaults are ignored here; the command line reports them and rejects the job. */
 async function parseDraft(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {
-  const context = await draftContext(node, viewer)
+  const context = await draftContext(node, viewer, draft)
   const resolved = await dataOf(node, draft, context)
   const data = resolved.ok ? resolved.value : undefined
   if (!data)

@@ -44,10 +44,11 @@ import { stagingRefusal } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { readPreferences, setPreference } from '../../users/preferences.ts'
+import { missingBrowserVouches } from '../../users/task-entry.ts'
 import { jobKinds, jobSorts } from '../../views/jobs/cached-lists.ts'
 import {
-  jobsInOrder,
-  jobsPage,
+  allJobsOf,
+  jobsPageWithOlder,
   jobValues,
   logLines,
   logPart,
@@ -174,7 +175,11 @@ export const consoleEndpoints = [
       return ok(
         session.isAuditor
           ? session
-          : { ...session, choices: readPreferences(node.directory, session.user) },
+          : {
+              ...session,
+              choices: readPreferences(node.directory, session.user),
+              missingVouches: missingBrowserVouches(node.tables, params.key),
+            },
       )
     },
   ),
@@ -322,7 +327,7 @@ export const consoleEndpoints = [
       const { tables } = node
       const reader = readerOf(node, caller)
       const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = params
-      const page = jobsPage(tables, {
+      const page = await jobsPageWithOlder(tables, {
         key: seenBy(whose, reader),
         kind,
         like,
@@ -345,7 +350,7 @@ export const consoleEndpoints = [
     async (node, { whose, kind, like, sort, ...filter }, caller): Reply<FileStream> => {
       const reader = readerOf(node, caller)
       const key = seenBy(whose, reader)
-      const jobs = jobsInOrder(node.tables, { key, kind, like, sort, filter })
+      const jobs = allJobsOf(node.tables, { key, kind, like, sort, filter })
       return ok({ sizeBytes: undefined, bytes: jobsCsv(node.tables, jobs, reader) })
     },
   ),

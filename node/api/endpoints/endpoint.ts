@@ -9,7 +9,10 @@ import { endpointsFor, type Call } from '../../http/endpoint.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
+import { jobsWithPrefix } from '../../views/jobs/archived-jobs.ts'
 import { maySee, seesOnlyOwn, type JobPart, type Reader } from '../../views/jobs/visibility.ts'
+import { bearerOf } from '../bearer.ts'
+import { checkNotPurged } from '../request-target.ts'
 import type { Services } from '../services.ts'
 
 export const endpoint = endpointsFor<Services>()
@@ -66,10 +69,13 @@ export function ofJob<Params extends { readonly id: string }, Allowed extends Ca
 ): (node: Services, params: Params, caller: Allowed) => Reply<T> {
   return async (node, params, caller) => {
     const reader = readerOf(node, caller)
-    const job = resolveJob(node.tables, params.id, reader, partToFind(caller, part))
+    const job = await resolveJob(node.tables, params.id, reader, partToFind(caller, part))
     if (!job.ok) return job
+    if (!job.value)
+      return refused('not_found', `job ${params.id} not found at this site${listAdvice(caller)}`)
     return (
       checkJobAccess(node, job.value, reader, part) ??
+      (part === 'contents' ? checkNotPurged(job.value) : undefined) ??
       handler(node, job.value, params, { ...caller, reader })
     )
   }
@@ -122,26 +128,26 @@ function checkJobAccess(
       )
 }
 
-function resolveJob(
+async function resolveJob(
   tables: Tables,
   id: string,
   reader: Reader,
   part: JobPart,
-): Outcome<Job, ApiRefusal> {
-  const exact = get(tables, 'jobs', id)
-  if (exact && maySee(tables, id, reader, part)) return ok(exact)
-  const found: Job[] = []
-  for (const [key, job] of (tables.get('jobs') ?? new Map()) as Map<string, Job>) {
-    if (key.startsWith(id) && maySee(tables, key, reader, part)) found.push(job)
-  }
+): Promise<Outcome<Job | undefined, ApiRefusal>> {
+  const found = (await jobsWithPrefix(tables, id)).filter((job) =>
+    maySee(tables, job.id, reader, part),
+  )
   if (found.length > 1) {
     return refused(
       'ambiguous',
       `job id ${id} is ambiguous (${found.length} matches); add more digits`,
     )
   }
-  const only = found[0]
-  return only
-    ? ok(only)
-    : refused('not_found', `job ${id} not found at this site; run 'gridnode status'`)
+  return ok(found[0])
+}
+
+/** Only commands sign their requests. Programs and browsers may have no command line. */
+function listAdvice(caller: Caller): string {
+  if (bearerOf(caller).ok) return '; GET /v1/jobs?state=all lists the jobs that the token can read'
+  return caller.via === 'browser' ? '' : "; run 'gridnode status'"
 }

@@ -5,6 +5,7 @@ import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { hex, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from '../../http/api/gateway.ts'
+import { authorityOf } from '../../http/certificate.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { version } from '../../system/version.ts'
@@ -22,10 +23,10 @@ export const gatewayEndpoints = [
     'GET /v1/gateway',
     access,
     noParams,
-    async ({ gateway }, _, { via }): Reply<GatewayResponse> => {
+    async ({ gateway, networkKey }, _, { via }): Reply<GatewayResponse> => {
       const { site, key } = gateway.address()
       return gateway.isEnabled || via === 'socket'
-        ? ok({ site, key, version })
+        ? ok({ site, key, version, certificate: authorityOf(site, networkKey) })
         : refuse(noRemote(site))
     },
   ),

@@ -9,6 +9,7 @@ import { formatDuration } from '../../../protocol/base/units.ts'
 import { formatJoinToken, secretBytes } from '../../../protocol/rules/ledger/membership.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type { InviteResponse, InvitesResponse } from '../../http/api/site.ts'
+import { viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
@@ -42,7 +43,7 @@ export const invitationEndpoints = [
         note: optional(text({ bytesMax: 100, pattern: /^[^\u0000-\u001f\u007f]+$/ })),
       }),
     ),
-    async (node, { valid_seconds: validSeconds, note }): Reply<InviteResponse> => {
+    async (node, { valid_seconds: validSeconds, note }, caller): Reply<InviteResponse> => {
       const { self, loop, tables, watchers, network, networkKey, tunnelUrl: url } = node
       if (network.addresses().length === 0 && url === '') {
         return refused(
@@ -60,6 +61,7 @@ export const invitationEndpoints = [
           request,
           secretHash,
           expiresEpochMs,
+          issuer: viewerOf(caller)?.key,
           ...(note !== undefined && { note }),
         }),
       )

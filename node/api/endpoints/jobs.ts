@@ -41,25 +41,27 @@ import {
 } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
+import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { batchText, resultTree, treeFile } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
 import { withFailures } from '../../views/jobs/failures.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
-import { jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
+import { jobEnd, jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../../views/jobs/job-view.ts'
 import { resultDownload, resultsTar, resultsZip } from '../../views/jobs/result-downloads.ts'
 import { taskPage, taskPageMax } from '../../views/jobs/task-page.ts'
 import {
   asSeen,
-  isOwn,
+  visibleTo,
   maySee,
   publicDetail,
   publicTask,
   publicWhy,
   type Reader,
 } from '../../views/jobs/visibility.ts'
+import { schedulingOf } from '../../views/site/queue-order.ts'
 import { bearerOf } from '../bearer.ts'
 import { cancelJob } from '../cancel-job.ts'
 import { logPartsOf } from '../job-requests.ts'
@@ -69,6 +71,7 @@ import { submit } from '../submission.ts'
 import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000
+const waitSecondsMax = 300
 const task = { min: 0, max: limits.taskNumberMax }
 
 async function* eventsAsSeen(
@@ -105,6 +108,11 @@ export const listTasks = ofJob(
   'summary',
 )
 
+const jobCursor = optional('as SUBMITTED-JOB, such as 1767225600000-3f2a9c0d1e4b', (text) => {
+  const [, time, id] = /^(\d{1,13})-([0-9a-f]{12})$/.exec(text) ?? []
+  return id === undefined ? undefined : { id, submittedEpochMs: Number(time) }
+})
+
 export const jobEndpoints = [
   /** Idempotent: the same signed job, or a script with the same nonce, returns the same job id. */
   endpoint(
@@ -125,7 +133,8 @@ export const jobEndpoints = [
 
   /**
    * Lists jobs, newest first. `like` is a name pattern with * and ?, `owner` is a public key, and
-   * `site` selects jobs with tasks at that site.
+   * `site` selects jobs with tasks at that site. `before` is `SUBMITTED-JOB`, the `submittedEpochMs`
+   * and id of the last job of the preceding page.
    */
   endpoint(
     'GET /v1/jobs',
@@ -135,6 +144,7 @@ export const jobEndpoints = [
       user: stringParam,
       limit: count({ min: 1, max: jobsMax, otherwise: 100 }),
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
+      before: jobCursor,
       is: oneOf(jobStates, undefined),
       name: stringParam,
       like: stringParam,
@@ -148,10 +158,9 @@ export const jobEndpoints = [
       const reader = readerOf(node, caller)
       // A user has a different key on each machine, and a new one after each login.
       const own = viewerOf(caller)?.key
-      const jobs =
-        own !== undefined && params.owner === own
-          ? listJobs(tables, { ...params, owner: undefined }, ({ id }) => isOwn(tables, id, own))
-          : listJobs(tables, params, ({ id }) => maySee(tables, id, reader, 'summary'))
+      const isOwn = own !== undefined && params.owner === own
+      const whose = isOwn ? { owner: undefined, ownedBy: own } : visibleTo(reader)
+      const jobs = await listJobs(tables, { ...params, ...whose })
       return ok(users.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
     },
   ),
@@ -163,11 +172,16 @@ export const jobEndpoints = [
       tasks: optional('as ranges such as 3-5,9', (ranges) =>
         parseRanges(ranges, { last: task.max }),
       ),
+      wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
-    ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
+    ofJob(async (node, found, { tasks, wait }, { reader, signal }): Reply<JobDetail> => {
       const { tables, users } = node
+      if (wait > 0) await jobEnd(node, found.id, { timeoutMs: wait * 1_000, signal })
+      const job = get(tables, 'jobs', found.id)
+      if (!job) return refused('not_found', `job ${found.id} has been purged`)
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
+        ...schedulingOf(node, job, clock.now()),
         ...(!tasks && estimateCompletion(tables, job, clock.now())),
       })
       if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
@@ -188,8 +202,11 @@ export const jobEndpoints = [
     'GET /v1/jobs/:id/why',
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.explainJob },
     noParams,
-    ofJob(async ({ tables }, job, _, { reader }): Reply<WhyResponse> => {
-      const why = whyResponse(tables, job)
+    ofJob(async ({ tables, self }, job, _, { reader }): Reply<WhyResponse> => {
+      const why = {
+        ...whyResponse(tables, job),
+        ...schedulingOf({ tables, self }, job, clock.now()),
+      }
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
     }, 'summary'),
   ),
@@ -330,12 +347,15 @@ export const jobEndpoints = [
       state: oneOf(['open', 'all'], 'open'),
       user: stringParam,
       limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
+      before: jobCursor,
+      /** Omits the jobs that ended before this time, in epoch milliseconds. */
+      since: count({ min: 0, max: 99_999_999_999_999, otherwise: undefined }),
     }),
     async (node, params, caller): Reply<FileStream> =>
       ok({
         sizeBytes: undefined,
         type: 'application/json',
-        bytes: batchText(node.tables, params, readerOf(node, caller)),
+        bytes: batchText(node, params, readerOf(node, caller)),
       }),
   ),
 

@@ -8,7 +8,7 @@ import { manifestBytesMax } from '../../../protocol/rules/jobs/manifest.ts'
 import type { JobDetail } from '../../http/api/jobs.ts'
 import { viewerOf } from '../../http/caller.ts'
 import type { Endpoint } from '../../http/endpoint.ts'
-import { openApiDocument, type OpenApiDocument } from '../../http/openapi/document.ts'
+import { openApiDocument, withServers, type OpenApiDocument } from '../../http/openapi/document.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { treeRequestShape } from '../../http/openapi/script-request.ts'
 import { json, noParams } from '../../http/params.ts'
@@ -101,6 +101,9 @@ export function openApiEndpoint(table: () => readonly Endpoint<Services>[]): End
     'GET /v1/openapi.json',
     { socket: 'user', browser: 'public', remote: 'public', stable: operations.getOpenApi },
     noParams,
-    async () => ok((document ??= openApiDocument(table()))),
+    async ({ gateway }) => {
+      document ??= openApiDocument(table())
+      return ok(withServers(document, gateway.isEnabled ? gateway.address().addresses : []))
+    },
   )
 }

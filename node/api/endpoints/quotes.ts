@@ -1,7 +1,15 @@
 // Local API endpoints for quotes and preflight checks of a job.
 
 import { ok } from '../../../protocol/base/outcome.ts'
-import { integer, optional, record, text } from '../../../protocol/base/shape.ts'
+import {
+  integer,
+  list,
+  oneOf,
+  optional,
+  record,
+  siteName,
+  text,
+} from '../../../protocol/base/shape.ts'
 import {
   constraintFields,
   constraintsShape,
@@ -15,11 +23,13 @@ import type {
   PreflightResponse,
   QuoteResponse,
   RentalQuoteResponse,
+  SharePolicy,
 } from '../../http/api/quotes.ts'
 import { checkSigner, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { addressNotes, preflight } from '../preflight.ts'
+import { sharePolicy } from '../share-policy.ts'
 import { endpoint } from './endpoint.ts'
 
 const quoteFields = {
@@ -68,6 +78,22 @@ export const quoteEndpoints = [
       const own = viewer ? { ...job, user: viewer.user, key: viewer.key } : job
       return ok(preflight(node, { job: own, wishes: constraints, hasBudget: has_budget === 1 }))
     },
+  ),
+
+  /** Returns the paths that must not leave the site, and whether a job with roots can be placed. */
+  endpoint(
+    'POST /v1/preflight/share',
+    { socket: 'user', browser: 'none', remote: 'submit' },
+    json(
+      record({
+        sites: list(siteName(), { max: 64 }),
+        place: oneOf('anywhere', 'home', 'remote'),
+        user: text({ bytesMax: 64 }),
+        project: text({ bytesMax: 63 }),
+      }),
+    ),
+    async (node, job, caller): Reply<SharePolicy> =>
+      ok(sharePolicy(node, { ...job, user: viewerOf(caller)?.user ?? job.user })),
   ),
 
   /** Returns notes on the addresses that would receive no mail about a job. */

@@ -37,7 +37,10 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
     },
     json(record({ ...guest, reason })),
-    async (node, params): Reply<IssuedResponse> => execute(node, { verb: 'block', ...params }),
+    async (node, params): Reply<IssuedResponse> => {
+      node.pool.inspectSoon()
+      return execute(node, { verb: 'block', ...params })
+    },
   ),
 
   endpoint(

@@ -21,6 +21,7 @@ import { clock } from '../../system/clock.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
 import { heldAndCostliest } from '../../views/site/spending-view.ts'
+import { firstMonthOfJobs, jobUsageFor } from '../ledger/job-usage-records.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
 import type { Services } from '../services.ts'
 import { endpoint, readerOf } from './endpoint.ts'
@@ -74,11 +75,11 @@ export const reportEndpoints = [
         ...(await uncountedCharges(node)),
         ...sorted(tables, 'usageMonths').map(([, record]) => record),
       ].toSorted((a, b) => compareBytes(a.month, b.month))
-      const records = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
       const first = months[0]?.month
       const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
       const projects = [...(self.people?.projects.keys() ?? [])]
       const selection = { us: self.site, scope, from, until, only, known, projects }
+      const records = isByJob ? await jobUsageFor(tables, selection) : months
       const report = reportOf(records, { ...selection, by })
       if (!report.ok) {
         return refused(
@@ -90,7 +91,7 @@ export const reportEndpoints = [
       const { rows, total } = report.value
       const all = isByJob ? reportOf(months, { ...selection, by: [] }) : report
       const unlisted = all.ok ? restOf(all.value.total, total) : undefined
-      const since = records[0]?.month
+      const since = isByJob ? await firstMonthOfJobs(tables) : first
       return ok({
         site: self.site,
         scope,

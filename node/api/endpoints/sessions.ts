@@ -1,6 +1,7 @@
 // The endpoint of streamed sessions in running tasks [STREAM-1].
 
 import { ok } from '../../../protocol/base/outcome.ts'
+import { viewerOf } from '../../http/caller.ts'
 import { noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import type { Upgrade } from '../../http/upgrade.ts'
@@ -13,7 +14,7 @@ export const sessionEndpoints = [
     { socket: 'user', browser: 'none', remote: 'submit' },
     noParams,
     async ({ sessions }, { id }, caller): Reply<Upgrade> => {
-      const params = { job: id, ...(caller.via === 'remote' && { viewer: caller.viewer }) }
+      const params = { job: id, viewer: viewerOf(caller) }
       return ok({ upgrade: (stream) => sessions.accept(stream, params) })
     },
   ),

@@ -14,7 +14,7 @@ import {
   type SignOnInfo,
   type SignOnStart,
 } from '../../http/api/sign-on.ts'
-import { callerName } from '../../http/caller.ts'
+import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { endpoint } from './endpoint.ts'
@@ -82,7 +82,9 @@ export const signOnEndpoints = [
       }
       const access = role === 'auditor' && { accessSeconds: access_s ?? accessSecondsDefault }
       const fields = { user, role, issuedBy: callerName(caller), ...access }
-      return logins.issueLink(fields, valid_s ?? linkSecondsDefault)
+      const viewer = viewerOf(caller)
+      const issuer = viewer && { user: viewer.user, key: viewer.key }
+      return logins.issueLink(fields, valid_s ?? linkSecondsDefault, issuer)
     },
   ),
 

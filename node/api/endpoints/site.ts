@@ -2,8 +2,9 @@
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
+import { isoTime } from '../../../protocol/base/iso-time.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
-import { integer, record, text } from '../../../protocol/base/shape.ts'
+import { integer, optional as optionalField, record, text } from '../../../protocol/base/shape.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
@@ -14,6 +15,7 @@ import {
   priceAttributes,
 } from '../../../protocol/rules/market/offer.ts'
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
+import { searchHistory } from '../../host/accounts/history.ts'
 import type { BidsResponse } from '../../http/api/bids.ts'
 import type { ActsPage, PromisesRow } from '../../http/api/console.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from '../../http/api/guests.ts'
@@ -33,7 +35,12 @@ import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { manualDrain, refusedWork } from '../../views/site/admission-status.ts'
 import { bidsResponse } from '../../views/site/bids-view.ts'
-import { guestNamed, guestsResponse, hostedJobs } from '../../views/site/guests-view.ts'
+import {
+  guestNamed,
+  guestsResponse,
+  hostedJobs,
+  recentLosses,
+} from '../../views/site/guests-view.ts'
 import { pricesResponse } from '../../views/site/prices-view.ts'
 import { reliabilityRows } from '../../views/site/reliability.ts'
 import { routeFields } from '../../views/site/routes.ts'
@@ -211,9 +218,9 @@ export const siteEndpoints = [
       log: () => ['reload'],
     },
     json(record({})),
-    async ({ reload, users }): Reply<ReloadResponse> => {
+    async ({ reload, users, logins }): Reply<ReloadResponse> => {
       const done = reload()
-      if (done.ok) await users.recheckMembers()
+      if (done.ok) await Promise.all([logins.endLapsed(), users.recheckMembers()])
       return done.ok ? done : refused('malformed', done.refusal.detail)
     },
   ),
@@ -238,20 +245,38 @@ export const siteEndpoints = [
     },
   ),
 
-  /** `drain` = 1 drains the site; 0 resumes it. */
+  /** `drain` = 1 drains the site; 0 resumes it. `until_ms` announces a downtime. */
   endpoint(
     'POST /v1/drain',
     {
       socket: 'admin',
       browser: 'admin',
       remote: 'admin',
-      log: ({ drain, reason }) =>
-        drain === 1 ? ['drain', ...(reason === '' ? [] : ['--reason', reason])] : ['undrain'],
+      log: ({ drain, reason, until_ms }) =>
+        drain === 1
+          ? [
+              'drain',
+              ...(reason === '' ? [] : ['--reason', reason]),
+              ...(until_ms === undefined ? [] : ['--until', isoTime(until_ms)]),
+            ]
+          : ['undrain'],
     },
-    json(record({ drain: integer({ min: 0, max: 1 }), reason: text({ bytesMax: 256 }) })),
-    async ({ loop, watchers }, { drain, reason }): Reply<{ readonly detail: string }> => {
+    json(
+      record({
+        drain: integer({ min: 0, max: 1 }),
+        reason: text({ bytesMax: 256 }),
+        until_ms: optionalField(integer({ min: 1, max: 2 ** 47 })),
+      }),
+    ),
+    async ({ loop, watchers }, { drain, reason, until_ms }): Reply<{ readonly detail: string }> => {
       const response = await watchers.request((request) =>
-        loop.push({ kind: 'drainRequested', request, drain: drain === 1, reason }),
+        loop.push({
+          kind: 'drainRequested',
+          request,
+          drain: drain === 1,
+          reason,
+          ...(until_ms !== undefined && { untilEpochMs: until_ms }),
+        }),
       )
       return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
     },
@@ -276,19 +301,31 @@ export const siteEndpoints = [
     'GET /v1/guests',
     { socket: 'user', browser: 'none', remote: 'user' },
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    ofAllJobs(
-      async ({ tables, self }, { limit }): Reply<GuestsResponse> =>
-        ok(guestsResponse(tables, self.site, limit)),
-      'summary',
-    ),
+    ofAllJobs(async ({ tables, self, pool }, { limit }): Reply<GuestsResponse> => {
+      const strays = pool.strays().slice(-limit)
+      return ok({
+        ...guestsResponse(tables, self.site, limit),
+        ...recentLosses(tables, clock.now()),
+        ...(strays.length > 0 && { strays }),
+      })
+    }, 'summary'),
   ),
 
-  /** Lists all jobs that run or are queued at this site, including its own. */
+  /**
+   * Lists all jobs that run or are queued at this site, including its own. With `who`, also the
+   * history of that account, job or user.
+   */
   endpoint(
     'GET /v1/view/guests',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
-    noParams,
-    async ({ tables, self }): Reply<HostedJobsResponse> => ok(hostedJobs(tables, self.site)),
+    query({
+      who: stringParam,
+      at: count({ min: 0, max: 10 ** 14, otherwise: undefined }),
+    }),
+    async ({ tables, self, store }, { who, at }): Reply<HostedJobsResponse> => {
+      const history = who === undefined ? undefined : await searchHistory(store, who, at)
+      return ok({ ...hostedJobs(tables, self.site), ...(history && { history }) })
+    },
   ),
 
   /** Cancels a guest job. `id` is its job id or its id in the scheduler. */

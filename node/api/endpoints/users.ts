@@ -19,7 +19,7 @@ import type {
   UserRow,
   UsersResponse,
 } from '../../http/api/users.ts'
-import { callerName } from '../../http/caller.ts'
+import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams, note, query, required, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { requestReasons } from '../../loop/refusals.ts'
@@ -27,7 +27,6 @@ import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { defaultNotifications, setDefaultNotifications } from '../../users/default-notifications.ts'
 import { addLoginKey, handleKeyRequest, tokensOf } from '../../users/key-requests.ts'
-import { eraseUser } from '../../users/remove-user.ts'
 import { userSummaries } from '../../users/user-summaries.ts'
 import { logAdminAction } from '../admin-log.ts'
 import { endpoint, isTrusted } from './endpoint.ts'
@@ -75,7 +74,7 @@ export const usersEndpoints = [
       if (verb !== 'account' || !isOwn || keys?.remove === undefined || keys.add !== undefined) {
         return refused('malformed', 'expected a request to revoke a key, signed by this browser')
       }
-      const response = await requests.request({ site, note: params.note, args: {} }, false)
+      const response = await requests.requestFrom(viewer, { site, note: params.note, args: {} })
       if (!response.ok) return response
       return response.value.kind === 'value'
         ? ok(response.value.value as AccountResponse)
@@ -95,7 +94,7 @@ export const usersEndpoints = [
       }),
   ),
 
-  /** Adds or revokes a token, on a key request signed with the browser's own key [TOKEN-5]. */
+  /** Manages a token or stores vouch notes, on a key request of the browser's own key [TOKEN-5]. */
   endpoint(
     'POST /v1/view/tokens',
     { socket: 'none', browser: 'user', remote: 'none' },
@@ -177,7 +176,7 @@ export const usersEndpoints = [
     json(record({ user, key: text({ bytesMax: 8_192 }) })),
     async (node, { user, key }): Reply<Done> => {
       if (!key.startsWith(loginKeyPrefix)) return node.users.bind(user, key)
-      const added = await addLoginKey(node, key, { user })
+      const added = await addLoginKey(node, key, { user, isAdmin: false, addedBy: undefined })
       if (!added.ok) return added
       const { about, untilEpochMs } = added.value
       const until = untilEpochMs ? ` until ${dateTimeText(untilEpochMs).slice(0, 10)}` : ''
@@ -193,7 +192,8 @@ export const usersEndpoints = [
     async (node, params, caller) =>
       handleKeyRequest(node, params.note, {
         isAdmin: isTrusted(caller),
-        ...(caller.via === 'remote' && { key: caller.viewer.key }),
+        key: viewerOf(caller)?.key,
+        browser: undefined,
         log: (who, args) => logAdminAction(node.loop, who, args),
       }),
   ),
@@ -222,6 +222,6 @@ export const usersEndpoints = [
       log: () => ['people', 'erase'],
     },
     json(record({ user })),
-    async (node, params): Reply<Done> => eraseUser(node, params.user),
+    async ({ users }, params): Reply<Done> => users.erase(params.user),
   ),
 ]

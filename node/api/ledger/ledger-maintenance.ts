@@ -148,10 +148,29 @@ function unexpectedResponse(response: MachineResponse): ApiRefused {
   )
 }
 
-export async function snapshot({ watchers, loop }: Services): Reply<SnapshotResponse> {
-  const response = await watchers.requestIssue((request) =>
+/** Shorter than the timeout of a request, whose advice to try again would cause a second pause. */
+const snapshotWaitMs = 540_000
+
+export async function snapshot(
+  {
+    watchers,
+    loop,
+  }: Pick<Services, 'watchers'> & { readonly loop: Pick<Services['loop'], 'push'> },
+  waitMs = snapshotWaitMs,
+): Reply<SnapshotResponse> {
+  const issued = watchers.requestIssue((request) =>
     loop.push({ kind: 'snapshotRequested', request }),
   )
+  const late = Promise.withResolvers<undefined>()
+  const timer = clock.after(waitMs, () => late.resolve(undefined))
+  const response = await Promise.race([issued, late.promise]).finally(() => timer.stop())
+  if (!response) {
+    return refused(
+      'timeout',
+      "the snapshot is still being written, and the daemon's log will report the result; do not " +
+        'request another',
+    )
+  }
   if (response.kind !== 'snapshot') return unexpectedResponse(response)
   const { sid, size, state } = response
   return ok({ sid, size, state })

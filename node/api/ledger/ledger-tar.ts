@@ -3,6 +3,7 @@
 //
 // Invariant: the head is signed first, and all other files describe the log up to that head.
 
+import { open } from 'node:fs/promises'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { headBounds, parseNote } from '../../../protocol/base/note.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
@@ -18,7 +19,7 @@ export async function* ledgerTar({
   snapshots,
 }: {
   readonly liveLog: Pick<LiveLog, 'self' | 'file'>
-  readonly snapshots: Pick<SnapshotFiles, 'sizes'>
+  readonly snapshots: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
 }): AsyncGenerator<Uint8Array, void, undefined> {
   const head = await ownLogFile(liveLog, 'checkpoint')
   const note = head && parseNote(Buffer.from(head.bytes).toString(), headBounds)
@@ -26,26 +27,41 @@ export async function* ledgerTar({
   if (!head || !checkpoint?.ok) throw new Error('this ledger has no signed head yet')
   const { size } = checkpoint.value
   const now = clock.now()
-  const paths = [
-    prunedName,
-    ...snapshots
-      .sizes()
-      .filter((one) => one <= size)
-      .map((one) => `${snapshotsName}/${one}`),
-    ...tilesFor({ from: 0, size }).map(tilePath),
-  ]
   yield* entry('checkpoint', head.bytes)
-  for (const path of paths) {
+  const pruned = await liveLog.file(prunedName)
+  if (pruned) {
+    yield* entry(prunedName, pruned.bytes)
+    for (const one of snapshots.sizes()) if (one <= size) yield* snapshotEntry(one)
+  }
+  for (const path of tilesFor({ from: 0, size }).map(tilePath)) {
     // Pruned entries are available only in an earlier export.
     const file = await liveLog.file(path)
     if (file) yield* entry(path, file.bytes)
   }
   yield tarEnd
 
+  function headOf(path: string, sizeBytes: number): Uint8Array {
+    return tarHead({ path: `${liveLog.self}/${path}`, sizeBytes, executable: false }, now)
+  }
+
   function* entry(path: string, bytes: Uint8Array): Generator<Uint8Array> {
-    const sizeBytes = bytes.length
-    yield tarHead({ path: `${liveLog.self}/${path}`, sizeBytes, executable: false }, now)
+    yield headOf(path, bytes.length)
     yield bytes
-    yield tarPadding(sizeBytes)
+    yield tarPadding(bytes.length)
+  }
+
+  /** A snapshot may have gigabytes. */
+  async function* snapshotEntry(index: number): AsyncGenerator<Uint8Array> {
+    const path = snapshots.pathOf(index)
+    if (path === undefined) return
+    const file = await open(path)
+    try {
+      const { size: sizeBytes } = await file.stat()
+      yield headOf(`${snapshotsName}/${index}`, sizeBytes)
+      yield* file.createReadStream({ autoClose: false })
+      yield tarPadding(sizeBytes)
+    } finally {
+      await file.close()
+    }
   }
 }

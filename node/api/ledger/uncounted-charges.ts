@@ -9,6 +9,7 @@ import type { MonthOfUsage } from '../../../protocol/accounting/report.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { monthOf } from '../../../protocol/base/months.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { openSpill } from '../../ledger/spilled-records.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Services } from '../services.ts'
 import { ledgerNotes } from './ledger-notes.ts'
@@ -43,15 +44,23 @@ async function compute({ tables, store, self }: Parts): Promise<readonly MonthOf
   }
   for (const { month, home, site, amount } of months) add([month, home, site], 0n - amount)
   const size = get(tables, 'ledgerHead', 'head')?.frontier.size ?? 0
-  const history = openHistory(self.site)
+  const spill = openSpill()
+  const history = openHistory(
+    self.site,
+    spill.recordsOf('terms', () => true),
+  )
   const notes = ledgerNotes(store, { from: 0, size }, new AbortController().signal)
-  for await (const { index, note } of notes) {
-    const parsed = parseStatement(note)
-    if (!parsed.ok) continue
-    for (const event of history.take({ index, ...parsed.value })) {
-      if (event.kind !== 'accepted') continue
-      add([monthOf(event.said.at), event.hold.home, event.hold.host], event.moved)
+  try {
+    for await (const { index, note } of notes) {
+      const parsed = parseStatement(note)
+      if (!parsed.ok) continue
+      for (const event of history.take({ index, ...parsed.value })) {
+        if (event.kind !== 'accepted') continue
+        add([monthOf(event.said.at), event.hold.home, event.hold.host], event.moved)
+      }
     }
+  } finally {
+    spill.close()
   }
   return [...missing]
     .filter(([, amount]) => amount > 0n)

@@ -33,18 +33,20 @@ export function userNameOf(name: string, domain: string): Outcome<string, ApiRef
 
 /**
  * Returns the role of a user according to the config alone, or undefined if the user may not sign
- * in. Without `groups`, the user is assumed to be in every group.
+ * in. With `any`, every group rule matches, for a user whose groups were checked at sign-on.
  */
 export function roleOf(
   { method, users, admins, auditors }: SignOnConfig,
   user: string,
-  groups?: readonly string[],
+  groups: readonly string[] | 'any',
 ): Role | undefined {
   if (method === 'off' || users.includes(`-${user}`)) return undefined
   if (admins.includes(user)) return 'admin'
   if (auditors.includes(user)) return 'auditor'
   const matches = (rule: string): boolean =>
-    rule.startsWith('%') ? (groups?.includes(rule.slice(1)) ?? true) : rule === '*' || rule === user
+    rule.startsWith('%')
+      ? groups === 'any' || groups.includes(rule.slice(1))
+      : rule === '*' || rule === user
   return users.some(matches) ? 'user' : undefined
 }
 

@@ -58,9 +58,14 @@ export function openCachedFiles(staging: Staging): CachedFiles {
   return {
     source: (source, ticket) =>
       pendingOf('urls', {
-        name: sourceCacheName(source, { ownerKey: document.key, from: data.config().from }),
+        name: sourceCacheName(source, {
+          ownerKey: document.key,
+          nonce: document.nonce,
+          from: data.config().from,
+        }),
         sizeBytes: source.size_bytes,
-        fillKey: source.url,
+        // A secret that the server rejects says nothing about another secret.
+        fillKey: source.secret ? `${source.url} ${document.nonce} ${source.secret}` : source.url,
         fill: (path, stop, onBytes) =>
           download({ client, counters, source, path, ticket, signal: stop, onBytes }),
       }),

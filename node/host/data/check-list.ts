@@ -7,6 +7,7 @@ import {
   type Source,
 } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
+import { selectingSecret } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import { quoted } from '../../staging/staging-error.ts'
 
 /** Returns how the list exceeds what the job declares, or undefined if it does not. */
@@ -35,8 +36,10 @@ export function checkDataList(dataList: DataList, data: JobData, arch: string): 
 /** Counts a source that appears under several paths once, as the cache stores it. */
 function totalBytes(sources: readonly Source[]): number {
   const sizes = new Map<string, number>()
-  for (const { url, offset, size_bytes: size, sha256, etag, last_modified: time } of sources) {
-    sizes.set(JSON.stringify([url, offset, size, sha256, etag, time]), size)
+  for (const source of sources) {
+    const { url, offset, size_bytes: size, sha256, etag, last_modified: time } = source
+    const secret = selectingSecret(source) ?? source.secret !== undefined
+    sizes.set(JSON.stringify([url, offset, size, sha256, etag, time, secret]), size)
   }
   return [...sizes.values()].reduce((sum, size) => sum + size, 0)
 }

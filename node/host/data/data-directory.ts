@@ -32,7 +32,7 @@ export interface InputPath {
 }
 
 /** The part of a submission that staging determines. */
-export type Mounts = Pick<Submission, 'readOnly' | 'image' | 'imageReference'>
+export type Mounts = Pick<Submission, 'readOnly' | 'image' | 'imageReference' | 'roots' | 'home'>
 
 const suffix = '.data'
 const mountsName = 'mounts.json'

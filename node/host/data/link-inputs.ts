@@ -15,12 +15,13 @@ import { DataDirectory, type Mounts } from './data-directory.ts'
 import { resolveDataset } from './datasets.ts'
 import type { LinkedInput } from './select-inputs.ts'
 import { imageLabel, stageImage } from './stage-image.ts'
+import { stageRoots } from './stage-roots.ts'
 import { SourcesFailed, type SourceFailure, type Staging } from './staging.ts'
 
 export interface LinkRequest {
   readonly linked: readonly LinkedInput[]
   readonly image: Image | undefined
-  /** The tree that contains a local image. */
+  /** The tree that contains a local image, and the archives of layers. */
   readonly submitted: Manifest
 }
 
@@ -67,8 +68,14 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
     isLocal: true,
     run: async () => (image = await stageImage(linking, one, request.submitted)),
   }))
-  await runSteps(linking, [...datasets!, ...imageSteps, ...files!], failed)
-  await directory.writeMounts({ readOnly: [...readOnly], ...image })
+  let roots: Mounts | undefined
+  const rootsStep: Step = {
+    label: 'the software and files of the job',
+    isLocal: true,
+    run: async () => (roots = await stageRoots(linking, request.submitted)),
+  }
+  await runSteps(linking, [...datasets!, ...imageSteps, rootsStep, ...files!], failed)
+  await directory.writeMounts({ readOnly: [...readOnly], ...image, ...roots })
   return directory
 }
 

@@ -14,6 +14,7 @@ import {
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { hasSameContent } from '../../../protocol/rules/jobs/results.ts'
+import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import { quoted } from '../../staging/staging-error.ts'
 
 /** An input that a task gets as a symbolic link. `shared` is a read-only local file. */
@@ -133,7 +134,12 @@ function splitTree(
   return new Map(
     [...tasks].map((task) => [
       task,
-      { files: files.get(task)!, directories: directories.get(task)!, links: links.get(task)! },
+      {
+        files: files.get(task)!,
+        directories: directories.get(task)!,
+        links: links.get(task)!,
+        directoryModes: manifest.directoryModes ?? [],
+      },
     ]),
   )
 }
@@ -187,6 +193,7 @@ function withLaterTrees(
   return new Map(
     [...trees].map(([task, tree]) => {
       const copied = {
+        ...tree,
         files: tree.files.filter(isFree),
         directories: tree.directories.filter((path) => isFree({ path })),
         links: tree.links.filter(isFree),
@@ -199,14 +206,6 @@ function withLaterTrees(
 /** Returns the paths that cannot contain another input. An empty directory can. */
 function pathsOf({ files, links = [] }: Manifest): string[] {
   return [...files, ...links].map(({ path }) => path)
-}
-
-function ancestorsOf(path: string): string[] {
-  const ancestors: string[] = []
-  for (let at = path.indexOf('/'); at > 0; at = path.indexOf('/', at + 1)) {
-    ancestors.push(path.slice(0, at))
-  }
-  return ancestors
 }
 
 /** A set of paths that detects whether a path equals, contains or is below one of them. */

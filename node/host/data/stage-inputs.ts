@@ -25,20 +25,21 @@ const noInputs: Manifest = { files: [], directories: [] }
  */
 export async function stageInputs(staging: Staging): Promise<StagedInputs | undefined> {
   const { document, tranche, trees, signal, mayDownload } = staging
-  const { data } = document
-  if (!mayDownload && data && (data.source_bytes > 0 || data.image)) return undefined
+  const { data, roots } = document
+  if (!mayDownload && (data?.source_bytes || data?.image || roots?.layers.length)) return undefined
   const onProgress = staging.transfers.onTreeProgress
   const given = trees.later ?? trees.submitted
   const inheritedIn = (manifest: Manifest) =>
     trees.later ? listFileOf(manifest, inheritedListPath) : []
   // A tree without any list is fetched entirely, in this one pass.
-  const isPlain = (manifest: Manifest): boolean => !data && inheritedIn(manifest).length === 0
+  const isPlain = (manifest: Manifest): boolean =>
+    !data && !roots && inheritedIn(manifest).length === 0
   const manifest = await given?.fetch(
     (found) =>
       isPlain(found)
         ? found.files
         : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
-    { signal, ...(!data && { onProgress }) },
+    { signal, ...(!data && !roots && { onProgress }) },
   )
   if (isPlain(manifest ?? noInputs)) return { manifest: manifest ?? noInputs }
   if (!given || !manifest) throw invalidList('the job has no input tree')
@@ -79,11 +80,12 @@ async function submittedInputs(
   given: Manifest,
 ): Promise<{ readonly submitted: Manifest; readonly dataList: DataList }> {
   const { data } = document
-  if (!data) return { submitted: noInputs, dataList: { entries: [] } }
+  if (!data && !document.roots) return { submitted: noInputs, dataList: { entries: [] } }
   if (!trees.submitted) throw invalidList('the job has no input tree')
   const submitted = trees.later
     ? await trees.submitted.fetch((found) => listFileOf(found, dataListPath), { signal })
     : given
+  if (!data) return { submitted, dataList: { entries: [] } }
   const [file] = listFileOf(submitted, dataListPath)
   if (!file) throw invalidList(`the inputs do not contain ${dataListPath}`)
   const { hash, dataList } = await readDataList(store, trees.submitted, file)
@@ -101,6 +103,7 @@ function taskTrees(
   each: DataList['each'],
 ): StagedInputs {
   const treeOf = ({ copied, linked }: InputGroup): Required<Manifest> => ({
+    directoryModes: [],
     ...copied,
     links: [
       ...(copied.links ?? []),

@@ -3,6 +3,7 @@
 // to the launcher and inserts `.gridnode/step` before the command. The generated code is part of
 // the preface.
 
+import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { stepProgram } from './step.ts'
 
 interface HostScheduler {
@@ -84,6 +85,7 @@ const wrapperProgram = `echo $$ >>"$gn_seen/.gridnode/steps"
 gn_name=\${gn_program##*/} gn_step=$gn_real/.gridnode/step
 [ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || exec "$gn_program" "$@"
 set -f
+eval "$GRIDNODE_VIEW"
 ${quoting}
 gn_add() {
   for gn_one; do
@@ -107,7 +109,11 @@ gn_is_flag() {
 }
 # Sets gn_path to the path that a process outside the view must use.
 gn_outside() {
-  case $1/ in "$gn_seen"/*) gn_path=$gn_real\${1#"$gn_seen"} ;; *) gn_path=$1 ;; esac
+  gn_path=$1
+  eval "for gn_copy in $gn_copies; do"'
+    case $1/ in "$gn_copy"/*) gn_path=$gn_real/${rootsDirectory}$1 ;; esac
+  done'
+  case $1/ in "$gn_seen"/*) gn_path=$gn_real\${1#"$gn_seen"} ;; esac
 }
 gn_option() {
   gn_path=$3
@@ -121,7 +127,8 @@ gn_option() {
 gn_command() {
   if [ "$gn_name" = srun ]; then
     gn_outside "$gn_cwd"
-    case $gn_seen in "$gn_cwd"/*) [ "$gn_seen" = "$gn_real" ] || gn_path=$gn_real ;; esac
+    # The directory may exist only in the view, and the step program changes to it anyway.
+    [ "$gn_seen" = "$gn_real" ] || [ "$gn_path" != "$gn_cwd" ] || gn_path=$gn_real
     gn_add "--chdir=$gn_path"
   fi
   gn_add $gn_end
@@ -207,6 +214,7 @@ gn_host_path=\${GRIDNODE_HOST_PATH:-$PATH}
 gn_header() {
   printf '#!%s\\ngn_shell=%s gn_seen=%s gn_real=%s\\n' "$gn_shell" "'$gn_shell'" \\
     "$(gn_quote "$PWD")" "$(gn_quote "$gn_real")"
+  printf 'export GRIDNODE_VIEW=%s\\n' "$(gn_quote "$GRIDNODE_VIEW")"
 }
 gn_wrap() {
   gn_program=$PWD/.gridnode/real/$1

@@ -4,6 +4,7 @@
 // available, so that MPI processes find each other. Unsupported requests are rejected with a
 // message on standard error.
 
+import { awaitChild } from '../../scheduler/processes/await-child.ts'
 import { execCommand } from './step.ts'
 
 export interface LauncherSpec {
@@ -112,8 +113,7 @@ while [ "$task" -lt "$GN_TASKS" ]; do
 done
 code=0
 for task in $tasks; do
-  # A signal interrupts wait, but the task may still be running.
-  while wait "$task"; got=$?; kill -0 "$task" 2>/dev/null; do :; done
+  ${awaitChild({ child: 'task', code: 'got' })}
   [ "$got" -le "$code" ] || code=$got
 done
 exit "$code"

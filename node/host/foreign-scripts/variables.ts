@@ -10,6 +10,7 @@ import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { ownJobCommands } from './own-job.ts'
+import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
 import { srunProgram } from './srun.ts'
 
@@ -72,8 +73,9 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     ...lines,
     stepSetup,
     ...(dialect === 'slurm' ? [] : [slurmNodesSetup()]),
-    ...setuidWarning(facts.document),
     ...signalSetup(dialect, facts.document),
+    ...processSetup(facts.document),
+    ...setuidWarning(facts.document),
     runScript,
   ].join('\n')
 }
@@ -245,7 +247,7 @@ function setuidWarning({ script, seen_at: seenAt }: JobDocument): string[] {
     : [
         `[ -z "$GRIDNODE_VIEW_OF" ] ||
   echo 'gridnode: setuid programs have no privileges in this job; if ${name} needs them,' \\
-    'submit the script with "gridnode submit"' >&2`,
+    'submit the script with "gridnode submit --no-share"' >&2`,
       ]
 }
 
@@ -261,7 +263,10 @@ function unsetHostVariables(dialect: Dialect, given: ReadonlySet<string>): strin
 done`
 }
 
-/** Writes the hosts file. gn_slots is `COUNTxSLOTS …`, in node order. */
+/**
+ * Writes the hosts file. gn_slots is `COUNTxSLOTS …`, in node order. Without the variables of a
+ * scheduler, Open MPI would count the physical cores of a single node instead.
+ */
 function slotsSetup(document: JobDocument): string {
   const specified = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
   const slots =
@@ -276,7 +281,10 @@ function slotsSetup(document: JobDocument): string {
 printf '%s\\n' "$gn_nodes" | awk -v slots="$gn_slots" '${expand}
   { print $1, (NR <= all) ? each[NR] : 1 }' >.gridnode/hosts
 gn_count=$(awk 'END { print NR }' .gridnode/hosts)
-gn_all=$(awk '{ sum += $2 } END { print sum }' .gridnode/hosts)`
+gn_all=$(awk '{ sum += $2 } END { print sum }' .gridnode/hosts)
+[ "$gn_count" -gt 1 ] || export \\
+  OMPI_MCA_orte_set_default_slots="\${OMPI_MCA_orte_set_default_slots:-$gn_all}" \\
+  PRTE_MCA_prte_set_default_slots="\${PRTE_MCA_prte_set_default_slots:-$gn_all}"`
 }
 
 /** [VAR-1] Returns the variables of the job's dialect. */

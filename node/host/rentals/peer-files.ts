@@ -38,6 +38,8 @@ interface Machine {
 const fileBytesMax = 32 * 1024
 const warnedMax = 1_000
 
+const contractOf = ({ contract }: HostTranche): string => contract
+
 export function openPeerFiles(parts: PeerFileParts): PeerFiles {
   const { loop, driver, workspace, logger } = parts
   const warned = new Set<string>()
@@ -77,15 +79,17 @@ export function openPeerFiles(parts: PeerFileParts): PeerFiles {
   }
 
   const machinesOf = (contract: ContractId): Machine[] =>
-    [...viewOf(loop.tables).entries('hostTranches')].flatMap(([, tranche]) =>
-      tranche.contract === contract && hasDirectories(tranche)
-        ? [...rangesValues(tranche.tasks)].map((task) => ({
-            tranche: tranche.id,
-            task,
-            directory: workspace.directory(tranche.id, task),
-          }))
-        : [],
-    )
+    viewOf(loop.tables)
+      .having('hostTranches', contractOf, contract)
+      .flatMap(([, tranche]) =>
+        hasDirectories(tranche)
+          ? [...rangesValues(tranche.tasks)].map((task) => ({
+              tranche: tranche.id,
+              task,
+              directory: workspace.directory(tranche.id, task),
+            }))
+          : [],
+      )
 
   const forEach = async (
     machines: readonly Machine[],

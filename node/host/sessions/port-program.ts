@@ -1,90 +1,153 @@
-// The program that connects a session to a TCP port on the loopback interface of a task [PORT-1].
-// It runs like any command of `exec`, but outside the task's image, which may lack bash.
-// A pod has no outside, so there it falls back to nc.
+// The program that connects a session to a TCP port on which a task listens [PORT-1]. It runs like
+// any command of `exec`, but outside the task's image, which may lack bash. A pod has no outside,
+// so there it falls back to nc.
 
-import { portReplyPrefix } from '../../http/api/session.ts'
+import { portEndPrefix, portReplyPrefix } from '../../http/api/session.ts'
+import type { TaskEntry } from '../../scheduler/driver.ts'
 
 /**
- * `check` finds the loopback address on which only the task's account listens [PORT-2]. It runs
- * again after connecting, because the port may have a new listener by then. The kernel prints
- * addresses in 32-bit words of the machine's byte order, so both orders are listed.
- *
- * In a user namespace, all other accounts appear as the overflow uid. If that is also the task's
- * uid, only sockets that the task's processes hold count as its own.
+ * [PORT-2] `is_own` decides whether a process of the task holds a socket. The account is not enough,
+ * because other tasks and the daemon may share it. Outside a sandbox, the task's processes are those
+ * with its variables and their descendants, which may have cleared or overwritten them.
  */
-const program = `port=$1 PATH=/usr/bin:/bin:$PATH
-own_sockets() {
-  local file directories=()
-  for file in $(grep -lsxz "GRIDNODE_TRANCHE=$GRIDNODE_TRANCHE" /proc/[0-9]*/environ); do
-    ! grep -qsxz "GRIDNODE_TASK_ID=$GRIDNODE_TASK_ID" "$file" || directories+=("\${file%environ}fd")
+const ownership = `processes() {
+  local marked file parent pid count=0 pids=() parents=()
+  [ "$isolation" != sandbox ] || { printf '%s\\n' /proc/[0-9]*/fd; return; }
+  marked=$(grep -lsxz "GRIDNODE_TRANCHE=$GRIDNODE_TRANCHE" /proc/[0-9]*/environ)
+  for file in $(grep -lsxz "GRIDNODE_TASK_ID=$GRIDNODE_TASK_ID" $marked /dev/null); do
+    pids[\${file//[^0-9]}]=1
   done
-  [ \${#directories[@]} = 0 ] || ls -l "\${directories[@]}" 2>/dev/null | grep -o 'socket:.*'
+  while read -r file parent; do parents[\${file//[^0-9]}]=$parent; done < <(
+    grep -Hs '^PPid:' /proc/[0-9]*/status)
+  while [ "$count" != \${#pids[@]} ]; do
+    count=\${#pids[@]}
+    for pid in "\${!parents[@]}"; do [ -z "\${pids[parents[pid]]}" ] || pids[pid]=1; done
+  done
+  for pid in "\${!pids[@]}"; do echo "/proc/$pid/fd"; done
 }
+is_own() {
+  [ "$isolation" != pod ] || return 0
+  [ "$1" = "$EUID" ] || return 1
+  [[ $sockets = *"[$2]"* || -n $is_current ]] || is_current=1 sockets=$(
+    QUOTING_STYLE=literal ls -ln $(processes) /dev/null 2>/dev/null | grep -o ' -> socket:.*')
+  [[ $sockets = *"[$2]"* ]]
+}`
+
+/**
+ * `check` finds the addresses at which only the task listens, loopback first. It runs again after
+ * connecting, because the port may have a new listener by then. The kernel prints addresses in
+ * 32-bit words of the machine's byte order.
+ */
+const listeners = `order=$(printf '\\1\\0' | od -An -tu2)
+decode() {
+  local at word hex=
+  for ((at = 0; at < \${#1}; at += 8)); do
+    word=\${1:at:8}
+    ((order != 1)) || word=\${word:6:2}\${word:4:2}\${word:2:2}\${word:0:2}
+    hex+=$word
+  done
+  hex=\${hex#00000000000000000000FFFF}
+  if [ \${#hex} = 8 ]; then
+    printf -v address %d.%d.%d.%d "0x\${hex:0:2}" "0x\${hex:2:2}" "0x\${hex:4:2}" "0x\${hex:6:2}"
+  else
+    address=\${hex:0:4}
+    for ((at = 4; at < 32; at += 4)); do address+=:\${hex:at:4}; done
+  fi
+}
+listeners() { grep -hs '^[^:]*: [^ ]* [^ ]* 0A ' /proc/net/tcp /proc/net/tcp6; }
 check() {
-  local address uid inode v4= v6= mark
-  ports=()
+  local address uid inode own=' ' foreign=' ' loopback=0000:0000:0000:0000:0000:0000:0000:0001
+  is_current=
   while read -r _ address _ _ _ _ _ uid _ inode _; do
-    mark=foreign
-    if [ "$uid" = "$EUID" ]; then
-      mark=own ports[inode]=$((16#\${address#*:}))
-      [ -z "$ambiguous" ] || [[ $(own_sockets) = *"[$inode]"* ]] || mark=foreign
-    fi
     [ $((16#\${address#*:})) = "$port" ] || continue
-    case \${address%:*} in
-    00000000000000000000000000000000) v4+=" $mark" v6+=" $mark" ;;
-    000000000000000000000000@(01000000|00000001)) v6+=" $mark" ;;
-    ?(0000000000000000@(FFFF0000|0000FFFF))@(00000000|0100007F|7F000001)) v4+=" $mark" ;;
+    decode "\${address%:*}"
+    case $address in
+    0.0.0.0) address=127.0.0.1 ;;
+    +(0000:)0000) address="127.0.0.1 $loopback" ;;
+    FE[89AB]?:*) continue ;;
     esac
-  done < <(grep -hs '^[^:]*: [^ ]* [^ ]* 0A ' /proc/net/tcp /proc/net/tcp6)
+    if is_own "$uid" "$inode"; then own+="$address "; else foreign+="$address "; fi
+  done < <(listeners)
   state=closed hosts=
-  [[ $v4$v6 != *foreign* ]] || state=foreign
-  [[ -z $v4 || $v4 = *foreign* ]] || hosts=127.0.0.1
-  [[ -z $v6 || $v6 = *foreign* ]] || hosts+=' ::1'
+  [ "$foreign" = ' ' ] || state=foreign
+  for address in 127.0.0.1 $loopback $own; do
+    [[ $own != *" $address "* || $foreign$hosts = *" $address "* ]] || hosts+=" $address "
+  done
 }
 report() {
-  local inode found= sockets=$(own_sockets)
-  for inode in "\${!ports[@]}"; do
-    [[ $sockets != *"[$inode]"* ]] || found+=" \${ports[inode]}"
-  done
+  local address uid inode found=
+  [ "$state" = ok ] || while read -r _ address _ _ _ _ _ uid _ inode _; do
+    ! is_own "$uid" "$inode" || found+=" $((16#\${address#*:}))"
+  done < <(listeners)
   printf '\\n${portReplyPrefix}%s\\n' "$state$found"
 }
 connect() {
   for host in $hosts; do
     { exec 3<>"/dev/tcp/$host/$port"; } 2>/dev/null || continue
     check
-    [[ $hosts != *"$host"* ]] || return 0
+    [[ $hosts != *" $host "* ]] || return 0
     exec 3>&-
   done
   return 1
+}`
+
+/**
+ * Copies both directions until both have ended. bash cannot shut down one direction of a socket;
+ * Debian always has perl, and RHEL 8 has platform-python. A scheduler does not pass on the end of
+ * the output while the process runs, so dd counts the bytes, and the count goes to standard error.
+ */
+const copying = `shut_down() {
+  local python
+  ! type -P perl || { env -i PATH="$PATH" perl -e 'shutdown STDOUT, 1' >&3; return 0; }
+  for python in python3 /usr/libexec/platform-python; do
+    type -P "$python" || continue
+    "$python" -ISc 'import socket; socket.socket(fileno=3).shutdown(1)'
+    return 0
+  done
+  echo "the task's node needs perl or python3 to close one direction of a connection" >&6
+  kill "$reader"
 }
-ambiguous=
-read -r overflow </proc/sys/kernel/overflowuid
-read -r _ _ mapped </proc/self/uid_map
-[[ $EUID != "\${overflow:-65534}" || \${mapped:-4294967295} = 4294967295 ]] || ambiguous=1
+exec 4<&0 5>&1 6>&2 2>/dev/null
+exec 7< <(LC_ALL=C exec dd bs=131072 <&3 2>&1 >&5)
+reader=$!
+{ cat <&4 >&3 6>&- && shut_down; } >/dev/null 5>&- &
+writer=$!
+trap 'kill "$writer"' EXIT
+summary=$(cat <&7)
+[[ $summary = [0-9]* ]] || exit 1
+[[ $version != 0 && $summary =~ ([0-9]+)\\ byte ]] || exit 0
+printf '\\n${portEndPrefix}%s\\n' "\${BASH_REMATCH[1]}" >&6
+wait "$writer"`
+
+const program = `port=$1 isolation=$2 version=$3 PATH=/usr/bin:/bin:$PATH sockets=
+${ownership}
+${listeners}
 while :; do
   read -r command || exit 0
   check
   if [ "$command" = connect ]; then
     ! connect || break
   elif [ -n "$hosts" ]; then
-    state=ok ports=()
+    state=ok
   fi
   report
 done
 printf '\\n${portReplyPrefix}ok\\n'
-exec 2>/dev/null 4<&0
-cat <&3 &
-reader=$!
-{ cat <&4 >&3 && kill "$reader"; } >/dev/null &
-writer=$!
-wait "$reader"
-kill "$writer"
-exit 0
+${copying}
 `
 
-export function portCommand(port: number): readonly string[] {
+/** @param version the session version that the user supports [STREAM-3] */
+export function portCommand(
+  port: number,
+  isolation: TaskEntry['isolation'],
+  version: number,
+): readonly string[] {
   // -p ignores the startup files and functions that the task's environment may name.
-  return ['/bin/bash', '--norc', '-p', '-O', 'extglob', '-c', program, 'gridnode-port', `${port}`]
+  const bash = ['/bin/bash', '--norc', '-p', '-O', 'extglob', '-c', program, 'gridnode-port']
+  const command = [...bash, `${port}`, isolation ?? 'none', `${version}`]
+  return isolation === 'pod'
+    ? ['/bin/sh', '-c', podProgram, 'gridnode-port', `${port}`, ...command]
+    : command
 }
 
 /**
@@ -105,6 +168,7 @@ while read -r command; do
     case \${address%:*} in
     00000000000000000000000001000000 | 00000000000000000000000000000001) host=\${host:-::1} ;;
     *00000000 | *0100007F | *7F000001) host=127.0.0.1 ;;
+    *) host=\${host:-$HOSTNAME} ;;
     esac
   done
   if [ -z "$host" ]; then printf '\\n${portReplyPrefix}closed%s\\n' "$ports"; continue; fi
@@ -112,7 +176,3 @@ while read -r command; do
   [ "$command" != connect ] || exec nc "$host" "$port" 2>/dev/null
 done
 `
-
-export function podPortCommand(port: number): readonly string[] {
-  return ['/bin/sh', '-c', podProgram, 'gridnode-port', `${port}`, ...portCommand(port)]
-}

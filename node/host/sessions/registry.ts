@@ -6,8 +6,17 @@
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import { readExec, requestAgeMsMax, type Exec } from '../../../protocol/rules/jobs/request.ts'
-import { sessionBounds } from '../../../protocol/rules/jobs/session-frames.ts'
+import {
+  readExec,
+  readSigned,
+  requestAgeMsMax,
+  type Exec,
+} from '../../../protocol/rules/jobs/request.ts'
+import {
+  isWithinShare,
+  requestedVersion,
+  sessionBounds,
+} from '../../../protocol/rules/jobs/session-frames.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Driver, TaskEntry } from '../../scheduler/driver.ts'
@@ -15,7 +24,7 @@ import { spawnPiped, type Piped } from '../../scheduler/processes/exec.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { endWarnings, type EndWarning } from '../rentals/end-warnings.ts'
-import { podPortCommand, portCommand } from './port-program.ts'
+import { portCommand } from './port-program.ts'
 import { openTerminal, type TerminalSize } from './terminal.ts'
 
 export interface SessionRequest {
@@ -33,6 +42,8 @@ export interface VerifiedRequest extends SessionRequest {
   readonly name: string
   /** The key that signed the request, in hexadecimal. */
   readonly key: string
+  /** The job's user at its home. */
+  readonly user: string
   readonly signedEpochMs: number
   readonly exec: Exec
 }
@@ -63,22 +74,24 @@ export interface Sessions {
   stop(): void
 }
 
-interface Session extends Pick<SessionRequest, 'from' | 'tranche' | 'task'> {
+interface Session extends Pick<VerifiedRequest, 'from' | 'user' | 'tranche' | 'task'> {
   process: Piped | undefined
   /** [RENT-15] Shows the warnings of a rental's end that are due. Set only for a terminal. */
   warn?: () => void
 }
 
-export type SessionDriver = Partial<Pick<Driver, 'kind' | 'enter'>>
+export type SessionDriver = Partial<Pick<Driver, 'enter'>>
 
 const enterMs = 10_000
 const sweepMs = 1_000
 const closedMax = 100_000
 
 export function openSessions({
+  site,
   loop,
   driver,
 }: {
+  readonly site: SiteName
   readonly loop: Loop
   readonly driver: SessionDriver
 }): Sessions {
@@ -106,7 +119,7 @@ export function openSessions({
   }
 
   function checkStart(request: VerifiedRequest): Outcome<undefined, SessionRefusal> {
-    const { name, from, exec } = request
+    const { name, exec } = request
     if (!isRunning(request)) return refused('not_running', 'the task is not running')
     if (closed.has(name)) return refused('conflict', 'the session has ended')
     if (sessions.has(name)) return refused('conflict', 'the session has already started')
@@ -116,21 +129,13 @@ export function openSessions({
     if (request.signedEpochMs < openedMs) {
       return refused('busy', 'the host restarted after the request was sent; try again')
     }
-    const ofHome = [...sessions.values()].filter((one) => one.from === from)
-    const ofTask = ofHome.filter((one) => isSameTask(one, request))
-    if (
-      sessions.size >= sessionBounds.perHost ||
-      ofTask.length >= sessionBounds.perTask ||
-      ofHome.length >= sessionBounds.perHome ||
+    const exceeded =
       closed.size >= closedMax
-    ) {
-      return refused(
-        'busy',
-        `too many sessions (${ofTask.length} in this task, ${ofHome.length} from ${from}); ` +
-          'close one or try again later',
-      )
-    }
-    return ok(undefined)
+        ? `${closed.size} recently closed`
+        : exceededLimit([...sessions.values()], request, site)
+    return exceeded === undefined
+      ? ok(undefined)
+      : refused('busy', `too many sessions (${exceeded}); close one or try again later`)
   }
 
   async function enter({ tranche, task }: Session): Promise<Outcome<TaskEntry, SessionRefusal>> {
@@ -153,12 +158,13 @@ export function openSessions({
       const known = get(loop.tables, 'hostTranches', tranche)
       const job = known?.home === from && get(loop.tables, 'hostJobs', known.contract)
       if (!job) return refused('not_running', 'the task has already finished at its host')
-      const read = readExec(note, {
-        key: job.document.key,
-        home: from,
-        nowMs: clock.now(),
-        vouches,
-      })
+      const owner = { key: job.document.key, home: from, nowMs: clock.now(), vouches }
+      // [LOGIN-4] As the job's home, this site has already checked that the signer may enter.
+      const signed = from === site ? readSigned(note) : undefined
+      const read = readExec(
+        note,
+        signed?.ok ? { ...owner, key: signed.value.key, vouches: [] } : owner,
+      )
       if (!read.ok) return refused('conflict', read.refusal.detail)
       const { exec, job: id, key, at } = read.value
       const name = `${key}/${exec.session}`
@@ -167,14 +173,14 @@ export function openSessions({
       if (!isTarget || (open && !isSameTask(open, request))) {
         return refused('conflict', 'the request is for another task')
       }
-      return ok({ ...request, name, key, signedEpochMs: at, exec })
+      return ok({ ...request, name, key, user: job.document.user, signedEpochMs: at, exec })
     },
 
     async start(request, handlers) {
       const allowed = checkStart(request)
       if (!allowed.ok) return allowed
-      const { name, from, tranche, task, exec } = request
-      const session: Session = { from, tranche, task, process: undefined }
+      const { name, from, user, tranche, task, exec } = request
+      const session: Session = { from, user, tranche, task, process: undefined }
       sessions.set(name, session)
       sweeper ??= clock.after(sweepMs, sweep)
       const close = (): void => {
@@ -188,10 +194,7 @@ export function openSessions({
         delete session.warn
         handlers.onExit(code)
       }
-      const forwarder = driver.kind === 'kubernetes' ? podPortCommand : portCommand
-      const spawned = entered.ok
-        ? spawnIn(entered.value, exec, { ...handlers, onExit }, forwarder)
-        : entered
+      const spawned = entered.ok ? spawnIn(entered.value, exec, { ...handlers, onExit }) : entered
       if (!spawned.ok) {
         close()
         return spawned
@@ -214,6 +217,28 @@ export function openSessions({
   }
 }
 
+/** [STREAM-2] Returns the limit that another session would exceed. */
+function exceededLimit(
+  open: readonly Session[],
+  request: VerifiedRequest,
+  site: SiteName,
+): string | undefined {
+  const { from, user, exec } = request
+  const ofHome = open.filter((one) => one.from === from)
+  const inTask = ofHome.filter((one) => isSameTask(one, request)).length
+  if (inTask >= sessionBounds.perTask) return `${inTask} in this task`
+  const own = ofHome.filter((one) => one.user === user).length
+  // A browser opens many connections, which must not lock users out of their shells.
+  const hasShare = (used: number, limit: number): boolean =>
+    isWithinShare({ own, used, limit: exec.port === undefined ? limit : limit - limit / 8 })
+  if (!hasShare(open.length, sessionBounds.perHost)) {
+    return `${own} of ${user}, ${open.length} at ${site}`
+  }
+  return from === site || hasShare(ofHome.length, sessionBounds.perHome)
+    ? undefined
+    : `${own} of ${user}, ${ofHome.length} from ${from}`
+}
+
 /** Returns a function that writes the latest warning that is due, once. */
 function warner(warnings: readonly EndWarning[], write: SessionHandlers['onOutput']): () => void {
   let shown: EndWarning | undefined
@@ -233,23 +258,25 @@ function spawnIn(
   entry: TaskEntry,
   exec: Exec,
   handlers: SessionHandlers,
-  forwarder: typeof portCommand,
 ): Outcome<Piped & Pick<SessionProcess, 'resize'>, SessionRefusal> {
-  const { prefix, imagePrefix = [], environment, unbufferedEnvironment, cwd } = entry
-  const inside = [...imagePrefix, ...exec.command]
+  const { prefix, innerPrefix = [], environment, unbufferedVariable, cwd } = entry
+  const inside = [...innerPrefix, ...exec.command]
   const isTerminal = hasTerminal(exec)
   const terminal = isTerminal ? openTerminal(entry, exec, handlers.onOutput) : undefined
-  const argv = exec.port === undefined ? (terminal?.wrap(inside) ?? inside) : forwarder(exec.port)
+  const argv =
+    exec.port === undefined
+      ? (terminal?.wrap(inside) ?? withPipedOutput(inside, unbufferedVariable))
+      : portCommand(exec.port, entry.isolation, requestedVersion(exec))
   const env = {
     ...environment,
-    ...((isTerminal || exec.port !== undefined) && unbufferedEnvironment),
+    ...(unbufferedVariable && { [unbufferedVariable]: '1' }),
     TERM: isTerminal ? 'xterm' : 'dumb',
   }
   try {
     const process = spawnPiped([...prefix, ...argv], {
       env,
       cwd,
-      onError: handlers.onError ?? handlers.onOutput,
+      onError: (!isTerminal && handlers.onError) || handlers.onOutput,
       onOutput: terminal?.onOutput ?? handlers.onOutput,
       onExit(code) {
         terminal?.close()
@@ -260,6 +287,16 @@ function spawnIn(
   } catch (error) {
     return refused('conflict', `cannot start the command: ${messageOf(error)}`)
   }
+}
+
+/** Unbuffered, srun gives its command a terminal as output, to which tar refuses to write. */
+function withPipedOutput(command: readonly string[], unbufferedVariable = ''): readonly string[] {
+  if (unbufferedVariable === '') return command
+  const program = `unset ${unbufferedVariable}
+exec 3>&1
+code=$({ { (exec "$@" 3>&- 4>&-); echo "$?" >&4; } | command -p cat >&3; } 4>&1)
+exit "\${code:-137}"`
+  return ['/bin/sh', '-c', program, 'gridnode-exec', ...command]
 }
 
 function isSameTask(open: Session, { tranche, task }: SessionRequest): boolean {

@@ -10,7 +10,9 @@ import {
   encodeFrame,
   firstPosition,
   parseFrame,
+  requestedVersion,
   sessionBounds,
+  sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
 import { readFrames } from '../../http/api/session.ts'
@@ -39,15 +41,18 @@ export function serveSession(sessions: Sessions, stream: Duplex, request: Sessio
   const { exec, key } = verified.value
   const output = openOutput(stream)
   let errors = ''
+  const onError = (bytes: Uint8Array): void => {
+    if (exec.port !== undefined) {
+      errors = (errors + Buffer.from(bytes).toString()).slice(-detailCharactersMax)
+    }
+    if (requestedVersion(exec) >= 1) output.write('stderr', bytes)
+    // Messages of the scheduler or the shell must not become part of a forwarded connection.
+    else if (exec.port === undefined) output.write('data', bytes)
+  }
   void sessions
     .start(verified.value, {
-      onOutput: output.write,
-      // Messages of the scheduler or the shell must not become part of a forwarded connection.
-      ...(exec.port !== undefined && {
-        onError(bytes) {
-          errors = (errors + Buffer.from(bytes).toString()).slice(-detailCharactersMax)
-        },
-      }),
+      onOutput: (bytes) => output.write('data', bytes),
+      onError,
       onExit: (code) => send(stream, { kind: 'exit', code, detail: errors.trim().toWellFormed() }),
     })
     .then((started) => {
@@ -55,7 +60,7 @@ export function serveSession(sessions: Sessions, stream: Duplex, request: Sessio
       const process = started.value
       if (stream.destroyed) return process.close()
       output.attach(process)
-      send(stream, { kind: 'started' })
+      send(stream, { kind: 'started', version: sessionVersion })
       readInput(stream, { process, output, note: request.note, publicKey: fromHex(key)! })
     })
 }
@@ -65,7 +70,7 @@ function send(stream: Duplex, frame: SessionFrame): void {
 }
 
 interface Output {
-  readonly write: (bytes: Uint8Array) => void
+  write(kind: 'data' | 'stderr', bytes: Uint8Array): void
   attach(process: SessionProcess): void
   acknowledge(bytes: number): void
 }
@@ -82,9 +87,9 @@ function openOutput(stream: Duplex): Output {
   }
   stream.on('drain', regulate).on('close', regulate)
   return {
-    write(bytes) {
+    write(kind, bytes) {
       for (let at = 0; at < bytes.length; at += dataBytes) {
-        send(stream, { kind: 'data', bytes: bytes.subarray(at, at + dataBytes) })
+        send(stream, { kind, bytes: bytes.subarray(at, at + dataBytes) })
       }
       sent += bytes.length
       regulate()

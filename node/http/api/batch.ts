@@ -1,10 +1,11 @@
 // Response types of the local API for the batch commands.
 
 import type { Uploads } from '../../../protocol/rules/jobs/data/upload-text.ts'
-import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { DirectoryMode, ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { Redirection } from '../../../protocol/rules/jobs/redirections.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
-import type { JobSummary, TaskRow } from './jobs.ts'
+import type { JobSummary, Scheduling, TaskRow } from './jobs.ts'
 
 /** A job as the batch commands show it. */
 export interface BatchRow extends JobSummary {
@@ -38,6 +39,9 @@ export interface BatchRow extends JobSummary {
   readonly gpus: number
   readonly nodes: number
   readonly priority: number
+  /** Positive, and sorts like the home's order. Absent in a finished job or without priorities. */
+  readonly effectivePriority?: number
+  readonly scheduling?: Scheduling
   /** Empty if the job specifies none. */
   readonly queue: string
   readonly project: string
@@ -60,7 +64,15 @@ export interface ResultTree {
     readonly digest: string
     /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
+    /** Status change time by the host's clock, and permission bits. Absent likewise. */
+    readonly changedEpochUs?: number
+    readonly mode?: number
+    /** How the job script writes to the file, if it names it. */
+    readonly redirection?: Redirection
+    /** For a changed file that the task inherited: `linesDigestOf` the version in `given`. */
+    readonly givenLines?: string
   }[]
+  readonly directoryModes?: readonly DirectoryMode[]
   /** Empty directories only. */
   readonly directories: readonly string[]
   /** Files at or below a link are copies. Absent if the host does not send links. */
@@ -75,13 +87,16 @@ export interface ResultTree {
 }
 
 export interface TreeListing {
-  /** A time of 0 means unknown. */
+  /** A time or mode of 0 means unknown. */
   readonly files: readonly (readonly [
     path: string,
     digest: string,
     executable: 0 | 1,
     modifiedEpochUs?: number,
+    sizeBytes?: number,
+    mode?: number,
   ])[]
+  readonly directoryModes?: readonly DirectoryMode[]
   readonly directories: readonly string[]
   readonly links?: readonly ManifestLink[]
 }

@@ -16,7 +16,7 @@ export interface BidsResponse {
 export interface CallRow {
   /** When the call was last received. */
   readonly epochMs: number
-  /** Number of consecutive identical calls from this home that were refused. */
+  /** Number of identical calls from this home that were refused. */
   readonly times: number
   readonly home: string
   readonly tasks: number

@@ -1,5 +1,6 @@
 // Request and response types of the local API endpoints for the web console.
 
+import type { Vouch } from '../../../protocol/rules/jobs/users/vouch.ts'
 import type { JobSummary, ResultFile, TaskRow } from './jobs.ts'
 import type { AllowanceRow } from './users.ts'
 
@@ -36,6 +37,8 @@ export interface SessionResponse {
   readonly at?: string
   /** The user's console preferences. Auditors have none. */
   readonly choices?: Readonly<Record<string, string>>
+  /** [LOGIN-4] The vouch notes with which the browser lets the user's commands enter its tasks. */
+  readonly missingVouches?: readonly Pick<Vouch, 'to' | 'until_ms'>[]
 }
 
 export interface TicketResponse {
@@ -51,6 +54,8 @@ export interface JobsPage {
   readonly more: boolean
   /** Number of jobs submitted after `until`. */
   readonly newer: number
+  /** Number of older finished jobs that the search or the sort order does not cover. */
+  readonly unsearched?: number
   /** The page is stale: it would now contain different jobs than `shown`, or a different order. */
   readonly isOld?: true
 }
@@ -237,12 +242,15 @@ export interface QueueRow {
   /** Why the job is pending. */
   readonly note: string
   readonly tasks: number
-  /** This and the following fields are absent if no queues are configured. */
+  /** Absent if the site has no named queues. */
   readonly queue?: string
   /** When the queue next opens. Absent if it is open. */
   readonly opensEpochMs?: number
+  /** Absent, as is `parts`, if jobs are served oldest first. */
   readonly points?: number
   readonly parts?: Readonly<Record<'queue' | 'owner' | 'waited' | 'priority' | 'used', number>>
+  readonly isUrgent?: true
+  readonly isOverAllowance?: true
 }
 
 export interface QueuePage {

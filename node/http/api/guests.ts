@@ -1,6 +1,8 @@
 // Response types of the local API for guest jobs.
 
 /** The tasks of one job under one contract, while at least one of them has not finished. */
+import type { LostWork } from '../../../protocol/rules/market/lost-work.ts'
+
 export interface GuestRow {
   /** The site where the job was submitted. */
   readonly home: string
@@ -34,6 +36,60 @@ export interface GuestsResponse {
   readonly guests: readonly GuestRow[]
   /** Number of all guest jobs, including those beyond the limit. */
   readonly total: number
+  /** The newest stray jobs that still exist or were found within a day. Absent if there are none. */
+  readonly strays?: readonly StrayJobRow[]
+  /** Guest work that was discarded without payment in the last week. Absent if there is none. */
+  readonly lost?: readonly LostWorkRow[]
+}
+
+/** `site` is the job's home. */
+export interface LostWorkRow extends LostWork {
+  readonly job: string
+}
+
+/** A scheduler job of a pool account that the daemon did not submit. */
+export interface StrayJobRow {
+  readonly localId: string
+  readonly account: string
+  /** With `user`, the account's holder. Both are '' if it had none. */
+  readonly home: string
+  readonly user: string
+  /** When the daemon found the job. */
+  readonly epochMs: number
+  /** A local user's job stays `active` until the account is reassigned. */
+  readonly state: 'active' | 'cancelling' | 'ended'
+}
+
+/** A period in which a user held a pool account. */
+export interface AssignmentRow {
+  readonly account: string
+  readonly home: string
+  readonly user: string
+  readonly fromEpochMs: number
+  /** Absent while the user holds it. */
+  readonly untilEpochMs?: number
+}
+
+export interface SchedulerJobRow {
+  readonly localId: string
+  /** Absent for the daemon's own account. */
+  readonly account?: string
+  readonly home: string
+  readonly user: string
+  readonly project?: string
+  /** Absent for a stray job. */
+  readonly job?: string
+  /** When the daemon submitted the job, or found a stray one. */
+  readonly epochMs: number
+  readonly isStray: boolean
+}
+
+/** Each list has the newest 200 matches, oldest first. */
+export interface AccountHistory {
+  readonly assignments: readonly AssignmentRow[]
+  readonly jobs: readonly SchedulerJobRow[]
+  /** Number of all matches. */
+  readonly total: number
 }
 
 /** A guest job, or a job of this site that was placed here. */
@@ -57,6 +113,8 @@ export interface HostedJobsResponse {
   readonly waiting: number
   readonly cores: number
   readonly guestCores: number
+  /** Only with `?who=`. */
+  readonly history?: AccountHistory
 }
 
 export interface GuestsEnded {

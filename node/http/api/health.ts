@@ -14,6 +14,8 @@ export const healthChecks = {
   preemption: 'warning',
   isolation: 'warning',
   sandbox: 'warning',
+  stray_jobs: 'warning',
+  account_pool: 'warning',
   data: 'warning',
   config_file: 'warning',
   permissions: 'warning',

@@ -4,7 +4,7 @@
 // milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
 import type { FailoverStatus } from './health.ts'
-import type { givenBackRow, whyResponse, whyRow } from './schemas/auctions.ts'
+import type { givenBackRow, scheduling, whyResponse, whyRow } from './schemas/auctions.ts'
 import type {
   jobDetail,
   jobEvent,
@@ -58,7 +58,11 @@ export interface NodeInfo {
   /** Why the daemon has stopped issuing statements, and what the operator must do. */
   readonly quarantine?: string
   /** Why the site accepts no work: it was drained, or its scheduler provides no cores. */
-  readonly drained?: { readonly sinceEpochMs: number; readonly reason: string }
+  readonly drained?: {
+    readonly sinceEpochMs: number
+    readonly reason: string
+    readonly untilEpochMs?: number
+  }
   readonly counters: Readonly<Record<string, number>>
 }
 
@@ -76,6 +80,7 @@ export type FailureGroup = NonNullable<JobDetail['failures']>[number]
 export type LogTail = NonNullable<FailureGroup['tail']>
 export type GivenBackRow = Described<typeof givenBackRow>
 export type AskedRow = NonNullable<JobDetail['asked']>[number]
+export type Scheduling = Described<typeof scheduling>
 export type WhyRow = Described<typeof whyRow>
 export type WhyResponse = Described<typeof whyResponse>
 export type JobEvent = Described<typeof jobEvent>

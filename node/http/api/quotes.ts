@@ -1,5 +1,6 @@
 // Response types of the local API for quotes.
 
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { WhyResponse, WhyRow } from './jobs.ts'
 
 export interface PlanRow {
@@ -105,10 +106,32 @@ export interface PreflightNote {
     | 'unknown_project'
     | 'no_mail'
     | 'no_notifications'
-    | 'missing_module'
+    | 'runs_at_home'
     | 'foreign_parent'
     | 'from_parent'
   readonly text: string
+}
+
+/**
+ * What a task at the home sees of the site's files: those that its account can read, with roots
+ * (`view`) or without (`plain`); only the site's software (`sandbox`); or nothing (`none`).
+ */
+export type HomeAccess = 'view' | 'plain' | 'sandbox' | 'none'
+
+/** What a client must know to plan the files of a job. */
+export interface SharePolicy {
+  readonly site: SiteName
+  /** The value of `scheduler.kind`. Only a client without a daemon omits it. */
+  readonly scheduler?: string
+  readonly homeAccess: HomeAccess
+  /** A local account under which the job could run at the home; '' if there is none. */
+  readonly account: string
+
+  /** Whether one of the job's sites has the ability `roots`. */
+  readonly isOffered: boolean
+  /** The values of `data.no_export` and `data.export_software`. */
+  readonly noExport: readonly string[]
+  readonly exportedSoftware: readonly string[]
 }
 
 /** The effect of the site's config on a job that is about to be submitted. */

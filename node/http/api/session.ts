@@ -54,12 +54,20 @@ export function readFrames(
  */
 export type PortCommand = 'probe' | 'connect'
 export const portReplyPrefix = 'gridnode-port '
+/** Starts the line on standard error that announces the length of the connection's output. */
+export const portEndPrefix = 'gridnode-port-end '
 
 export interface PortReply {
-  /** `foreign`: the listener belongs to another account [PORT-2]. */
+  /** `foreign`: the listener is not the task's [PORT-2]. */
   readonly state: 'ok' | 'closed' | 'foreign'
   /** Unless the state is `ok`: some of the ports on which the task listens. */
   readonly listening: readonly number[]
+}
+
+/** Returns the length that a complete line of `errors` announces [PORT-1]. */
+export function parsePortEnd(errors: string): number | undefined {
+  const digits = new RegExp(`\n${portEndPrefix}([0-9]{1,15})\n`).exec(errors)?.[1]
+  return digits === undefined ? undefined : Number(digits)
 }
 
 /** Returns undefined for other lines, which a scheduler's prolog may print. */

@@ -52,6 +52,8 @@ export interface KeyResponses {
   readonly logout: { readonly detail: string }
   readonly vouch: { readonly detail: string }
   readonly add_token: TokenRow
+  readonly renew_token: TokenRow
+  readonly alter_token: TokenRow
   readonly remove_token: { readonly detail: string; readonly openJobs: number }
   readonly list_tokens: readonly TokenRow[]
 }

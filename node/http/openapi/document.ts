@@ -33,6 +33,7 @@ export interface OpenApiOperation {
 
 export interface OpenApiDocument {
   readonly [key: string]: unknown
+  readonly servers: readonly { readonly url: string }[]
   readonly paths: Readonly<Record<string, Readonly<Record<string, OpenApiOperation>>>>
   readonly components: {
     readonly schemas: Readonly<Record<string, JsonSchema>>
@@ -85,6 +86,17 @@ export function openApiDocument<Node>(endpoints: readonly Endpoint<Node>[]): Ope
       },
     },
   }
+}
+
+/** Lists the site's addresses first, because generators of clients take the first absolute URL. */
+export function withServers(
+  document: OpenApiDocument,
+  addresses: readonly string[],
+): OpenApiDocument {
+  const urls = addresses.map((one) =>
+    one.startsWith('https://') ? one.replace(/\/$/, '') : `https://${one}`,
+  )
+  return { ...document, servers: [...urls.map((url) => ({ url })), ...document.servers] }
 }
 
 function operationOf<Node>(endpoint: Endpoint<Node>): OpenApiOperation {

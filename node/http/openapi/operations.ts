@@ -55,6 +55,8 @@ export const operations = {
       user: "The owner's name.",
       limit: 'Maximum number of jobs.',
       skip: 'Number of jobs to skip.',
+      before:
+        'Selects the next page: `submittedEpochMs`, a hyphen and the id of the last job of the preceding one.',
       is: 'Selects the jobs in this state.',
       name: "The job's exact name.",
       like: 'A name pattern with `*` and `?`.',
@@ -67,7 +69,10 @@ export const operations = {
   },
   getJob: {
     summary: 'Returns the state and details of a job.',
-    parameters: { tasks: 'The tasks to include in `taskRows`, as ranges such as `3-5,9`.' },
+    parameters: {
+      tasks: 'The tasks to include in `taskRows`, as ranges such as `3-5,9`.',
+      wait: 'Delays the response until the job has finished, for at most this many seconds. Repeat the request until the job has `endedEpochMs`. Web servers often allow less than 60.',
+    },
     response: json(jobDetail),
   },
   listTasks: {
@@ -89,7 +94,8 @@ export const operations = {
     summary: 'Streams events until the job has finished and its results have arrived.',
     description:
       'The last event has the kind `end`, also if the job had already finished. If the stream ' +
-      'breaks before it, repeat the request. Skip empty lines and unknown kinds of event.',
+      'breaks before it, repeat the request. Skip empty lines and unknown kinds of event. ' +
+      'A client that cannot read JSON Lines can use `wait` of `GET /v1/jobs/{id}` instead.',
     response: lines(jobEvent),
   },
   cancelJob: {

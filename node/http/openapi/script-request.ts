@@ -18,6 +18,7 @@ import {
   type Shaped,
 } from '../../../protocol/base/shape.ts'
 import { chunksPerTreeMax } from '../../../protocol/rules/jobs/manifest.ts'
+import { optionSchemas } from './script-options.ts'
 
 /** An option as on the command line. */
 export interface GivenOption {
@@ -35,6 +36,7 @@ const optionTexts = list(optionText, { max: optionsMax })
 const options: Shape<readonly GivenOption[]> = {
   schema: () => ({
     type: 'object',
+    properties: optionSchemas(),
     additionalProperties: {
       anyOf: [{ type: 'string' }, { type: 'number' }, { type: 'boolean' }, schemaOf(optionTexts)],
     },

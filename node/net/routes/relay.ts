@@ -58,18 +58,27 @@ interface Circuit {
 export function openRelay(options: RelayOptions): Relay {
   const { bounds, client, config, counters, members, tickets } = options
   const circuits = new Set<Circuit>()
-  const perPair = new Map<string, number>()
+  /** The number of circuits of each pair, and of each share. */
+  const counts = new Map<string, number>()
+  const addTo = (name: string, change: number): void => {
+    const count = (counts.get(name) ?? 0) + change
+    if (count === 0) counts.delete(name)
+    else counts.set(name, count)
+  }
   const meterOf = config?.bytesPerSecond ? openFairRate(config.bytesPerSecond) : undefined
   const copying = {
     lingerMs: bounds.fetchWriteMs,
     onBytes: (count: number) => counters.add('relayBytes', count),
   }
 
-  /** @throws Failure `busy` */
-  function reserve(parties: readonly string[], max: number): Circuit {
+  /**
+   * @param share who causes the connection. It gets at most half of what the others leave.
+   * @throws Failure `busy`
+   */
+  function reserve(share: string, parties: readonly string[], max: number): Circuit {
     const pair = parties.toSorted((a, b) => (a < b ? -1 : 1)).join()
-    const count = perPair.get(pair) ?? 0
-    if (count >= max || circuits.size >= bounds.relayConnectionsMax) {
+    const free = bounds.relayConnectionsMax - circuits.size
+    if ((counts.get(pair) ?? 0) >= max || (counts.get(share) ?? 0) >= free) {
       counters.add('relayRefusedFull')
       throw failure('busy', `${options.site} is at its limit of relayed connections`)
     }
@@ -91,14 +100,12 @@ export function openRelay(options: RelayOptions): Relay {
       },
       close() {
         if (!circuits.delete(circuit)) return
-        const left = perPair.get(pair)! - 1
-        if (left === 0) perPair.delete(pair)
-        else perPair.set(pair, left)
+        for (const name of [pair, share]) addTo(name, -1)
         closing.abort(failure('aborted', 'the relayed connection is closed'))
         for (const stream of streams) stream.destroy()
       },
     }
-    perPair.set(pair, count + 1)
+    for (const name of [pair, share]) addTo(name, 1)
     circuits.add(circuit)
     return circuit
   }
@@ -116,7 +123,7 @@ export function openRelay(options: RelayOptions): Relay {
     if (!target || target.id === from.id) {
       throw failure('unknown-site', `${options.site} knows no other member named ${to}`)
     }
-    const circuit = reserve([from.id, target.id], bounds.relayConnectionsPerPair)
+    const circuit = reserve(from.id, [from.id, target.id], bounds.relayConnectionsPerPair)
     try {
       const signal = AbortSignal.any([caller, circuit.closed, clock.deadline(bounds.relayTicketMs)])
       const far = circuit.add(await reachTarget(target, from, signal))
@@ -159,7 +166,8 @@ export function openRelay(options: RelayOptions): Relay {
   async function forwardOne(near: Duplex, ticket: string, to: SiteName): Promise<void> {
     const target = members.bySite(to)
     if (!target && to !== options.site) throw failure('unknown-site', `${to} is not a member`)
-    const circuit = reserve([ticket, target?.id ?? ''], bounds.forwardedConnectionsPerTicket)
+    const parties = [ticket, target?.id ?? '']
+    const circuit = reserve(`tasks of ${to}`, parties, bounds.forwardedConnectionsPerTicket)
     circuit.add(near)
     if (!target) return options.accept(near, to)
     const far = circuit.add(await options.connect(target, circuit.closed))

@@ -21,7 +21,7 @@ import { requireSuccess } from './shell.ts'
 
 export interface ControlFile {
   /** File name extension, appended to the base path of the task's records. */
-  readonly ending: 'signal' | 'again' | 'last' | 'sh'
+  readonly ending: 'signal' | 'again' | 'sh'
   readonly text: string
 }
 
@@ -123,7 +123,9 @@ export async function writeControlFiles(
   for (const base of bases) {
     const path = `${base}.${ending}`
     if (account) {
-      const write = ending === 'signal' ? 'cat >>"$1"' : 'cat >"$1" && chmod 755 "$1"'
+      // A redirection would wait for a reader if the job has put a FIFO there.
+      const dd = 'dd of="$1" bs=64k status=none oflag=nofollow,nonblock'
+      const write = ending === 'signal' ? `${dd},append conv=notrunc` : `${dd} && chmod 755 "$1"`
       const argv = ['/bin/sh', '-c', `mkdir -p "\${1%/*}" && ${write}`, 'sh', path]
       requireSuccess('sh', await shell.run({ argv, input: text, account }, signal))
       continue

@@ -129,6 +129,8 @@ export interface BatchRow {
    * takes precedence unless it shows an interruption.
    */
   readonly yieldsToRecord?: true
+  /** Set by the engine if the job may have finished earlier, in an outage that began at this time. */
+  readonly outageFromEpochMs?: number
   /**
    * Time for which a finished job was suspended in favor of local jobs. This time is not charged.
    */
@@ -299,6 +301,15 @@ export interface SchedulerDialect {
    */
   refuse?(submission: Submission, capacity: Capacity): SubmitRefusal | undefined
 
+  /** [ACCOUNT-6] Absent if the scheduler has no job accounts. */
+  readonly accountJobs?: {
+    /** Builds the command that lists a user's unfinished jobs. It prints no unescaped job name. */
+    list(user: string): readonly string[]
+    /** Returns operands for `cancelProgram`. Each starts with the ID that `readSubmitted` returns. */
+    read(result: RunResult): readonly string[]
+    readonly cancelProgram: string
+  }
+
   /** Builds the single query for all jobs. */
   query(params: QueryParams): BatchCommand
   /** Parses the rows of jobs that have a gridnode tag, and ignores all others. */
@@ -350,7 +361,7 @@ export interface SchedulerDialect {
    */
   control(action: ControlAction, target: Target): readonly BatchCommand[]
   /** See `TaskEntry`. */
-  readonly unbufferedEnvironment?: Readonly<Record<string, string>>
+  readonly unbufferedVariable?: string
   /**
    * Returns the argument prefix that starts a command in the allocation of a running task, with a
    * terminal if `script` is installed. Absent if the scheduler has no such command. With

@@ -28,9 +28,11 @@ import {
   type SubmitRefusal,
   type TaskEntry,
 } from '../driver.ts'
+import type { AccountJobs } from '../job-account.ts'
 import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
 import { trancheStore } from '../tranche-store.ts'
+import { cancelAccountJobs, listAccountJobs, noteForgotten } from './account-jobs.ts'
 import {
   applicablePositions,
   appliesToPhase,
@@ -42,6 +44,7 @@ import {
 import type { BatchShell, SchedulerDialect, Target } from './dialect.ts'
 import { enterBatchTask } from './enter.ts'
 import { followJobs, lockTasks, preventFurtherTasks, rowsOfTasks } from './job-of-task.ts'
+import { outageAtStart } from './outage.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import {
@@ -57,12 +60,12 @@ import { submitTranche, type SubmitConfig } from './submit-tranche.ts'
 import { awaitScriptsStarted, isAlive, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
+  jobIdsOf,
   persistTranche,
   queryRows,
   restoreTranche,
   targetOf,
   unfinishedTasks,
-  usersOf,
   type Note,
   type Scheduler,
   type Session,
@@ -81,6 +84,7 @@ const forgetTimeoutMs = 120_000
 export class BatchDriver implements Driver {
   readonly kind: DriverKind
   readonly abilities: Abilities
+  readonly accountJobs: AccountJobs | undefined
   readonly #dialect: SchedulerDialect
   readonly #config: BatchConfig
   readonly #starter = openStarter()
@@ -118,6 +122,11 @@ export class BatchDriver implements Driver {
     this.#config = config
     this.#shell = batchShell(config, dialect.environment, this.#starter.run)
     this.#scheduler = { dialect, shell: this.#shell, user: userInfo().username }
+    this.accountJobs = dialect.accountJobs && {
+      list: async (account, signal) =>
+        listAccountJobs(this.#scheduler, this.#ready(signal), account, signal),
+      cancel: (account, jobs, signal) => cancelAccountJobs(this.#scheduler, account, jobs, signal),
+    }
     const rentals = config.rentals ?? { siteId: config.stateDirectory, isOffered: () => false }
     this.#reservations =
       dialect.reservations && openReservations(this.#scheduler, dialect.reservations, rentals)
@@ -135,6 +144,7 @@ export class BatchDriver implements Driver {
       store,
       tranches: new Map(),
       submitting: new Map(),
+      forgotten: new Set(),
       sequence: 0,
       capacity: undefined,
       hints: undefined,
@@ -142,6 +152,7 @@ export class BatchDriver implements Driver {
       accounting: undefined,
       accountingNotBeforeEpochMs: 0,
       accountingPauseMs: accountingPauseMsMin,
+      outage: outageAtStart(clock.now()),
     }
     for (const stored of store.load()) {
       session.sequence = Math.max(session.sequence, stored.sequence)
@@ -217,12 +228,8 @@ export class BatchDriver implements Driver {
     if (tranche?.jobId !== undefined) return tranche.jobId
     // A lost response may have resulted in two jobs. Start records ensure that each task runs in
     // only one of them, and the oldest job is treated as the submission.
-    const users = usersOf(this.#scheduler, session)
-    const found = this.#dialect.find
-      ? await this.#dialect.find(this.#shell, { tag, users }, signal)
-      : (await queryRows(this.#scheduler, session, signal, tag))
-          .map((row) => row.jobId)
-          .toSorted(byNumber)
+    if (tranche) tranche.isRepeated = true
+    const found = await jobIdsOf(this.#scheduler, session, tag, signal)
     const jobId = found[0] ?? claimedBy(tranche)
     if (tranche && jobId !== undefined) persistTranche(session, tranche, jobId)
     return jobId
@@ -392,6 +399,7 @@ export class BatchDriver implements Driver {
       await this.#reservations?.unreserve(tag, signal ?? forgetSignal(session))
     }
     await this.#dialect.containers?.removeScript(tag)
+    if (tranche?.jobId !== undefined) noteForgotten(session, tranche.jobId)
     session.store.remove(tag)
     session.tranches.delete(tag)
   }
@@ -419,11 +427,6 @@ export class BatchDriver implements Driver {
 
 function forgetSignal({ stopping }: Session): AbortSignal {
   return AbortSignal.any([stopping.signal, clock.deadline(forgetTimeoutMs)])
-}
-
-/** Orders job IDs by their numeric prefix, oldest first. */
-function byNumber(a: string, b: string): number {
-  return Number.parseInt(a, 10) - Number.parseInt(b, 10)
 }
 
 /** Returns the ID of a job whose script has started a task of this tranche. */

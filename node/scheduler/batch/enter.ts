@@ -29,11 +29,11 @@ export async function enterBatchTask(
     return refuse({ reason: 'state', words: 'the task is not running' })
   }
   const start = taskStart(submission, task.taskIndex)
-  const view = submission.image ? [] : start.prefix
-  const imagePart = submission.image && { imagePrefix: start.prefix }
+  // A process in one user namespace cannot see the sockets of another, so `forward` stays outside.
+  const innerPrefix = start.prefix
   if (!dialect.enter) {
-    const prefix = [...execArguments(task.base, submission.account), ...view]
-    return ok({ prefix, ...imagePart, environment: shell.environment, cwd: '/' })
+    const prefix = execArguments(task.base, submission.account)
+    return ok({ prefix, innerPrefix, environment: shell.environment, cwd: '/' })
   }
   const { directory } = submission.tasks[task.position]!
   const position = submission.tasks.length > 1 ? task.jobPosition : undefined
@@ -49,22 +49,17 @@ export async function enterBatchTask(
   )
   if (dialect.containers) {
     if (program === '') return refuse({ reason: 'state', words: 'the task is not running' })
-    return ok({ prefix: [shell.path(program), ...args], environment: shell.environment, cwd: '/' })
+    const prefix = [shell.path(program), ...args]
+    return ok({ prefix, isolation: 'pod', environment: shell.environment, cwd: '/' })
   }
   const own = submission.image
     ? { variables: start.variables, prefix: [] }
     : renamedVariables(start.variables)
   return ok({
-    prefix: [
-      ...accountArguments(submission.account),
-      shell.path(program),
-      ...args,
-      ...own.prefix,
-      ...view,
-    ],
-    ...imagePart,
+    prefix: [...accountArguments(submission.account), shell.path(program), ...args, ...own.prefix],
+    innerPrefix,
     environment: { ...shell.environment, ...own.variables },
-    unbufferedEnvironment: dialect.unbufferedEnvironment ?? {},
+    ...(dialect.unbufferedVariable && { unbufferedVariable: dialect.unbufferedVariable }),
     cwd: '/',
   })
 }

@@ -81,11 +81,13 @@ finish() {
 tail -s 1 -f --pid=$$ /dev/null &
 open=$!
 (follow "$open" <"$visit/in") | {
-  # Background commands of a shell ignore Ctrl-C; commands started by timeout do not.
-  env "$mark" timeout --foreground 0 sh "$visit/command" 2>&1
-  echo "$?" >"$visit/code"
-  finish
-} | {
+  {
+    # Background commands of a shell ignore Ctrl-C; commands started by timeout do not.
+    env "$mark" timeout --foreground 0 sh "$visit/command" 2>&1 >&3 3>&-
+    echo "$?" >"$visit/code"
+    finish
+  } | (store "$visit/err")
+} 3>&1 | {
   (store "$visit/out")
   cat "$visit/code" >"$visit/end"
 } &
@@ -94,7 +96,7 @@ while [ ! -s "$visit/end" ] && [ -d "/proc/$task" ] && [ "$quiet" -lt 600 ]; do
   { read -r beat || true; } <"$visit/beat" || break
   quiet=$((quiet + 1))
   [ "$beat" = "$last" ] || last=$beat quiet=0
-  true >>"$visit/out" <"$visit/in"
+  true >>"$visit/out" >>"$visit/err" <"$visit/in"
   if [ -n "$open" ] && filled "$visit/closed"; then
     kill "$open"
     wait "$open"
@@ -118,7 +120,7 @@ mkdir -p "\${base%/*}"
 umask 077
 name=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \\n')
 mkdir "$base.visit-$name" && cd "$base.visit-$name" || exit 125
-for file in in out begun beat closed code end; do : >"$file"; done
+for file in in out err begun beat closed code end; do : >"$file"; done
 printf '%s' "$run" >run
 {
   printf 'export TERM=%s; exec' "\${TERM:-dumb}"
@@ -146,7 +148,7 @@ attend() {
     if [ -n "$begun" ] || filled begun; then
       begun=1
       ! filled end || return 0
-      true >>in <out
+      true >>in <out <err
     elif [ "$ticks" -lt 600 ]; then
       echo "$name" | put "$base.door"
       [ ! -p "$base.bell" ] || echo | put "$base.bell"
@@ -163,9 +165,11 @@ exec 3>&1 4<&0
   attend >/dev/null 3>&1 &
   attending=$!
   { (store in); echo 1 | put closed; } <&4 >/dev/null 3>&1 &
+  follow "$attending" <err >&2 &
+  errors=$!
   follow "$attending" <out >&3 &
   wait "$attending"
-  wait "$!"
+  wait "$errors" "$!"
   dd if=end iflag=nofollow,nonblock bs=8 count=1 status=none
 } | setsid sh -c '
   read -r code

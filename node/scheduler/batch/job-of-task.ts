@@ -10,7 +10,7 @@ import { writeFileSync } from 'node:fs'
 import { codeOf } from '../../system/failure.ts'
 import type { LocalAccount } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
-import { writeControlFiles, writeRecord } from './control.ts'
+import { writeRecord } from './control.ts'
 import type { BatchRow, BatchShell } from './dialect.ts'
 import { requireSuccess } from './shell.ts'
 import { endByRecord, isAlive, rowOfTask, type BatchTask } from './task-state.ts'
@@ -71,14 +71,19 @@ export function rowsOfTasks(
   return rows
 }
 
-/** Returns the jobs that are still pending although their tasks have run elsewhere or finished. */
+/**
+ * Returns the jobs that are still pending although their tasks have run elsewhere or finished. Once
+ * all tasks have finished, it also returns those that run: a task can forge the records that say so.
+ */
 export function idleJobs(
   tasks: readonly BatchTask[],
   rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): number[] {
+  const isFinished = tasks.every(({ status }) => status.kind === 'ended')
   return tasks
     .filter(({ position, jobPosition, status }) => {
       const phase = rowsByPosition.get(position)?.phase
+      if (phase === 'running' || phase === 'suspended') return isFinished
       return (
         (phase === 'queued' || phase === 'held') &&
         (jobPosition !== position || status.kind === 'ended')
@@ -110,7 +115,8 @@ export async function preventFurtherTasks(
     if (start.kind === 'claimed' && all[start.jobPosition]) task.jobPosition = start.jobPosition
   }
   const bases = [...new Set(tasks.map(({ jobPosition }) => all[jobPosition]!.base))]
-  await writeControlFiles(shell, bases, { ending: 'last', text: '' }, account, signal)
+  const paths = bases.map((base) => `${base}.last`)
+  await createRecords(shell, { paths, text: '', account }, signal)
   // A job writes its task's end record before it checks for the control file.
   return tasks.filter(({ base }) => !readEnd(base))
 }
@@ -133,20 +139,36 @@ export async function lockTasks(
   },
   signal: AbortSignal,
 ): Promise<BatchTask[]> {
-  if (tasks.length === 0) return []
-  if (account) {
-    // Run as the account, because a symbolic link in its directories could point anywhere.
-    const lines = `set -C; state=$1; shift
-for base; do mkdir -p "\${base%/*}"; { echo "$state" >"$base.start"; } 2>/dev/null; done; :`
-    const argv = ['/bin/sh', '-c', lines, 'sh', state, ...tasks.map(({ base }) => base)]
-    requireSuccess('sh', await shell.run({ argv, account }, signal))
-  } else {
-    for (const { base } of tasks) writeOnce(`${base}.start`, `${state}\n`)
-  }
+  const paths = tasks.map(({ base }) => `${base}.start`)
+  await createRecords(shell, { paths, text: `${state}\n`, account }, signal)
   return tasks.filter(({ base }) => {
     const { kind } = readStart(base)
     return kind === state || kind === 'held'
   })
+}
+
+/** Leaves existing entries alone, so that a task cannot delay or prevent its cancellation. */
+async function createRecords(
+  shell: BatchShell,
+  {
+    paths,
+    text,
+    account,
+  }: {
+    readonly paths: readonly string[]
+    readonly text: string
+    readonly account: LocalAccount | undefined
+  },
+  signal: AbortSignal,
+): Promise<void> {
+  if (!account) return paths.forEach((path) => writeOnce(path, text))
+  if (paths.length === 0) return
+  // Run as the account, because a symbolic link in its directories could point anywhere. With
+  // `set -C` alone, the shell would still open a FIFO and wait for a reader.
+  const lines = `set -C; text=$1; shift
+for path; do mkdir -p "\${path%/*}"; [ -e "$path" ] || printf %s "$text" >"$path"; done 2>/dev/null; :`
+  const argv = ['/bin/sh', '-c', lines, 'sh', text, ...paths]
+  requireSuccess('sh', await shell.run({ argv, account }, signal))
 }
 
 /**

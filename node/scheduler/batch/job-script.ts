@@ -6,6 +6,8 @@
 // no job has claimed.
 
 import type { Submission } from '../driver.ts'
+import { awaitChild } from '../processes/await-child.ts'
+import { nodeCleanup } from '../processes/leftovers.ts'
 import { quote } from '../processes/quote.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
@@ -30,16 +32,6 @@ import { taskStart } from './view.ts'
  * background processes. dash unblocks the signal only after it has run a foreground program.
  */
 const unblockSigchld = '/bin/sh -c :'
-
-/** Waits for `$child`, retrying if a signal interrupts the wait. Sets `$code` to the exit code. */
-const awaitChild = `wait "$child"
-code=$?
-while [ -n "$interrupted" ]; do
-  interrupted=
-  wait "$child"
-  again=$?
-  [ "$again" -eq 127 ] || code=$again
-done`
 
 /** Exit code of a job whose task was started by another job. */
 export const claimedElsewhereCode = 121
@@ -114,7 +106,8 @@ export function batchScript(
   dialect: ScriptDialect,
   { graceSeconds, hintPath, worklifeSeconds = 0, timeZone }: ScriptOptions,
 ): string {
-  const { tag, tasks, resources } = submission
+  const { tag, tasks, resources, account, assignedEpochMs } = submission
+  const cleanup = account && assignedEpochMs ? nodeCleanup(account, assignedEpochMs) : ''
   const { cancelCommand } = dialect
   const shared = dialect.reaches === 'group'
   const reserved = dialect.reservedCodes?.join(' | ')
@@ -125,7 +118,7 @@ export function batchScript(
   return `#!/bin/sh
 # gridnode tranche ${tag}
 ${unblockSigchld}
-${dialect.identity.join('\n')}
+${cleanup}${dialect.identity.join('\n')}
 ${taskLookup(submission)}
 hint() { { true >${quote(hintPath)}; } 2>/dev/null || :; }
 make_own() { [ -d "$own" ] || mkdir "$own" || [ -d "$own" ]; }
@@ -141,7 +134,7 @@ place "$position" || exit ${claimedElsewhereCode}
 cd "$directory" && make_own || exit ${noDirectoryCode}
 ${startWait(submission, timeZone)}
 job_base=$base
-how= child= interrupted= watcher= task_path=
+how= child= watcher= task_path=
 ${signalHandlers}
 read -r began idle </proc/uptime
 released() {
@@ -192,7 +185,7 @@ run() {
   [ -z "$how" ] || halt
   # A signal may have arrived before the child was started.
   [ ! -f "$base.signal" ] || pass
-  ${awaitChild}
+  ${awaitChild({ child: 'child', code: 'code' })}
   ${isExtended ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
   read -r down idle </proc/uptime
   elapsed=$((\${down%.*}\${down#*.} - \${up%.*}\${up#*.}))
@@ -367,7 +360,7 @@ deliver() {
   done
 } 2>/dev/null
 halt() {
-  how=\${how:-cancelled} interrupted=1
+  how=\${how:-cancelled}
   [ -n "$child" ] && [ -z "$term_sent" ] || return
   read -r term_sent idle </proc/uptime
   # timeout(1) forwards the signal to its process group or only to its command.
@@ -377,7 +370,6 @@ halt() {
   spared=
 } 2>/dev/null
 pass() {
-  interrupted=1
   [ -n "$child" ] || return
   [ ! -f "$base.again" ] || { how=again; halt; return; }
   mv "$base.signal" "$base.taken" || return
@@ -393,7 +385,7 @@ pass() {
 } 2>/dev/null
 trap halt TERM INT
 trap pass USR1
-trap 'interrupted=1' HUP QUIT USR2 ALRM XCPU`
+trap : HUP QUIT USR2 ALRM XCPU`
 
 /** Background loop that polls for control files and for `exec` requests. */ const pollLoop = `${waitForWakeup}
 (

@@ -6,6 +6,7 @@ import { SchedulerFailure, type Observation } from '../driver.ts'
 import { updateContainerTasks } from './containers.ts'
 import type { BatchRow } from './dialect.ts'
 import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
+import { afterFailure, afterResponse, markLateEnds } from './outage.ts'
 import { passOnPreemption } from './preemption.ts'
 import { indexRows } from './rows.ts'
 import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
@@ -34,7 +35,7 @@ export async function poll(
 ): Promise<readonly Observation[]> {
   const { dialect, shell } = scheduler
   if ([...session.tranches.values()].some(isUnfinished)) {
-    const rows = await queryRows(scheduler, session, signal)
+    const rows = await queryNotingOutages(scheduler, session, signal)
     const byTag = Map.groupBy(rows, (row) => row.tag)
     const stuck = new Map<Tranche, ReadonlyMap<number, BatchRow>>()
     for (const [tag, tranche] of session.tranches) {
@@ -65,6 +66,21 @@ export async function poll(
       observations.push({ tag, taskIndex, status, ...rental })
   }
   return observations
+}
+
+async function queryNotingOutages(
+  scheduler: Scheduler,
+  session: Session,
+  signal: AbortSignal,
+): Promise<readonly BatchRow[]> {
+  try {
+    const rows = await queryRows(scheduler, session, signal)
+    session.outage = afterResponse(session.outage, clock.now())
+    return markLateEnds(rows, session.outage)
+  } catch (error) {
+    session.outage = afterFailure(session.outage)
+    throw error
+  }
 }
 
 async function updateTranche(
@@ -185,7 +201,7 @@ async function updateMissing(
   if (!response) return
   session.accounting = undefined
   if (!response.rows && !(response.cause instanceof SchedulerFailure)) throw response.cause
-  const byTag = Map.groupBy(response.rows ?? [], (row) => row.tag)
+  const byTag = Map.groupBy(markLateEnds(response.rows ?? [], session.outage), (row) => row.tag)
   let found = 0
   for (const tranche of missing) {
     const { submission, tasks, jobId = '' } = tranche

@@ -2,6 +2,7 @@
 // the tranche, reserves the resources of a rental, and builds the job script and the submit command.
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { clock } from '../../system/clock.ts'
 import type { Capacity, Submission, SubmitRefusal } from '../driver.ts'
 import { checkImage } from '../processes/image-command.ts'
@@ -149,18 +150,29 @@ function headroomOf(submission: Submission, capacity: Capacity, byDefault?: stri
   return Math.max(0, longest - submission.resources.walltimeSeconds)
 }
 
-/** Selects the eligible queues and the scheduler's name for the GPU model. */
+/** Selects the eligible queues and the scheduler's names for the GPU model and CPU features. */
 function inSchedulerTerms(
   submission: Submission,
   capacity: Capacity,
   byDefault?: string,
 ): Submission {
   const queues = eligibleQueues(submission, capacity, byDefault)
-  const { gpuModel, ...others } = submission.resources
+  const { gpuModel, features: required = [], ...others } = submission.resources
   const model = schedulerGpuModel(gpuModel, capacity.gpuModels)
+  const { nodeFeatures = [] } = capacity
+  const features = required.flatMap((one) => {
+    const accepted = one.split('|')
+    return (
+      nodeFeatures.filter((own) => accepted.includes(cpuFeatureNamed(own) ?? '')).join('|') || []
+    )
+  })
   return {
     ...submission,
-    resources: { ...others, ...(model !== undefined && { gpuModel: model }) },
+    resources: {
+      ...others,
+      ...(model !== undefined && { gpuModel: model }),
+      ...(features.length > 0 && { features }),
+    },
     ...(queues && { queue: queues.map(({ name }) => name).join(',') }),
   }
 }

@@ -257,7 +257,7 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
     const ended = endedByRecord(task, record, how === 'cancelled')
     return { ...ended, ...timesOf(task, row, ended), ...measured(task, row, record) }
   }
-  if (record && row.yieldsToRecord && record.how !== 'cancelled') {
+  if (record && record.how !== 'cancelled' && (row.yieldsToRecord || endedUnnoticed(row, record))) {
     const ended = endedByRecord(task, record, false)
     return { ...ended, ...timesOf(task, row, ended) }
   }
@@ -293,6 +293,16 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   }
 }
 
+/** Returns whether the scheduler gave up on a job that had finished by itself during an outage. */
+function endedUnnoticed(row: BatchRow, record: EndRecord): boolean {
+  const isOverdue = row.phase === 'walltime' || row.phase === 'lost'
+  // The scheduler itself may have sent the signal that terminated a task.
+  const isOwnEnd = record.how === 'walltime' || record.exitCode <= 128
+  return (
+    row.outageFromEpochMs !== undefined && isOverdue && isOwnEnd && record.epochMs < row.endEpochMs
+  )
+}
+
 /**
  * Handles a job that found its task already claimed. If another job claimed it, that job's records
  * apply. If the same job did, the scheduler has restarted it, which happens only after the first
@@ -315,7 +325,8 @@ const timeToleranceMs = 10_000
 
 /**
  * Returns the start and end times to charge. The record is exact, but a task could forge it to
- * reduce its charge, so its times must be within a tolerance of those that the scheduler reports.
+ * reduce its charge, so its times must be within a tolerance of those that the scheduler reports,
+ * or within an outage of the scheduler.
  */
 function timesOf(
   task: BatchTask,
@@ -327,7 +338,10 @@ function timesOf(
     startedEpochMs: isFirst
       ? Math.min(startedEpochMs, row.startEpochMs + timeToleranceMs)
       : startedEpochMs,
-    endedEpochMs: Math.max(endedEpochMs, row.endEpochMs - timeToleranceMs),
+    endedEpochMs: Math.max(
+      endedEpochMs,
+      (row.outageFromEpochMs ?? row.endEpochMs) - timeToleranceMs,
+    ),
   }
 }
 

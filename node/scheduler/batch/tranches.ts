@@ -8,6 +8,7 @@ import { usesSudo } from '../processes/switch-account.ts'
 import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
 import type { BatchRow, BatchShell, KnownJob, SchedulerDialect, Target } from './dialect.ts'
 import { lockTasks } from './job-of-task.ts'
+import type { Outage } from './outage.ts'
 import { batchTasks, type BatchTask } from './task-state.ts'
 
 export interface Scheduler {
@@ -24,6 +25,7 @@ export interface Note {
   readonly cancelled: readonly number[]
   readonly stuck?: readonly { readonly position: number; readonly words: string }[]
   readonly worklifeSeconds?: number
+  readonly isRepeated?: true
 }
 
 export interface Tranche {
@@ -33,14 +35,18 @@ export interface Tranche {
   /** Time after its start during which a job starts additional tasks. 0: only its own task. */
   readonly worklifeSeconds: number
   jobId: string | undefined
-  /** Some jobs are still pending although other jobs have run their tasks. */
+  /** Some jobs remain although their tasks have run elsewhere or finished. */
   hasIdleJobs: boolean
+  /** The outcome of a submission was unknown, so the tranche may have several jobs. */
+  isRepeated?: true
 }
 
 export interface Session {
   readonly store: TrancheStore<Note>
   readonly tranches: Map<string, Tranche>
   readonly submitting: Map<string, Promise<Outcome<{ readonly localId: string }, SubmitRefusal>>>
+  /** The job IDs of the most recently forgotten tranches. */
+  readonly forgotten: Set<string>
   sequence: number
   /** Most recently queried capacity. */
   capacity: Capacity | undefined
@@ -55,6 +61,7 @@ export interface Session {
    */
   accountingNotBeforeEpochMs: number
   accountingPauseMs: number
+  outage: Outage
 }
 
 /** Result of an accounting query, or the cause of its failure. */
@@ -68,8 +75,16 @@ export function restoreTranche({ sequence, submission, note }: StoredTranche<Not
     task.cancelled = note.cancelled.includes(task.position)
     task.stuck = note.stuck?.find(({ position }) => position === task.position)?.words
   }
-  const { jobId, worklifeSeconds = 0 } = note
-  return { sequence, submission, tasks, worklifeSeconds, jobId, hasIdleJobs: false }
+  const { jobId, worklifeSeconds = 0, isRepeated } = note
+  return {
+    sequence,
+    submission,
+    tasks,
+    worklifeSeconds,
+    jobId,
+    hasIdleJobs: false,
+    ...(isRepeated && { isRepeated }),
+  }
 }
 
 export function persistTranche(
@@ -87,6 +102,7 @@ export function persistTranche(
     cancelled,
     ...(stuck.length > 0 && { stuck }),
     ...(worklifeSeconds > 0 && { worklifeSeconds }),
+    ...(tranche.isRepeated && { isRepeated: tranche.isRepeated }),
   }
   store.save({ sequence, submission, note })
   tranche.jobId = jobId
@@ -135,6 +151,20 @@ export async function queryRows(
     rows.push(...more.filter((row) => own.some(({ tag }) => tag === row.tag)))
   }
   return onlyTag === undefined ? rows : rows.filter((row) => row.tag === onlyTag)
+}
+
+/** Returns the IDs of the jobs that have the tag in their name, oldest first. */
+export async function jobIdsOf(
+  scheduler: Scheduler,
+  session: Session,
+  tag: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { dialect, shell } = scheduler
+  if (dialect.find) return dialect.find(shell, { tag, users: usersOf(scheduler, session) }, signal)
+  return (await queryRows(scheduler, session, signal, tag))
+    .map((row) => row.jobId)
+    .toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
 }
 
 export function targetOf(

@@ -1,56 +1,102 @@
-// Bind-mounts a task's directory at the path from which the job was submitted, using bubblewrap on
-// the compute node. This is not a sandbox: the scheduler and the account alone determine what the
-// task can access.
+// Bind-mounts a task's directory at the path from which the job was submitted, and its roots at
+// their paths, using bubblewrap on the compute node. This is not a sandbox: the scheduler and the
+// account alone determine what the task can access.
 //
-// If the path does not exist or is not searchable, its nearest existing ancestor is replaced by a
-// copy with the same entries, in which the path can be created. Nothing is created on disk. Since
-// 0.12, bubblewrap traverses only readable directories. An ancestor that is only searchable is
-// therefore replaced by a directory with the entries that lead to this path, the task directory and
-// the home directory. Signals for the task would terminate bubblewrap, so it ignores them all
+// A directory in which a mount point is missing is replaced by a copy in memory with the same
+// entries. Nothing is created on disk. Since 0.12, bubblewrap traverses only readable directories,
+// so the copy of one that is only searchable has the entries that lead to paths which the task is
+// known to need. Signals for the task would terminate bubblewrap, so it ignores them all
 // (signal-shield.ts).
 
-import type { Submission } from '../driver.ts'
+import { normalize } from 'node:path'
+import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
+import type { Submission, TaskMount } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import { quote } from '../processes/quote.ts'
+import { maskArguments, mountArguments, outerMounts, taskMounts } from '../processes/root-mounts.ts'
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+
+/** Stands for the task's directory in arguments. No path contains a NUL byte. */
+const here = '\0'
+/** bubblewrap rereads the mount table for every bind, and accepts 9,000 arguments. */
+const entriesMax = 512
 
 /** Returns the variables and the argument prefix with which a task enters its image or view. */
 export function taskStart(submission: Submission, taskIndex: number): RenamedVariables {
   const variables = taskEnvironment(submission, taskIndex)
   return submission.image
     ? imageEntry(submission, variables)
-    : { variables, prefix: viewArguments(submission.seenAt, submission.readOnly) }
+    : { variables, prefix: viewArguments(submission.seenAt, submission) }
 }
 
 /** Returns the argument prefix for a task's command, which must start in the task directory. */
 export function viewArguments(
   seenAt: string | undefined,
-  readOnly: readonly string[] = [],
+  paths: Pick<Submission, 'readOnly' | 'roots'> = {},
 ): readonly string[] {
   if (seenAt === undefined) return []
-  // The steps of a task inherit the variable when they enter the view.
-  const paths = quote(readOnly.map(quote).join(' '))
-  const exported = readOnly.length === 0 ? '' : `export GRIDNODE_READ_ONLY=${paths}\n`
+  const seen = normalize(seenAt).replace(/(?<=.)\/$/, '')
+  // The steps of a task use the same variable when they enter the view.
+  const exported = `export GRIDNODE_VIEW=${quote(viewSettings(seen, paths))}\n`
   return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt]
 }
 
+/** Returns the assignments that describe a view. Each value is a list of shell words. */
+function viewSettings(
+  seenAt: string,
+  { readOnly = [], roots = [] }: Pick<Submission, 'readOnly' | 'roots'>,
+): string {
+  const mounts = taskMounts(seenAt, roots)
+  const outer = outerMounts(mounts)
+  const pathsOf = (kind: TaskMount['kind']): string[] =>
+    roots.filter((one) => one.kind === kind).map(({ path }) => path)
+  const parents = outer.flatMap(({ path }) => ancestorsOf(path))
+  const lists = {
+    gn_mounts: [
+      ...mounts.flatMap((one) => mountArguments(one, here)),
+      ...maskArguments(seenAt, roots),
+    ],
+    gn_points: outer.map(({ path }) => path),
+    // A file or link cannot be mounted over an existing directory.
+    gn_leaves: outer.filter((one) => one.isFile || one.kind === 'link').map(({ path }) => path),
+    gn_parents: [...new Set(parents)].toSorted((a, b) => b.length - a.length),
+    gn_read_only: readOnly,
+    gn_copies: pathsOf('task'),
+    gn_originals: pathsOf('original'),
+  }
+  const word = (text: string): string => text.split(here).map(quote).join('"$gn_here"')
+  return Object.entries(lists)
+    .map(([name, words]) => `${name}=${quote(words.map(word).join(' '))}`)
+    .join(' ')
+}
+
+/** A job must not run on the empty mount point of data that it reads in place. */
+const requireOriginals = `eval "for gn_known in $gn_originals; do"'
+  [ -r "$gn_known" ] || {
+    echo "gridnode: the task cannot start: $(id -un) cannot read $gn_known on $(uname -n)" >&2
+    exit 125
+  }
+done'`
+
 /**
- * Mounts the directories in GRIDNODE_READ_ONLY read-only [DATA-11]. A directory below an ancestor
- * that is only searchable belongs to another account, and is protected by its file modes alone. One
- * that contains the view's path stays as it is, because its mount would cover the view.
+ * Mounts the directories in gn_read_only read-only [DATA-11]. A directory below an ancestor that is
+ * only searchable belongs to another account, and is protected by its file modes alone. One that
+ * contains a mount point stays as it is, because its mount would cover the view.
  */
 const mountReadOnly = `gn_protect() {
-  case $gn_seen/ in "$gn_known"/*) return 1 ;; esac
-  case $gn_known in "$gn_seen"/*) return 0 ;; esac
+  eval "for gn_point in $gn_points; do"'
+    case $gn_point/ in "$gn_known"/*) return 1 ;; esac
+    case $gn_known in "$gn_point"/*) return 0 ;; esac
+  done'
   gn_top=\${gn_known%/*}
   while [ -n "$gn_top" ]; do
     [ -r "$gn_top" ] || return 1
     gn_top=\${gn_top%/*}
   done
 }
-eval "for gn_known in $GRIDNODE_READ_ONLY; do"'
+eval "for gn_known in $gn_read_only; do"'
   ! gn_protect || set -- --ro-bind "$gn_known" "$gn_known" "$@"
 done'`
 
@@ -72,40 +118,78 @@ const mountSrunWrapper = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} 
 fi`
 
 /**
- * Shell program that sets up the view. Its variables are prefixed, so that they do not overwrite
- * those of the job.
+ * Shell functions. gn_usable: bubblewrap can mount on or below this path as it is. gn_lacks: a mount
+ * point or parent directly in gn_top is not usable; gn_skipped lists those, one per line.
+ */
+const pathTests = `gn_usable() {
+  [ -d "$1" ] && [ -r "$1" ] && [ -x "$1" ] || return 1
+  gn_part=$1
+  while [ -n "$gn_part" ]; do [ ! -h "$gn_part" ] || return 1; gn_part=\${gn_part%/*}; done
+  eval "for gn_part in $gn_leaves; do"' [ "$gn_part" != "$1" ] || return 1; done'
+}
+gn_lacks() {
+  gn_skipped=
+  eval "for gn_child in $gn_points $gn_parents; do"'
+    [ -z "$gn_child" ] || [ "\${gn_child%/*}" != "$gn_top" ] || gn_usable "$gn_child" ||
+      gn_skipped="$gn_skipped$gn_child$gn_newline"
+  done'
+  [ -n "$gn_skipped" ]
+}
+gn_newline='
+'`
+
+/**
+ * Sets gn_entries to the shell words for the entries that the copy of gn_top gets: all of them or,
+ * if they are too many or cannot be listed, those that lead to known paths.
+ */
+const listEntries = `gn_list() {
+  gn_entries='"$gn_top"/* "$gn_top"/.[!.]*'
+  set -- "$gn_top"/*
+  [ -n "$gn_top" ] && { [ ! -r "$gn_top" ] || [ $# -gt ${entriesMax} ]; } || return 0
+  gn_entries= gn_count=0
+  eval "set -- $gn_points $gn_read_only"' "$gn_here" "$HOME" "$TMPDIR"'
+  gn_rest=$gn_path:$PATH:
+  while [ -n "$gn_rest" ]; do set -- "$@" "\${gn_rest%%:*}"; gn_rest=\${gn_rest#*:}; done
+  for gn_known; do
+    case $gn_known in "$gn_top"/?*) ;; *) continue ;; esac
+    gn_known=\${gn_known#"$gn_top"/} gn_known=$gn_top/\${gn_known%%/*}
+    eval "for gn_part in $gn_entries; do"' [ "$gn_part" != "$gn_known" ] || continue 2; done'
+    gn_count=$((gn_count + 1))
+    eval "gn_entry$gn_count=\\$gn_known"
+    gn_entries="$gn_entries \\"\\$gn_entry$gn_count\\""
+  done
+}`
+
+/** Prepends the copies, deepest first. The root directory, '', is always a copy. */
+const copyParents = `eval "for gn_top in $gn_parents; do"'
+  gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || continue
+  gn_list
+  eval "for gn_entry in $gn_entries; do"'\\''
+    case $gn_newline$gn_skipped in *"$gn_newline$gn_entry$gn_newline"*) continue ;; esac
+    if [ -h "$gn_entry" ]; then set -- --symlink "$(readlink "$gn_entry")" "$gn_entry" "$@"
+    elif [ -e "$gn_entry" ]; then set -- --dev-bind-try "$gn_entry" "$gn_entry" "$@"; fi
+  done'\\''
+  if [ -z "$gn_top" ]; then :
+  elif gn_usable "$gn_top"; then set -- --tmpfs "$gn_top" "$@"
+  else set -- --dir "$gn_top" "$@"; fi
+done'`
+
+/**
+ * Shell program that sets up the view that GRIDNODE_VIEW describes. Its variables are prefixed, so
+ * that they do not overwrite those of the job.
  */
 export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
+eval "$GRIDNODE_VIEW"
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
+${requireOriginals}
 ${restoreTaskSignals}
 set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
 ${mountSrunWrapper}
 ${mountReadOnly}
-gn_base=$gn_seen
-until [ -z "$gn_base" ] || [ -x "$gn_base/." ]; do gn_base=\${gn_base%/*}; done
-set -- --bind "$gn_here" "$gn_seen" "$@"
-gn_top=$gn_base
-while :; do
-  if [ -z "$gn_top" ] ||
-    { [ "$gn_top" = "$gn_base" ] && [ "$gn_top" != "$gn_seen" ]; }; then
-    for gn_entry in "$gn_top"/* "$gn_top"/.[!.]*; do
-      case $gn_seen/ in "$gn_entry"/*) [ -x "$gn_entry/." ] || continue ;; esac
-      if [ -h "$gn_entry" ]; then set -- --symlink "$(readlink "$gn_entry")" "$gn_entry" "$@"
-      elif [ -e "$gn_entry" ]; then set -- --dev-bind-try "$gn_entry" "$gn_entry" "$@"; fi
-    done
-    [ -n "$gn_top" ] || break
-    set -- --tmpfs "$gn_top" "$@"
-  elif [ "$gn_top" != "$gn_seen" ] && [ ! -r "$gn_top" ] &&
-    ! bwrap --dev-bind / / --bind "$gn_below" "$gn_below" true 2>/dev/null; then
-    eval 'for gn_known in "$gn_seen" "$gn_here" "$HOME" '"$GRIDNODE_READ_ONLY"'; do
-      case $gn_known in "$gn_top"/*) ;; *) continue ;; esac
-      gn_next=\${gn_known#"$gn_top"/} gn_next=$gn_top/\${gn_next%%/*}
-      set -- --dev-bind-try "$gn_next" "$gn_next" "$@"
-    done'
-    set -- --tmpfs "$gn_top" "$@"
-  fi
-  gn_below=$gn_top gn_top=\${gn_top%/*}
-done
+eval "set -- $gn_mounts"' "$@"'
+${pathTests}
+${listEntries}
+${copyParents}
 trap '' ${taskSignals.join(' ')}
 exec bwrap \${GRIDNODE_USERNS_FD:+--userns "$GRIDNODE_USERNS_FD"} --die-with-parent "$@"`

@@ -2,7 +2,12 @@
 
 import type { Abilities, Submission, SubmitRefusal } from '../driver.ts'
 import { checkImage } from '../processes/image-command.ts'
-import { checkReadOnly, checkSeenAt, type SandboxOptions } from '../processes/sandbox.ts'
+import {
+  checkMounts,
+  checkReadOnly,
+  checkSeenAt,
+  type SandboxOptions,
+} from '../processes/sandbox.ts'
 import { checkSubmission } from '../tranche-store.ts'
 import { queueName, type EmbeddedConfig } from './config.ts'
 import type { TaskQueue } from './queue.ts'
@@ -52,6 +57,7 @@ export function submitRefusal(
   const unsupported =
     missingAbility(abilities, submission) ??
     checkImage(submission, sandbox) ??
+    (sandbox && checkMounts(sandbox, submission)) ??
     (sandbox && submission.readOnly && checkReadOnly(sandbox, submission.readOnly))
   if (unsupported !== undefined) return { reason: 'refused', words: unsupported }
   const checks: readonly [unit: string, limit: number, requested: number][] = [

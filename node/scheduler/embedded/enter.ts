@@ -1,11 +1,14 @@
 // Starts a process inside a running task of the embedded executor, in the task's directory and with
 // its environment. If the task is sandboxed, the process runs in the sandbox as the task's account,
 // and is terminated when the task finishes.
+//
+// Invariant: no program with capabilities is loaded from a file system that the task can change. A
+// task under the daemon's account owns the root of its sandbox, and can replace the link /lib there.
 
 import { existsSync, readlinkSync } from 'node:fs'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
-import type { ControlRefusal, TaskEntry } from '../driver.ts'
+import type { ControlRefusal, LocalAccount, TaskEntry } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import { readDescendants, readProcess } from '../processes/process-table.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
@@ -32,6 +35,16 @@ open(my $owner, "<&=", int($fd)) or die "$!\\n";
 fcntl($owner, F_SETFD, 0) or die "$!\\n";
 exec("nsenter", "--user=/proc/self/fd/" . int($fd), "--preserve-credentials", @ARGV);`
 
+/**
+ * Perl program that makes its working directory the root, and runs a command without capabilities
+ * (PR_CAPBSET_DROP, prctl(2)). Of the standard programs, none can do both without an exec in between.
+ */
+const confineRoot = `my $capability = 0;
+$capability++ while syscall(${process.arch === 'arm64' ? 167 : 157}, 24, $capability, 0, 0, 0) == 0;
+$capability > 0 && $! == 22 or die "cannot drop capabilities: $!\\n";
+chroot(".") && chdir("/") or die "cannot enter the sandbox: $!\\n";
+exec(@ARGV) or die "cannot start $ARGV[0]: $!\\n";`
+
 /** @param inherited environment variables that all tasks of this executor inherit */
 export async function enterTask(
   task: Task,
@@ -47,7 +60,7 @@ export async function enterTask(
   if (!isRunning(task)) return refuse({ reason: 'state', words: 'the task is not running' })
   const own = taskEnvironment(submission, task.taskIndex)
   const image = submission.image && imageEntry(submission, own, sandbox)
-  const imagePart = image && { imagePrefix: image.prefix }
+  const imagePart = image && { innerPrefix: image.prefix }
   if (!sandbox) {
     const environment = { ...inherited, ...(image?.variables ?? own) }
     return ok({ prefix: [], ...imagePart, environment, cwd: directory })
@@ -57,17 +70,6 @@ export async function enterTask(
   if (inside === undefined || existsSync(`${task.base}.end`)) {
     return refuse({ reason: 'state', words: 'the task is still starting or already finishing' })
   }
-  const isRoot = process.getuid?.() === 0
-  const drop = submission.account
-    ? accountArguments(submission.account)
-    : // As root, all capabilities are dropped before the command starts.
-      [
-        'setpriv',
-        '--no-new-privs',
-        '--inh-caps=-all',
-        ...(isRoot ? ['--bounding-set=-all'] : []),
-        '--',
-      ]
   const { variables, prefix } = image ? { ...image, prefix: [] } : renamedForSandbox(own)
   const changeDirectory = [
     'sh',
@@ -77,23 +79,38 @@ export async function enterTask(
     image ? directory : (submission.seenAt ?? directory),
   ]
   return ok({
-    prefix: [
-      ...(isRoot ? ['nsenter'] : ['perl', '-e', enterOwner, String(inside)]),
-      `--target=${inside}`,
-      '--mount',
-      '--pid',
-      '--ipc',
-      ...(sandbox.network ? [] : ['--net']),
-      '--',
-      ...(isRoot ? [] : ['nsenter', '--target=1', '--user', '--preserve-credentials', '--']),
-      ...drop,
-      ...changeDirectory,
-      ...prefix,
-    ],
+    prefix: [...entryArguments(inside, sandbox, submission.account), ...changeDirectory, ...prefix],
     ...imagePart,
-    environment: { ...inherited, ...variables, HOME: '/tmp', TMPDIR: '/tmp' },
+    isolation: 'sandbox',
+    environment: { ...inherited, ...variables, HOME: submission.home ?? '/tmp', TMPDIR: '/tmp' },
     cwd: '/',
   })
+}
+
+/** Returns the prefix that joins the namespaces of the process `inside` and drops all privileges. */
+function entryArguments(
+  inside: number,
+  { network }: SandboxOptions,
+  account: LocalAccount | undefined,
+): string[] {
+  const join = ['nsenter', `--target=${inside}`, '--mount', '--pid', '--ipc']
+  if (!network) join.push('--net')
+  // The root of this sandbox belongs to root, not to the task.
+  if (account) return [...join, '--', ...accountArguments(account)]
+  // Without the variable, Perl warns about a locale that is not installed.
+  const start = ['setpriv', '--no-new-privs', '--inh-caps=-all', '--', 'env', 'PERL_BADLANG=0']
+  const perl = (program: string): string[] => [
+    'perl',
+    '-e',
+    `delete $ENV{PERL_BADLANG}; ${program}`,
+  ]
+  if (process.getuid?.() === 0) {
+    const hostRoot = ['--root=/', `--wd=/proc/${inside}/root`]
+    return [...start, ...join, ...hostRoot, '--', ...perl(confineRoot)]
+  }
+  // nsenter joins the task's user namespace last, and the next exec then drops the capabilities.
+  const own = [...join, '--user', '--preserve-credentials', '--']
+  return [...start, ...perl(enterOwner), String(inside), '--', ...own]
 }
 
 function isRunning({ status, pid }: Task): boolean {

@@ -252,8 +252,8 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const nowMs = clock.monotonicMs()
   const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent
   if (isSame && nowMs - recent.builtMs < wrapperAgeMsMax) return recent.wrapper
-  const { tag, seenAt, account, readOnly, image } = tranche.submission
-  const task = { directory, seenAt, account, readOnly, image }
+  const { tag, seenAt, account, readOnly, roots, home, image } = tranche.submission
+  const task = { directory, seenAt, account, readOnly, roots, home, image }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
   const wrapper = shellText(argv, directory)
   launcher.recent = { tag, parent, wrapper, builtMs: nowMs }

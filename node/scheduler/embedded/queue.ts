@@ -123,6 +123,7 @@ function areAlike(a: Submission, b: Submission): boolean {
     one.account,
     one.seenAt,
     one.readOnly,
+    one.roots,
     one.image,
     one.startsEpochMs,
   ]

@@ -3,6 +3,7 @@
 // Engine 8.1.9.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type { BatchCommand, JobRequest, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
@@ -24,6 +25,7 @@ import { parseGpus } from './gpus.ts'
 import {
   isUnreachable,
   parseAccounting,
+  parseJobIds,
   parseJobs,
   parseQueues,
   parseReasons,
@@ -123,6 +125,11 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
     },
     refuse: (submission, capacity) =>
       checkRequest(submission, config) ?? checkNodeLimits(submission, capacity, config.queue),
+    accountJobs: {
+      list: (user) => ['qstat', '-xml', '-s', 'prs', '-u', user],
+      read: (result) => requireParsed('qstat', result, parseJobIds),
+      cancelProgram: 'qdel',
+    },
     query: ({ users }) => ({ argv: ['qstat', '-xml', '-s', 'prs', '-u', users.join(',')] }),
     readRows: (result) => requireParsed('qstat', result, parseJobs),
     async queryAccounting(shell, _missing, signal) {
@@ -217,6 +224,11 @@ function submitArguments(
   const cores = resources.coresPerTask
   const queue = submission.queue ?? config.queue
   const requested = requests(submission, config, afterSeconds)
+  const selected = selectorValues(resources.nodeSelectors, 'complex')
+  // Any complex that a script selects may be a load value, except for the host name.
+  const hasLoadValue =
+    requested.some(([name]) => loadValues.includes(name)) ||
+    selected.some((one) => !/^h(ostname)?=/.test(one))
   const { parallelEnvironment } = config
   return [
     '-terse',
@@ -238,12 +250,12 @@ function submitArguments(
     '-m',
     'n',
     '-w',
-    requested.some(([name]) => loadValues.includes(name)) ? 'n' : 'e',
+    hasLoadValue ? 'n' : 'e',
     // An automatic rerun would execute a task twice under one contract.
     '-r',
     'n',
     '-l',
-    requested.map(([name, value]) => `${name}=${value}`).join(','),
+    [...selected, ...requested.map(([name, value]) => `${name}=${value}`)].join(','),
     ...(cores > 1 && parallelEnvironment !== undefined
       ? ['-pe', parallelEnvironment, String(cores), '-R', 'y']
       : []),
@@ -308,6 +320,13 @@ function checkRequest(
   config: GridEngineConfig,
 ): SubmitRefusal | undefined {
   const { coresPerTask, gpusPerTask = 0, licences = [], chunks } = resources
+  const counted = [config.memoryComplex, config.gpuComplex, ...(config.licenceComplexes ?? [])]
+  const consumed = selectorValues(resources.nodeSelectors, 'complex').find((one) =>
+    counted.includes(one.split('=', 1)[0]),
+  )
+  if (consumed !== undefined) {
+    return { reason: 'refused', words: `-l ${consumed} requests a consumable, not a kind of node` }
+  }
   const reject = (words: string): SubmitRefusal => ({ reason: 'tooLarge', words })
   if (coresPerTask > 1 && config.parallelEnvironment === undefined) {
     return reject(

@@ -42,6 +42,12 @@ export function parseJobs(text: string): BatchRow[] | undefined {
   return rows
 }
 
+/** Parses the IDs of all jobs in `qstat -xml`. Returns undefined for malformed output. */
+export function parseJobIds(text: string): string[] | undefined {
+  if (!isComplete(text)) return undefined
+  return [...text.matchAll(/<JB_job_number>(\d{1,15})</g)].map(([, id]) => id!)
+}
+
 /**
  * Maps the state letters of qstat(1) to a phase: d deletion, E error, h hold, r running, R
  * restarted, s S suspended, t transferring, T threshold, w waiting. Returns undefined for an

@@ -7,6 +7,7 @@
 // query finds them. After that the driver queries condor_history.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { jobIdLines } from '../batch/account-jobs.ts'
 import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
@@ -88,6 +89,19 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       throw new SchedulerFailure('malformed', message)
     },
     refuse: (submission, capacity) => checkNodeLimits(submission, capacity, queue),
+    accountJobs: {
+      // States 3 and 4 are removed and completed.
+      list: (user) => [
+        'condor_q',
+        '-allusers',
+        '-constraint',
+        `Owner == "${user}" && JobStatus != 3 && JobStatus != 4`,
+        '-af',
+        'ClusterId',
+      ],
+      read: (result) => jobIdLines(requireSuccess('condor_q', result)),
+      cancelProgram: 'condor_rm',
+    },
     query: ({ users, onlyTag }) => ({
       argv: [
         'condor_q',

@@ -127,8 +127,8 @@ function podSpec(submission: Submission, graceSeconds: number, config: ManifestC
     terminationGracePeriodSeconds: graceSeconds + recordSeconds,
     nodeSelector: {
       'kubernetes.io/os': 'linux',
-      ...config.nodeSelector,
       ...(gpus > 0 && gpuModel !== undefined && { [gpuModelLabel]: gpuModel }),
+      ...config.nodeSelector,
     },
     // The capacity includes the cores of GPU nodes, so every task must be able to use them.
     tolerations: [{ key: gpuResource, operator: 'Exists', effect: 'NoSchedule' }],

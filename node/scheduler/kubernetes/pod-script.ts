@@ -7,6 +7,7 @@
 
 import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-script.ts'
 import type { Submission } from '../driver.ts'
+import { awaitChild } from '../processes/await-child.ts'
 import { quote } from '../processes/quote.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 
@@ -60,8 +61,12 @@ fi
 [ $$ -eq 1 ] || exit ${sharedProcessesCode}
 gn_how= gn_deadline=
 trap 'gn_how=\${gn_how:-cancelled}' TERM
-# A handler makes the exit of a child interrupt wait.
-trap : CHLD
+# A handler makes the exit of a child interrupt wait. With one, bash can crash or lose the exit
+# code, so it polls more often instead.
+gn_pause=1
+if [ -z "$BASH_VERSION" ]; then trap : CHLD
+elif sleep 0.001 2>/dev/null; then gn_pause=0.2
+fi
 [ -d "$gn_own" ] || mkdir "$gn_own" || exit ${noDirectoryCode}
 set -C
 if ! echo "start ${jobNameOf(tag)} $gn_position" >"$gn_base.start"; then
@@ -104,12 +109,11 @@ while kill -0 "$gn_child"; do
     while read -r gn_name; do kill -"$gn_name" -1; done <"$gn_base.taken"
     gn_nap=
   fi
-  [ -n "$gn_nap" ] && kill -0 "$gn_nap" || { sleep 1 & gn_nap=$!; }
+  [ -n "$gn_nap" ] && kill -0 "$gn_nap" || { sleep $gn_pause & gn_nap=$!; }
   ! kill -0 "$gn_child" || wait "$gn_nap"
 done
 trap - CHLD
-wait "$gn_child"
-gn_code=$?
+${awaitChild({ child: 'gn_child', code: 'gn_code' })}
 kill -s KILL $gn_nap && wait "$gn_nap"
 gn_clock
 if [ -n "$gn_how" ]; then

@@ -6,6 +6,8 @@
 // because bsub would parse every line that starts with #BSUB in a script on standard input.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
+import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type {
   BatchCommand,
@@ -102,6 +104,16 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     }),
     readSubmitted,
     refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
+    accountJobs: {
+      list: (user) => ['bjobs', '-u', user, '-noheader', '-o', 'jobid'],
+      read(result) {
+        if (result.code === 0 || /no (unfinished )?job found/i.test(result.stderr)) {
+          return jobIdLines(result.stdout)
+        }
+        throw failure('bjobs', result)
+      },
+      cancelProgram: 'bkill',
+    },
     query: ({ users, onlyTag }) => ({
       argv: [
         'bjobs',
@@ -279,10 +291,16 @@ function resourceArguments(resources: Submission['resources'], config: LsfConfig
   const slots = chunks.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0)
   const memoryOf = (bytes: number, cores: number): number =>
     Math.ceil(bytes / mebibyte / (config.memoryPerSlot ? cores : 1))
+  const terms = selectorValues(resources.nodeSelectors, 'select').map((one) => `(${one})`)
+  const select = terms.length > 0 ? `select[${terms.join(' && ')}] ` : ''
+  // The site's own list of hosts takes precedence.
+  const hosts = config.extraArguments?.includes('-m')
+    ? []
+    : selectorValues(resources.nodeSelectors, 'hosts')
   const parts = chunks.map(({ nodes, coresPerNode, memoryBytesPerNode }) => {
     const span = nodes === 1 ? 'span[hosts=1]' : `span[ptile=${coresPerNode}]`
     const memory = memoryOf(memoryBytesPerNode, coresPerNode)
-    const text = memory > 0 ? `rusage[mem=${memory}MB] ${span}` : span
+    const text = `${select}${memory > 0 ? `rusage[mem=${memory}MB] ` : ''}${span}`
     return chunks.length === 1 ? text : `${nodes * coresPerNode}*{${text}}`
   })
   const memoryBytesMax = Math.max(...chunks.map(({ memoryBytesPerNode }) => memoryBytesPerNode))
@@ -292,6 +310,7 @@ function resourceArguments(resources: Submission['resources'], config: LsfConfig
     String(slots),
     '-R',
     parts.join('+'),
+    ...(hosts.length > 0 ? ['-m', hosts.join(' ')] : []),
     ...(memoryBytesMax > 0 ? ['-M', `${Math.ceil(memoryBytesMax / mebibyte)}MB`] : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
     ...(resources.licences ?? []).flatMap(({ name, count }) => ['-R', `rusage[${name}=${count}]`]),

@@ -7,6 +7,8 @@
 // records of the job scripts are used.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
+import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type {
   BatchCommand,
@@ -23,7 +25,7 @@ import { jobNameOf, ownerText } from '../batch/job-script.ts'
 import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
-import { failed, unreadable } from '../batch/shell.ts'
+import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import {
   commonNode,
   SchedulerFailure,
@@ -153,6 +155,7 @@ export function pbsCommon(
   | 'defersJobs'
   | 'readSubmitted'
   | 'find'
+  | 'accountJobs'
   | 'readCancelled'
   | 'control'
   | 'readControlled'
@@ -178,6 +181,11 @@ export function pbsCommon(
     },
     // PBS accepts requests that no node can satisfy and leaves them pending.
     refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
+    accountJobs: {
+      list: (user) => ['qselect', '-u', user],
+      read: (result) => jobIdLines(requireSuccess('qselect', result)),
+      cancelProgram: 'qdel',
+    },
     async find(shell, { tag, users }, signal) {
       const argv = ['qselect', '-u', users.join(','), '-N', jobNameOf(tag)]
       const text = await shell.output(argv, signal)
@@ -293,6 +301,7 @@ function selectOf(resources: Submission['resources'], listed = ''): string {
         ...(memoryBytesPerNode > 0 ? [`mem=${Math.ceil(memoryBytesPerNode / mebibyte)}mb`] : []),
         ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
         ...(isOne ? [] : [`mpiprocs=${isListed ? slots[at]![1] : coresPerNode}`]),
+        ...selectorValues(resources.nodeSelectors, 'chunk', 'resource'),
       ].join(':'),
     )
     .join('+')

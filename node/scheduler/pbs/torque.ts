@@ -4,6 +4,7 @@
 // records of the job scripts are used.
 
 import { dirname, join } from 'node:path'
+import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type {
   BatchCommand,
@@ -59,6 +60,11 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
   let instantiatesAll = false
   return {
     ...common,
+    // Torque also selects completed jobs unless the states are given.
+    accountJobs: {
+      ...common.accountJobs!,
+      list: (user) => ['qselect', '-u', user, '-s', 'EHQRTW'],
+    },
     kind: 'torque',
     title: 'Torque',
     // Licenses are managed by the external scheduler, and each scheduler has its own request
@@ -162,7 +168,8 @@ export function submitArguments(
     '-r',
     config.operator ? 'y' : 'n',
     '-l',
-    `nodes=${chunks.map(nodesOf).join('+')}`,
+    `nodes=${chunks.map((chunk) => nodesOf(chunk, resources)).join('+')}`,
+    ...selectorValues(resources.nodeSelectors, 'resource').flatMap((one) => ['-l', one]),
     ...(bytes > 0 ? ['-l', `mem=${Math.ceil(bytes / mebibyte)}mb`] : []),
     '-l',
     `walltime=${resources.walltimeSeconds}`,
@@ -174,8 +181,17 @@ export function submitArguments(
   ]
 }
 
-function nodesOf({ nodes, coresPerNode, gpusPerNode }: Chunk): string {
-  return `${nodes}:ppn=${coresPerNode}${gpusPerNode > 0 ? `:gpus=${gpusPerNode}` : ''}`
+function nodesOf(
+  { nodes, coresPerNode, gpusPerNode }: Chunk,
+  { nodeSelectors }: JobRequest['resources'],
+): string {
+  const [named] = nodes === 1 ? selectorValues(nodeSelectors, 'node') : []
+  return [
+    named ?? nodes,
+    `ppn=${coresPerNode}`,
+    ...(gpusPerNode > 0 ? [`gpus=${gpusPerNode}`] : []),
+    ...selectorValues(nodeSelectors, 'property'),
+  ].join(':')
 }
 
 /**

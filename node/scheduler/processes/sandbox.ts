@@ -20,12 +20,21 @@ import {
   readlinkSync,
   realpathSync,
 } from 'node:fs'
-import { dirname, join, normalize, relative, sep } from 'node:path'
+import { basename, dirname, join, normalize, relative, sep } from 'node:path'
+import { systemDirectories, systemDirectoryNames } from '../../../protocol/rules/jobs/roots.ts'
 import { messageOf } from '../../system/failure.ts'
-import { SchedulerFailure, type LocalAccount, type TaskImage } from '../driver.ts'
+import {
+  SchedulerFailure,
+  type LocalAccount,
+  type Submission,
+  type TaskImage,
+  type TaskMount,
+} from '../driver.ts'
 import { run } from './exec.ts'
 import { changeRootArguments } from './image-entry.ts'
 import { imageMounts } from './image-mounts.ts'
+import { aliasError, inputLinkError, withoutHostLinks } from './mount-aliases.ts'
+import { maskArguments, mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
 import { expandingArguments } from './task-variables.ts'
@@ -55,6 +64,8 @@ export interface Sandboxed {
   readonly seenAt?: string | undefined
   readonly account?: LocalAccount | undefined
   readonly readOnly?: readonly string[] | undefined
+  readonly roots?: readonly TaskMount[] | undefined
+  readonly home?: string | undefined
   readonly image?: TaskImage | undefined
 }
 
@@ -70,25 +81,9 @@ const hiddenFromRoot = '/run'
 const shownToRoot = ['stub-resolv.conf', 'resolv.conf']
   .map((name) => `/run/systemd/resolve/${name}`)
   .concat('/run/NetworkManager/resolv.conf', '/run/resolvconf')
-/** A task directory cannot be mounted in these, because the sandbox has its own content there. */
-const systemDirectories = [
-  '/bin',
-  '/boot',
-  '/dev',
-  '/etc',
-  '/lib',
-  '/lib32',
-  '/lib64',
-  '/libx32',
-  '/proc',
-  '/run',
-  '/sbin',
-  '/sys',
-  '/usr',
-]
 /** The `system` view also includes the common installation roots of software. */
 const systemView = [
-  ...systemDirectories,
+  ...systemDirectoryNames.map((name) => `/${name}`),
   '/opt',
   '/app',
   '/apps',
@@ -193,11 +188,25 @@ async function commandError(argv: readonly string[]): Promise<string | undefined
  */
 export function checkSeenAt(seenAt: string): string | undefined {
   const path = normalize(seenAt)
-  const top = `/${path.split('/')[1] ?? ''}`
-  if (path === '/' || systemDirectories.includes(top)) {
+  if (path === '/' || systemDirectories.test(path)) {
     return `invalid working directory ${seenAt}: it is a system directory`
   }
   return undefined
+}
+
+/** Returns an error if a symbolic link of this machine or the job would misplace a task's mount. */
+export function checkMounts(
+  { hide, hideNow }: SandboxOptions,
+  { seenAt, roots = [], image, readOnly = [], tasks }: Submission,
+): string | undefined {
+  if (seenAt === undefined) return undefined
+  const own = image ? [] : roots.filter(({ kind }) => kind !== 'original')
+  const mounts = taskMounts(normalize(seenAt), own)
+  const empty = ['/tmp', ...hiddenAlways, ...hide, ...(hideNow?.() ?? [])]
+  return (
+    (image ? undefined : aliasError(mounts, empty)) ??
+    tasks.map(({ directory }) => inputLinkError(mounts, directory, readOnly)).find(Boolean)
+  )
 }
 
 /** Returns an error if one of the directories would expose a directory that the sandbox hides. */
@@ -290,13 +299,22 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       shown.some((one) => isBelow(path, one)),
   )
   const hidden = all.filter((path) => !['/tmp', ...all].some((other) => isBelow(path, other)))
-  const mountPoints =
-    directory === undefined ? [] : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
+  const ownRoots = task.roots?.filter(({ kind }) => kind !== 'original')
   const empty = ['/tmp', ...hidden]
+  const seen =
+    seenAt === undefined ? [] : withoutHostLinks(taskMounts(normalize(seenAt), ownRoots), empty)
+  const outer = outerMounts(seen)
+  const mountPoints = directory === undefined ? [] : [directory, ...outer.map(({ path }) => path)]
   const closed = [...hidden, ...mountPoints, ...readOnly].flatMap((path) =>
     empty.some((one) => isBelow(path, one)) ? [] : (unreadableAncestor(path) ?? []),
   )
   const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
+  // A file or link cannot be mounted over an entry of the host.
+  const leaves = outer.filter((one) => one.isFile || one.kind === 'link').map(({ path }) => path)
+  const replaced = leaves.filter((path) => !empty.some((one) => isBelow(path, one)))
+  missing.push(...replaced.map(dirname).filter((path) => path !== '/' && existsSync(path)))
+  const leavesIn = (parent: string): string[] =>
+    leaves.filter((path) => dirname(path) === parent).map((path) => basename(path))
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
   // The sandbox's root is an empty file system, so a top-level directory is hidden without a mount.
   const blank = hidden.filter((path) => topDirectories.includes(path))
@@ -323,11 +341,12 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...entriesOf('/', [
       ...omitted.map((path) => path.slice(1)),
       ...foreignFiles.map(({ name }) => name),
+      ...leavesIn('/'),
     ]),
     ...(isSysNeeded ? sys : []),
     // These must precede the hidden paths, which they would otherwise expose.
-    ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
-    ...blank.flatMap((path) => ['--dir', path]),
+    ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path, leavesIn(path))]),
+    ...blank.filter((path) => !leaves.includes(path)).flatMap((path) => ['--dir', path]),
     ...hidden.filter((path) => !leadsInto(path, blank)).flatMap((path) => ['--tmpfs', path]),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
@@ -342,7 +361,19 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...covered.flatMap((path) => ['--tmpfs', path]),
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
     ...inputs(readOnly.filter((path) => !isNested(path))),
-    ...mountPoints.flatMap((path) => [...parentArguments(path, roots), '--bind', directory!, path]),
+    ...(directory === undefined
+      ? []
+      : [
+          ...parentArguments(directory, roots),
+          '--bind',
+          directory,
+          directory,
+          ...seen.flatMap((one) => [
+            ...(outer.includes(one) ? parentArguments(one.path, roots) : []),
+            ...mountArguments(one, directory),
+          ]),
+          ...(seenAt === undefined ? [] : maskArguments(normalize(seenAt), ownRoots)),
+        ]),
     // These must follow the task's directory, which would otherwise cover them.
     ...inputs(readOnly.filter(isNested)),
     ...(image && directory !== undefined
@@ -352,7 +383,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv',
     'HOME',
-    '/tmp',
+    task.home ?? '/tmp',
     '--setenv',
     'TMPDIR',
     '/tmp',

@@ -4,8 +4,14 @@
 // Invariant: the sudo rule allows the daemon to switch to job accounts only. No command runs as
 // root, and a job account gains no privileges from the rule.
 
+import { existsSync } from 'node:fs'
 import type { LocalAccount } from '../driver.ts'
 import { quote } from './quote.ts'
+
+/** Locates a program that runs with privileges in a sandbox, where a job's root may cover part of PATH. */
+function systemProgram(name: string): string {
+  return [`/usr/bin/${name}`, `/bin/${name}`].find(existsSync) ?? name
+}
 
 /**
  * Runs as the job account. The daemon cannot signal it, so it watches the process that called sudo
@@ -39,7 +45,7 @@ export function accountArguments(account: LocalAccount | undefined): string[] {
   return usesSudo()
     ? sudoArguments(uid, home)
     : [
-        'setpriv',
+        systemProgram('setpriv'),
         `--reuid=${uid}`,
         `--regid=${gid}`,
         `--groups=${groups.join(',')}`,

@@ -5,6 +5,7 @@
 // counted, because the site cannot offer resources of other partitions.
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
+import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
@@ -23,6 +24,7 @@ export const nodeFields = [
   'GresUsed',
   'Available',
   'MaxCPUsPerNode',
+  'Features',
 ]
   .map((field) => `${field}:|`)
   .join(',')
@@ -36,6 +38,7 @@ export interface NodesSeen {
   readonly gpusTotal: number
   readonly gpusFree: number
   readonly gpuModels: readonly string[]
+  readonly nodeFeatures?: readonly string[]
   readonly node?: NodeCapacity
   readonly queues: readonly QueueCapacity[]
   readonly reasons: NonNullable<Capacity['reasons']>
@@ -59,6 +62,7 @@ export interface NodeRow {
   readonly gpus: number
   readonly gpusFree: number
   readonly gpuModels: readonly string[]
+  readonly features: readonly string[]
 }
 
 const mebibyte = 1024 * 1024
@@ -90,7 +94,10 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
   ].filter(({ usable }) => usable)
   const sum = (pick: (row: NodeRow) => number): number =>
     nodes.reduce((total, row) => total + pick(row), 0)
+  // A feature remains known while its nodes are down, so that its jobs wait for them.
+  const nodeFeatures = [...new Set(rows.flatMap((row) => row.features))].toSorted(compareBytes)
   return {
+    ...(nodeFeatures.length > 0 && { nodeFeatures }),
     coresTotal: sum((row) => row.cores),
     coresFree: sum((row) => row.coresFree),
     memoryBytesTotal: sum((row) => row.memoryBytes),
@@ -120,7 +127,7 @@ export function parseNodeRows(text: string): NodeRow[] | undefined {
 function parseNode(line: string): NodeRow | undefined {
   const fields = line.split('|').map((field) => field.trim())
   const [node = '', partition = '', state = '', cpus = '', memory, allocated, limit = ''] = fields
-  const [gres = '', gresUsed = '', available = 'up', maxCpus = ''] = fields.slice(7)
+  const [gres = '', gresUsed = '', available = 'up', maxCpus = '', features = ''] = fields.slice(7)
   const cores = /^(\d{1,9})\/(\d{1,9})\/(\d{1,9})\/(\d{1,9})$/.exec(cpus)
   const walltimeSecondsMax = parseTimeLimit(limit)
   const isUp = available === 'up' || available === ''
@@ -146,6 +153,7 @@ function parseNode(line: string): NodeRow | undefined {
     walltimeSecondsMax,
     gpus: usable ? gpusOf(gres) : 0,
     gpuModels: usable ? gpuModelsOf(gres) : [],
+    features: features.split(',').filter((one) => cpuFeatureNamed(one) !== undefined),
     gpusFree: usable ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
 }

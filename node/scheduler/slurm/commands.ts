@@ -1,6 +1,7 @@
 // Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
+import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
@@ -42,7 +43,9 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
       `--time=${Math.ceil(resources.walltimeSeconds / 60)}`,
       ...(partition === undefined ? [] : [`--partition=${partition}`]),
       ...(submission.guest ? ['--nice=1000'] : []),
-      ...options.extraArguments,
+      ...selectorValues(resources.nodeSelectors, 'nodelist').map((one) => `--nodelist=${one}`),
+      ...constraintArguments(resources, options.extraArguments),
+      ...exclusionArguments(resources, options.extraArguments),
       ...(beginsEpochMs === undefined ? [] : [`--begin=${isoTime(beginsEpochMs)}`]),
       ...(reservationId === undefined ? [] : [`--reservation=${reservationId}`]),
       ...(submission.chargeAccount ? [`--account=${submission.chargeAccount}`] : []),
@@ -118,6 +121,25 @@ function sizeArguments({ memoryBytesPerNode, gpusPerNode }: Chunk, gpuModel?: st
     ...(memoryMebibytes > 0 ? [`--mem=${memoryMebibytes}M`] : []),
     ...(gpusPerNode > 0 ? [`--gres=gpu:${model}${gpusPerNode}`] : []),
   ]
+}
+
+/** Returns the site's own arguments. sbatch uses only the last constraint, so that one has both. */
+function constraintArguments(resources: Resources, extra: readonly string[]): string[] {
+  const { features: cpu = [], nodeSelectors } = resources
+  const features = [...selectorValues(nodeSelectors, 'constraint'), ...cpu]
+  if (features.length === 0) return [...extra]
+  const own = [...extra.join(' ').matchAll(/(?:^| )(?:--constraint[= ]|-C ?)(\S+)/g)].at(-1)?.[1]
+  const terms = [...features, ...(own === undefined ? [] : [own])]
+  const grouped = terms.map((one) => (terms.length > 1 && /^[^[(]*\|/.test(one) ? `(${one})` : one))
+  return [...extra, `--constraint=${grouped.join('&')}`]
+}
+
+/** sbatch uses only the last exclusion, so that one includes the site's own. */
+function exclusionArguments({ nodeSelectors }: Resources, extra: readonly string[]): string[] {
+  const excluded = selectorValues(nodeSelectors, 'exclude')
+  if (excluded.length === 0) return []
+  const own = [...extra.join(' ').matchAll(/(?:^| )(?:--exclude[= ]|-x ?)(\S+)/g)].at(-1)?.[1]
+  return [`--exclude=${[...excluded, ...(own === undefined ? [] : [own])].join(',')}`]
 }
 
 function licenseArguments({ licences = [] }: Resources): string[] {

@@ -86,6 +86,15 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     // If the queue is full, sbatch retries for two minutes and reports that on the first attempt.
     readWaiting: (words) =>
       /sleeping and retrying/.test(words) ? { reason: 'full', words } : undefined,
+    accountJobs: {
+      list: (user) => ['squeue', '--all', '-h', `--user=${user}`, '-O', 'ArrayJobID:|,HetJobID:|'],
+      // The components of a heterogeneous job have IDs of their own.
+      read: (result) =>
+        [...requireSuccess('squeue', result).matchAll(/^(\d+)\|([1-9]\d*)?/gm)].map(
+          ([, own, leader]) => leader ?? own!,
+        ),
+      cancelProgram: 'scancel',
+    },
     query: (params) => ({ argv: ['squeue', ...queryArguments(params)] }),
     readRows(result) {
       const text = requireSuccess('squeue', result)
@@ -115,7 +124,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       return preemptionFault({ config: settings, partitions, ownPartition: partition }, terms)
     },
     control: controlCommands,
-    unbufferedEnvironment: { SLURM_UNBUFFEREDIO: '1' },
+    unbufferedVariable: 'SLURM_UNBUFFEREDIO',
     async enter(shell, { jobId, position, directory }, signal) {
       // srun finds an array task only by the task's own job ID.
       const named = position === undefined ? jobId : `${jobId}_${position}`

@@ -55,6 +55,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
       phase,
       tag,
       reason: reasonOf(state, reason),
+      ...(phase === 'queued' && !ordinaryWait.test(reason) && { isDelayed: true as const }),
       startEpochMs: parseSeconds(start) * 1_000,
       endEpochMs: parseSeconds(end) * 1_000,
       ...(suspendedSeconds > 0 && { suspendedMs: suspendedSeconds * 1_000 }),
@@ -66,6 +67,13 @@ export function parseJobs(text: string): BatchRow[] | undefined {
   }
   return rows
 }
+
+/**
+ * [RUN-16] Reasons of jobs that only wait for their turn. They change often and explain nothing, so
+ * they are not reported. Slurm also writes "Nodes required for job are …" for nodes that are busy.
+ */
+const ordinaryWait =
+  /^($|None|Priority|Resources|Nodes required|BeginTime|Dependency$|JobArrayTaskLimit|Prolog|Cleaning|SchedDefer|WaitingForScheduling)/
 
 /** Messages for the states in which Slurm itself terminates jobs. */
 const causes: Readonly<Record<string, string>> = {

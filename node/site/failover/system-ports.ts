@@ -1,7 +1,7 @@
 // Implements the failover ports on the real file system, clock and process.
 
 import { renameSync } from 'node:fs'
-import { copyFile, mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
+import { copyFile, link, mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { commitCountPath, openCommitCount, parseCommitCount } from '../../store/commit-count.ts'
@@ -38,6 +38,11 @@ export function systemPorts(directory: string, log: FailoverLog): FailoverPorts 
     },
     makeDirectory: (path) => mkdir(at(path), { mode: 0o700 }),
     copyFile: (from, to) => copyFile(at(from), at(to)),
+    linkFile: (from, to) =>
+      link(at(from), at(to)).then(
+        () => true,
+        () => false,
+      ),
     async remove(path) {
       // One file at a time: on NFS a deletion may block for minutes, and must not occupy all threads.
       const names = await readdir(at(path)).catch(() => [])

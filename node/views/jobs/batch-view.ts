@@ -21,7 +21,12 @@ import type { HomeTask, Job } from '../../../protocol/machine/model/home-records
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import {
+  linesBytesMax,
+  linesDigestOf,
+  redirectionsOf,
+} from '../../../protocol/rules/jobs/redirections.ts'
+import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
@@ -29,12 +34,14 @@ import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
-import { firstJobs } from './job-list.ts'
+import { effectivePriority, schedulingOf, type QueueSource } from '../site/queue-order.ts'
+import { firstJobs, type JobsQuery } from './job-list.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
 import { jobSummary, parkedWait, tasksOf } from './job-view.ts'
+import { newestFirst } from './lists/job-order.ts'
 import { taskRow } from './task-row.ts'
-import { asSeen, maySee, publicTask, type Reader } from './visibility.ts'
+import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
 
 export interface BatchQuery {
   /** Complete job ids; undefined selects all jobs. */
@@ -42,6 +49,8 @@ export interface BatchQuery {
   readonly state: 'open' | 'all'
   readonly user: string | undefined
   readonly limit: number
+  readonly before?: JobsQuery['before']
+  readonly since?: JobsQuery['since']
 }
 
 /** Number of job and task rows after which other requests get a turn. */
@@ -49,27 +58,20 @@ const rowsPerBatch = 200
 
 /** Streams the matching jobs, newest first, as a JSON array of `BatchRow`. */
 export async function* batchText(
-  tables: Tables,
+  source: QueueSource,
   query: BatchQuery,
   reader: Reader,
 ): AsyncIterable<Uint8Array> {
-  const requested = query.jobs && new Set<string>(query.jobs)
-  const jobs = firstJobs(
-    tables,
-    0,
-    query.limit,
-    (job) =>
-      (requested?.has(job.id) ?? true) &&
-      (query.state === 'all' || job.state.kind !== 'ended') &&
-      (query.user === undefined || job.user === query.user) &&
-      maySee(tables, job.id, reader, 'summary'),
-  )
+  const { tables } = source
+  const jobs = query.jobs
+    ? namedJobs(tables, query, reader)
+    : await firstJobs(tables, { ...query, ...visibleTo(reader) })
   let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
   for (const { id } of jobs) {
     // The job may have been purged in the meantime.
     const job = get(tables, 'jobs', id)
     if (!job) continue
-    const whole = asSeen(tables, reader, batchRow(tables, job, tasksOf(tables, id)))
+    const whole = asSeen(tables, reader, batchRow(source, job, tasksOf(tables, id)))
     const row = maySee(tables, id, reader, 'contents')
       ? whole
       : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
@@ -84,7 +86,23 @@ export async function* batchText(
   yield Buffer.from(before === '[' ? '[]\n' : `${texts.join('')}]\n`)
 }
 
-function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRow {
+function namedJobs(
+  tables: Tables,
+  { jobs, state, user, limit }: BatchQuery,
+  reader: Reader,
+): Job[] {
+  return [...new Set(jobs)]
+    .flatMap((id) => get(tables, 'jobs', id) ?? [])
+    .filter(
+      (job) => (state === 'all' || job.state.kind !== 'ended') && (user ?? job.user) === job.user,
+    )
+    .filter(({ id }) => maySee(tables, id, reader, 'summary'))
+    .sort(newestFirst)
+    .slice(0, limit)
+}
+
+function batchRow(source: QueueSource, job: Job, tasks: readonly HomeTask[]): BatchRow {
+  const { tables } = source
   const document = documentNow(viewOf(tables), job.id)!
   const placed = tasks.filter(({ state }) => state !== 'waiting')
   const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
@@ -100,8 +118,12 @@ function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRo
   const released = control?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
   const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
   const starts = expectedStarts(tables, placed)
+  const now = clock.now()
+  const effective = effectivePriority(source, job, now)
   return {
     ...jobSummary(tables, job),
+    ...schedulingOf(source, job, now),
+    ...(effective !== undefined && { effectivePriority: effective }),
     ...(parked.length > 0 && control && { parkedWait: parkedWait(control) }),
     ...(eligibleEpochMs > 0 && { eligibleEpochMs }),
     ...(starts.length > 0 && { expectedStarts: Object.fromEntries(starts) }),
@@ -152,49 +174,74 @@ export async function resultTree(
 ): Promise<Outcome<ResultTree, ApiRefusal>> {
   const tree = await declaredOutputs(parts, job, number)
   if (!tree.ok) return tree
-  const { files, directories, links = [] } = tree.value
+  const { files, directories, links = [], directoryModes } = tree.value
   const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
   const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
   const unreturned = task.report?.unreturned
   const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
-  const given = await givenTree(parts, task)
-  const { data } = get(parts.tables, 'jobNotes', job)!.document
+  const inherited = firstInputs(viewOf(parts.tables), task)
+  const given = inherited ? (await loadTree(parts.chunks, inherited)).manifest : undefined
+  const lines = await linesOfChanged(parts.chunks, given, files)
+  const { document } = get(parts.tables, 'jobNotes', job)!
+  const { data } = document
+  const redirections = redirectionsOf(document)
   return ok({
-    ...(given && { given }),
+    ...(given && { given: listingOf(given) }),
+    ...(directoryModes && { directoryModes }),
     ...(hasAttributes && { links }),
     ...(unreturned && { unreturned }),
     ...(data?.out_to &&
       task.report?.upload && {
         uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },
       }),
-    files: timed.map((file) => ({
-      path: file.path,
-      sizeBytes: file.sizeBytes,
-      executable: file.executable === 1,
-      digest: digestOf(file),
-      ...(file.modifiedEpochUs !== undefined && { modifiedEpochUs: file.modifiedEpochUs }),
-    })),
+    files: timed.map((file) => {
+      const { chunks: _, executable, ...attributes } = file
+      const [redirection, givenLines] = [redirections(file.path), lines.get(file.path)]
+      return {
+        ...attributes,
+        executable: executable === 1,
+        digest: digestOf(file),
+        ...(redirection && { redirection }),
+        ...(givenLines && { givenLines }),
+      }
+    }),
     directories,
   })
 }
 
-async function givenTree(
-  { tables, chunks }: TreeParts,
-  task: HomeTask,
-): Promise<TreeListing | undefined> {
-  const tree = firstInputs(viewOf(tables), task)
-  if (!tree) return undefined
-  const { files, directories, links = [] } = (await loadTree(chunks, tree)).manifest
+function listingOf({ files, directories, links = [], directoryModes = [] }: Manifest): TreeListing {
   return {
     files: files.map((file) => [
       file.path,
       digestOf(file),
       file.executable,
       file.modifiedEpochUs ?? 0,
+      file.sizeBytes,
+      file.mode ?? 0,
     ]),
     directories,
     links,
+    directoryModes,
   }
+}
+
+/** Returns the line digests of the inherited files that the task has changed. */
+async function linesOfChanged(
+  chunks: ChunkStore,
+  given: Manifest | undefined,
+  results: readonly ManifestFile[],
+): Promise<ReadonlyMap<string, string>> {
+  const left = new Map(given && results.map((file) => [file.path, file]))
+  const digests = new Map<string, string>()
+  for (const file of given?.files ?? []) {
+    const result = left.get(file.path)
+    // Appends are merged into a file that has no change time, because no task wrote it.
+    if (!result || file.changedEpochUs || hasSameContent(file, result)) continue
+    const [hash] = file.chunks
+    const bytes = hash && file.sizeBytes <= linesBytesMax ? await chunks.read(hash) : undefined
+    if (bytes) digests.set(file.path, linesDigestOf(Buffer.from(bytes).toString('latin1')))
+  }
+  return digests
 }
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */

@@ -1,4 +1,4 @@
-// Caches the job lists that console pages display, by owner, name, filter and sort order. A list is
+// Caches the lists of resident jobs that console pages display, by owner, name, filter and sort order. A list is
 // built on first use and then updated with the jobs written since its last use, so the cost of open
 // pages depends on the changes rather than on the number of jobs.
 //
@@ -7,18 +7,17 @@
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
-import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
+import { finishedKind } from '../../../protocol/machine/model/archive-records.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import { get, viewOf } from '../../loop/tables.ts'
+import { get, resident } from '../../loop/tables.ts'
+import { keysSpokenFor } from './archived-jobs.ts'
+import { newestFirst } from './lists/job-order.ts'
 
 export const jobKinds = ['open', 'failed', 'done', 'cancelled'] as const
 export type JobKind = (typeof jobKinds)[number]
 export type JobsByKind = Readonly<Record<JobKind, readonly Job[]>>
 
 type Order = (a: Job, b: Job) => number
-
-const newestFirst: Order = (a, b) =>
-  b.submittedEpochMs - a.submittedEpochMs || compareBytes(a.id, b.id)
 
 /** Sort keys. A leading `-` reverses the order. */
 const sortOrders: Readonly<Record<string, Order>> = {
@@ -79,10 +78,7 @@ export function openCachedLists(tables: Tables): CachedLists {
   const ownersWith = (key: string): ReadonlySet<string> => {
     const known = ownersKnown.get(key)
     if (known) return known
-    const view = viewOf(tables)
-    const owners = new Set(
-      [key, ...(tables.get('keys')?.keys() ?? [])].filter((owner) => speaksFor(view, key, owner)),
-    )
+    const owners = keysSpokenFor(tables, key)
     ownersKnown.set(key, owners)
     return owners
   }
@@ -100,7 +96,7 @@ export function openCachedLists(tables: Tables): CachedLists {
         const position = sortedIndex(list, old, order)
         if (list[position]?.id === id) list.splice(position, 1)
       }
-      const job = get(tables, 'jobs', id)
+      const job = resident(tables, 'jobs', id)
       if (!job || !isSelected(job)) continue
       const list = jobs[kindOf(job)]
       list.splice(sortedIndex(list, job, order), 0, job)
@@ -114,7 +110,7 @@ export function openCachedLists(tables: Tables): CachedLists {
         const id = lists.size === 0 ? undefined : jobOf(tables, write)
         if (id === undefined || recent.has(id)) continue
         recent.add(id)
-        written.push({ id, old: get(tables, 'jobs', id) })
+        written.push({ id, old: resident(tables, 'jobs', id) })
       }
       if (written.length <= writtenMax) return
       first += written.splice(0, written.length - writtenMax / 2).length
@@ -125,9 +121,8 @@ export function openCachedLists(tables: Tables): CachedLists {
       const owners = key === undefined ? undefined : ownersWith(key)
       const name = JSON.stringify([sort, like, owners && [...owners], filter?.text])
       const order = orderOf(sort)
-      const pattern = like === undefined || /[*?]/.test(like) ? like : `*${like}*`
       const isSelected = (job: Job): boolean =>
-        (pattern === undefined || matchesNamePattern(pattern, job.name)) &&
+        matchesSearch(like, job.name) &&
         (!owners || owners.has(get(tables, 'jobNotes', job.id)?.document.key ?? '')) &&
         (!filter || filter.fits(job))
       let cached = lists.get(name)
@@ -162,13 +157,16 @@ function jobOf(tables: Tables, { table, key, value }: Write): string | undefined
   return ((value ?? tables.get(table)?.get(key)) as { readonly job: string } | undefined)?.job
 }
 
-function kindOf({ state }: Job): JobKind {
-  if (state.kind !== 'ended') return 'open'
-  return state.how === 'done' || state.how === 'cancelled' ? state.how : 'failed'
+export function kindOf({ state }: Job): JobKind {
+  return state.kind === 'ended' ? finishedKind(state.how) : 'open'
+}
+
+export function matchesSearch(like: string | undefined, name: string): boolean {
+  return like === undefined || matchesNamePattern(/[*?]/.test(like) ? like : `*${like}*`, name)
 }
 
 /** Returns a total order: ties are broken by newest first. */
-function orderOf(sort = ''): Order {
+export function orderOf(sort = ''): Order {
   const order = sortOrders[sort.replace('-', '')]
   if (!order) return newestFirst
   return sort.startsWith('-')

@@ -1,4 +1,4 @@
-// Describes a job's relation to jobs that submit jobs, for its status [CHILD-4].
+// Describes the token or job that submitted a job, and the jobs that it submits [CHILD-4].
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -6,10 +6,15 @@ import { childBudgetOf, parentOf } from '../../../protocol/machine/home/users/ch
 import type { JobDetail } from '../../http/api/jobs.ts'
 import { viewOf } from '../../loop/tables.ts'
 
-export function familyOf(tables: Tables, job: JobId): Pick<JobDetail, 'parent' | 'children'> {
+export function familyOf(
+  tables: Tables,
+  job: JobId,
+): Pick<JobDetail, 'parent' | 'children' | 'token'> {
   const view = viewOf(tables)
   const parent = parentOf(view, job)
   if (parent) return { parent }
+  const token = view.get('keys', view.get('jobNotes', job)?.document.key ?? '')?.token
+  if (token) return { token: token.name }
   const budget = childBudgetOf(view, job)
   if (budget === undefined) return {}
   const { jobs = 0, openJobs = 0, spent = 0n } = view.get('tokenUse', job) ?? {}

@@ -17,6 +17,8 @@ const readMax = 1_000
 const endedMin = 10
 /** Number of completions that suffices to estimate the rate. */
 const rateSampleSize = 60
+/** A shorter time in which no task starts or ends is never a stall. */
+const stallMsMin = 20_000
 
 export interface Run {
   readonly startedMs: number
@@ -90,6 +92,7 @@ export function timeLeft(
   if (ends.length < endedMin) return undefined
   const half = ends[Math.floor(ends.length / 2)]!
   const later = runs.filter(({ endedMs = 0 }) => endedMs >= half)
+  if (isStalled(runs, later, ends, nowMs)) return undefined
   const each = later.reduce((sum, one) => sum + one.endedMs! - one.startedMs, 0) / later.length
   // Long tasks that started together also finish together, so the window spans at least two task
   // durations.
@@ -108,6 +111,24 @@ export function timeLeft(
       ? 2 * each - Math.min(each, Math.max(0, ...running))
       : each - Math.min(each, ...running)
   return Math.max((left * each - elapsedMs) / concurrency, lastMs)
+}
+
+/**
+ * Returns whether no task has started or ended for much longer than is usual for the job.
+ * @param recent the tasks that ended last
+ * @param ends end times, newest first
+ */
+function isStalled(
+  runs: readonly Run[],
+  recent: readonly Run[],
+  ends: readonly number[],
+  nowMs: number,
+): boolean {
+  const starts = runs.flatMap(({ startedMs, endedMs }) => (endedMs === undefined ? startedMs : []))
+  const gapMs = (ends[0]! - ends[endedMin - 1]!) / (endedMin - 1)
+  const longestMs = Math.max(...recent.map(({ startedMs, endedMs }) => endedMs! - startedMs))
+  const usualMs = Math.max(stallMsMin, 4 * gapMs, starts.length > 0 ? 2 * longestMs : 0)
+  return nowMs - Math.max(ends[0]!, ...starts) > usualMs
 }
 
 function runsOf(tables: Tables, id: JobId): readonly Run[] {

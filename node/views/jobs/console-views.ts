@@ -11,16 +11,20 @@ import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import {
   inOrder,
-  openCachedLists,
+  kindOf,
+  matchesSearch,
+  orderOf,
   type CachedLists,
   type JobKind,
   type JobSelection,
 } from './cached-lists.ts'
 import { filterOf, valuesOf, type FilterField, type JobFilter } from './job-filter.ts'
+import { matchingJobs } from './job-list.ts'
 import { taskLog, type LogParts, type LogQuery } from './job-streams.ts'
 import { jobSummary } from './job-view.ts'
+import { noOlderJobs, olderJobs } from './lists/older-jobs.ts'
 import { lastOffset, linesBefore } from './log-tail.ts'
-import { overviewOf } from './overview.ts'
+import { overviewFor } from './overview.ts'
 
 const pieceBytesMax = 256 * 1024
 
@@ -29,24 +33,32 @@ export interface JobListQuery extends Omit<JobSelection, 'filter'> {
   readonly filter?: JobFilter
 }
 
+interface PageQuery extends JobListQuery {
+  readonly skip: number
+  readonly limit: number
+  /** Jobs submitted later are counted but not listed. */
+  readonly until?: number | undefined
+  /** The jobs currently on screen. They keep their positions regardless of changes. */
+  readonly shown?: readonly string[] | undefined
+}
+
+/** Like `jobsPage`, including archived jobs. */
+export async function jobsPageWithOlder(tables: Tables, query: PageQuery): Promise<JobsPage> {
+  const { kind, skip, limit, until = Infinity } = query
+  const selection = { ...selectionOf(tables, query), kind }
+  const older = await olderJobs(tables, selection, { wanted: skip + limit + 1, until })
+  return jobsPage(tables, query, older)
+}
+
 /**
  * Returns a page of jobs. The counts cover all kinds of the selected jobs, regardless of the
  * requested kind.
  */
-export function jobsPage(
-  tables: Tables,
-  query: JobListQuery & {
-    readonly skip: number
-    readonly limit: number
-    /** Jobs submitted later are counted but not listed. */
-    readonly until?: number | undefined
-    /** The jobs currently on screen. They keep their positions regardless of changes. */
-    readonly shown?: readonly string[] | undefined
-  },
-): JobsPage {
+export function jobsPage(tables: Tables, query: PageQuery, older = noOlderJobs): JobsPage {
   const { skip, limit, until = Infinity, kind, sort, shown } = query
   const all = listsOf(tables).of(selectionOf(tables, query))
-  const lists = kind === undefined ? Object.values(all) : [all[kind]]
+  const resident = kind === undefined ? Object.values(all) : [all[kind]]
+  const lists = [...resident, older.jobs.toSorted(orderOf(sort))]
   const found: Job[] = []
   let [left, more] = [skip, false]
   for (const job of inOrder(lists, sort)) {
@@ -64,14 +76,29 @@ export function jobsPage(
     ...(String(jobs.map(({ id }) => id)) !== String(found.map(({ id }) => id)) && { isOld: true }),
     counts: {
       open: open.length,
-      failed: failed.length,
-      done: done.length,
-      cancelled: cancelled.length,
+      failed: failed.length + older.counts.failed,
+      done: done.length + older.counts.done,
+      cancelled: cancelled.length + older.counts.cancelled,
     },
+    ...(older.unsearched > 0 && { unsearched: older.unsearched }),
   }
 }
 
-/** Returns the jobs of all pages of a list, or only the first `max`. */
+/** Yields all jobs of a list. In a sorted list, the archived jobs follow, newest first. */
+export async function* allJobsOf(tables: Tables, query: JobListQuery): AsyncIterable<Job> {
+  const { key, like, filter } = selectionOf(tables, query)
+  const sorted = query.sort === undefined ? [] : jobsInOrder(tables, query)
+  yield* sorted
+  const listed = new Set<string>(sorted.map(({ id }) => id))
+  const state = query.kind === undefined ? 'all' : query.kind === 'open' ? 'open' : 'ended'
+  for await (const id of matchingJobs(tables, { state, ownedBy: key })) {
+    const job = listed.has(id) ? undefined : get(tables, 'jobs', id)
+    if (!job || (query.kind ?? kindOf(job)) !== kindOf(job)) continue
+    if (matchesSearch(like, job.name) && (filter?.fits(job) ?? true)) yield job
+  }
+}
+
+/** Returns the resident jobs of a list, or only the first `max`. */
 export function jobsInOrder(tables: Tables, query: JobListQuery, max = Infinity): readonly Job[] {
   const all = listsOf(tables).of(selectionOf(tables, query))
   const lists = query.kind === undefined ? Object.values(all) : [all[query.kind]]
@@ -83,10 +110,13 @@ export function jobsInOrder(tables: Tables, query: JobListQuery, max = Infinity)
 }
 
 const valuesMax = 200
+const valuedJobsMax = 2_000
 
-/** Returns the distinct sites, queues and projects of a user's jobs, with their job counts. */
+/** Returns the distinct sites, queues and projects of a user's newest jobs, with their job counts. */
 export function jobValues(tables: Tables, key: string | undefined): JobValues {
-  const jobs = Object.values(listsOf(tables).of({ key })).flat()
+  const jobs = Object.values(listsOf(tables).of({ key })).flatMap((list) =>
+    list.slice(0, valuedJobsMax),
+  )
   const countValues = (field: FilterField): JobValues['site'] => {
     const counts = new Map<string, number>()
     for (const value of jobs.flatMap((job) => valuesOf(tables, job, field))) {
@@ -101,11 +131,12 @@ export function jobValues(tables: Tables, key: string | undefined): JobValues {
 }
 
 function selectionOf(tables: Tables, { filter, ...query }: JobListQuery): JobSelection {
-  return { ...query, ...(filter && { filter: filterOf(tables, filter) }) }
+  const isSet = filter && Object.values(filter).some((value) => value !== undefined)
+  return { ...query, ...(isSet && { filter: filterOf(tables, filter) }) }
 }
 
 function listsOf(tables: Tables): CachedLists {
-  return overviewOf(tables)?.lists ?? openCachedLists(tables)
+  return overviewFor(tables).lists
 }
 
 function newerThan(until: number, jobs: readonly Job[], sort = ''): number {

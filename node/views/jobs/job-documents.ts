@@ -1,14 +1,17 @@
 // Collects the private documents of a job at this site, as the lines of a file with which an
 // auditor can verify the commitments in the ledger (protocol/rules/audit/documents.ts).
 
+import { compareBytes, type JobId } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { trancheIdsOf } from '../../../protocol/machine/home/archive/job-records.ts'
 import { formatDocument, type PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
 import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
 import type { DocumentsResponse } from '../../http/api/ledger.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
-import { get, sorted } from '../../loop/tables.ts'
+import { get, sorted, viewOf } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
+import { jobsWithPrefix } from './archived-jobs.ts'
 
 interface Found {
   readonly lines: Set<string>
@@ -18,19 +21,20 @@ interface Found {
 /** `name` is a job id or a prefix of one. */
 export async function jobDocuments(
   tables: Tables,
-  store: Pick<Store, 'get'>,
+  store: Pick<Store, 'range'>,
   name: string,
 ): Promise<Outcome<DocumentsResponse, ApiRefusal>> {
-  const stored = sorted(tables, 'documentsKept').map(([key]) => key)
-  const ids = new Set<string>(
-    [
-      ...(tables.get('jobs')?.keys() ?? []),
-      ...sorted(tables, 'hostJobs').map(([, { job }]) => job),
-      ...stored.map((key) => key.split('/')[0] ?? ''),
-    ].filter((id) => id.startsWith(name)),
-  )
+  const ids = new Set<string>([
+    ...(await jobsWithPrefix(tables, name)).map(({ id }) => id),
+    ...sorted(tables, 'hostJobs').flatMap(([, { job }]) => (job.startsWith(name) ? [job] : [])),
+  ])
+  const stored: string[] = []
+  for await (const [key, lines] of store.range('documentLines', name, `${name}~`)) {
+    if (ids.add(key.slice(0, key.indexOf('/'))).size > 1) break
+    stored.push(...(lines as readonly string[]))
+  }
   if (ids.size > 1) {
-    const detail = `job id ${name} is ambiguous (${ids.size} matches); add more digits`
+    const detail = `job id ${name} is ambiguous; add more digits`
     return refuse({ reason: 'ambiguous', detail })
   }
   const [job] = ids
@@ -41,10 +45,7 @@ export async function jobDocuments(
   const found: Found = { lines: new Set(), missing: [] }
   atHome(tables, job, found)
   atHost(tables, job, found)
-  for (const key of stored.filter((one) => one.startsWith(`${job}/`))) {
-    const lines = (await store.get('documentLines', key)) as readonly string[] | undefined
-    for (const line of lines ?? []) found.lines.add(line)
-  }
+  for (const line of stored) found.lines.add(line)
   return ok({ lines: [...found.lines], missing: found.missing })
 }
 
@@ -55,9 +56,10 @@ function add({ lines }: Found, document: PrivateDocument): void {
 function atHome(tables: Tables, job: string, found: Found): void {
   const note = get(tables, 'jobNotes', job)
   if (!note) return
-  const contracts = sorted(tables, 'homeContracts')
-    .map(([, contract]) => contract)
-    .filter((contract) => contract.job === job && contract.sid !== '')
+  const contracts = (get(tables, 'jobs', job)?.contracts ?? [])
+    .toSorted(compareBytes)
+    .flatMap((id) => get(tables, 'homeContracts', id) ?? [])
+    .filter(({ sid }) => sid !== '')
   if (contracts.length === 0) {
     found.missing.push(
       `job ${job} did not run at another site, so the ledger commits to its tasks only in the ` +
@@ -66,9 +68,9 @@ function atHome(tables: Tables, job: string, found: Found): void {
     return
   }
   add(found, { kind: 'job', note: note.note })
-  const auctions = new Map(sorted(tables, 'auctions').map(([, one]) => [one.id, one]))
   for (const contract of contracts) {
-    const entry = auctions.get(contract.auction)?.entries[contract.host]
+    const auction = get(tables, 'auctionKeys', contract.auction) ?? ''
+    const entry = get(tables, 'auctions', auction)?.entries[contract.host]
     if (entry?.kind === 'bid') add(found, { kind: 'bid', note: entry.note })
     else
       found.missing.push(
@@ -78,8 +80,9 @@ function atHome(tables: Tables, job: string, found: Found): void {
       `the metering records of contract ${contract.id} must be obtained from ${contract.host}`,
     )
   }
-  for (const [, tranche] of sorted(tables, 'homeTranches')) {
-    if (tranche.job !== job || tranche.hold === '') continue
+  for (const id of trancheIdsOf(viewOf(tables), job as JobId)) {
+    const tranche = get(tables, 'homeTranches', id)
+    if (!tranche || tranche.hold === '') continue
     add(found, { kind: 'tranche', ...trancheDocument(tranche) })
   }
 }

@@ -11,6 +11,7 @@ import { unshape } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { propagateVariable } from '../../../protocol/rules/jobs/process-settings.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import {
   formatDirectiveError,
@@ -27,6 +28,11 @@ import {
   type JobRequest,
   type ResolvedDependencies,
 } from '../../../protocol/scripts/job-document.ts'
+import {
+  planSelection,
+  type Home,
+  type SelectionPlan,
+} from '../../../protocol/scripts/node-selection.ts'
 import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import {
@@ -71,9 +77,10 @@ export interface DraftContext {
   /** The key that will sign the job. */
   readonly key: string
   readonly site: JobOptions
+  readonly home: Home
   readonly node: NodeSize | undefined
-  /** The submitter's jobs, newest first. */
-  ownJobs(): Iterable<Job>
+  /** Returns the submitter's jobs that this id, id prefix or name may refer to, newest first. */
+  ownJobs(reference: string): Iterable<Job>
 }
 
 /** Why a draft's image, URLs or data sets cannot be used. */
@@ -88,22 +95,29 @@ export function readDraft(
   context: DraftContext,
   data: Outcome<JobData | undefined, DataOptionError> = ok(undefined),
 ): DraftResponse {
-  const { read, directives, given, merged, errors: unparsed } = parse(draft, context)
+  const { read, directives, given, merged: stated, errors: unparsed } = parse(draft, context)
+  const placed = withSelection(stated, context.home)
+  const { merged, selection } = placed.ok ? placed.value : { merged: stated, selection: undefined }
   const asks = promptsOf(draft.script)
   const optionErrors = {
     ...promptErrors(asks, draft.options),
     ...(!data.ok && { [data.refusal.option]: data.refusal.text }),
     ...unparsed,
   }
-  const faults = read.ok ? [] : read.refusal.faults.map(draftError)
+  const faults = [
+    ...(read.ok ? [] : read.refusal.faults),
+    ...(placed.ok ? [] : placed.refusal),
+  ].map(draftError)
   if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
   const options = { site: context.site, commandLine: given, merged }
   const interpreter = interpreterOf(draft.script, directives)
   const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
-  const notes = scriptNotes(draft.script, { directives, merged }).map(({ line, text }) => ({
-    line,
-    words: text,
-  }))
+  const notes = scriptNotes(draft.script, { directives, merged, selection }).map(
+    ({ line, text }) => ({
+      line,
+      words: text,
+    }),
+  )
   const { dialect } = directives
   const shown = {
     rows,
@@ -155,21 +169,41 @@ export interface ParsedScript {
   readonly directives: Directives
   /** The site's defaults, overridden by the directives and then by the submitter's options. */
   readonly merged: JobOptions
+  readonly selection?: SelectionPlan | undefined
+}
+
+/** [PLATFORM-6] Keeps a job at its home if its script selects nodes. */
+export function withSelection(
+  options: JobOptions,
+  home: Home,
+): Outcome<Omit<ParsedScript, 'directives'>, readonly OverridableError[]> {
+  const planned = planSelection(options, home)
+  if (!planned.ok) return planned
+  const selection = planned.value
+  const stays = selection !== undefined && selection.kind !== 'ignored'
+  return ok({ merged: stays ? { ...options, place: 'home' } : options, selection })
 }
 
 export interface ScriptNote {
-  readonly code: 'ignored_directive' | 'script_warning'
+  readonly code: 'ignored_directive' | 'script_warning' | 'node_selection'
   readonly line: number
   readonly text: string
 }
 
 /** Returns the warnings of `submit` that depend only on the script's text. */
-export function scriptNotes(script: string, { directives, merged }: ParsedScript): ScriptNote[] {
+export function scriptNotes(
+  script: string,
+  { directives, merged, selection }: ParsedScript,
+): ScriptNote[] {
   const ignored = directives.ignored.map(({ line, option, why }): ScriptNote => ({
     code: 'ignored_directive',
     line,
     text: option === 'note' ? why : `${option} is ignored: ${why}`,
   }))
+  if (merged.environment?.some(({ name }) => name === propagateVariable)) {
+    const text = '--propagate is ignored: only the command line has limits to propagate'
+    ignored.push({ code: 'ignored_directive', line: 0, text })
+  }
   const lines = commandLines(script)
   const staysHome = merged.place === 'home'
   const warnings = [
@@ -178,7 +212,15 @@ export function scriptNotes(script: string, { directives, merged }: ParsedScript
     ...(merged.maySubmit ? [] : submissionWarnings(lines)),
     ...(staysHome ? [] : stepImageWarnings(lines)),
   ]
-  return [...ignored, ...warnings.map((one): ScriptNote => ({ code: 'script_warning', ...one }))]
+  const prefix = selection?.kind === 'ignored' ? '' : 'the job runs at this site: '
+  const selected: ScriptNote[] = selection
+    ? [{ code: 'node_selection', line: selection.line, text: prefix + selection.text }]
+    : []
+  return [
+    ...selected,
+    ...ignored,
+    ...warnings.map((one): ScriptNote => ({ code: 'script_warning', ...one })),
+  ]
 }
 
 /** Names of the options that can override a script directive, by option key. */
@@ -228,6 +270,7 @@ function jobOf(
   data: JobData | undefined,
 ): Outcome<DraftJob, string> {
   const { merged } = parsed
+  if (merged.share) return refuse('--share needs your files; submit the job from the command line')
   const args = splitWords(draft.args, { comments: false })
   if (!args) return refuse(unterminatedQuote)
   const request = { script: draft.script, fallbackName: draft.fileName, args, returnsChanges: true }
@@ -284,7 +327,14 @@ export function unsignedJob(
 }
 
 /** Returns an option that only the command line can resolve, with the user's files and keys. */
-export function dataOptionOf({ inputs, each, image, outTo }: JobOptions): string | undefined {
+export function dataOptionOf({
+  inputs,
+  each,
+  image,
+  outTo,
+  share,
+}: JobOptions): string | undefined {
+  if (share) return '--share'
   const input = inputs?.find(isDataInput)
   if (input) return `--in ${input.path}${input.name === undefined ? '' : `=${input.name}`}`
   if (image !== undefined) return `--image ${image}`
@@ -318,7 +368,7 @@ function parentsOf(
 ): Outcome<ResolvedDependencies, string> {
   const found: ResolvedDependencies[number][] = []
   for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
-    const job = kind === 'singleton' ? '' : parentNamed(reference, ownJobs())
+    const job = kind === 'singleton' ? '' : parentNamed(reference, ownJobs(reference))
     if (job === undefined)
       return refuse(`dependency ${reference} not found among your jobs at this site`)
     found.push({ kind, job, delay_seconds: delaySeconds })

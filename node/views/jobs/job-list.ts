@@ -1,28 +1,42 @@
-// Lists the jobs that match a query, newest first. Filtering happens here and not in the client,
-// because a response contains only a limited number of jobs.
+// Lists the jobs that match a query, newest first, from memory and from the archive. Filtering
+// happens here and not in the client, because a response contains only a limited number of jobs.
+//
+// Invariant: a job that is retained during the whole listing is listed once, also if it is archived
+// or restored in the meantime.
 
-import type { JobId } from '../../../protocol/base/ids.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import {
+  indexScopes,
+  positionOf,
+  type IndexRow,
+} from '../../../protocol/machine/model/archive-records.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { JobStateName, JobSummary } from '../../http/api/jobs.ts'
-import { get, sorted, viewOf } from '../../loop/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { archivedRange } from '../../store/archive-range.ts'
+import { clock } from '../../system/clock.ts'
+import { archivedOwnersOf, keysSpokenFor } from './archived-jobs.ts'
 import { jobSummary, sitesOf, stateName } from './job-view.ts'
-import { overviewOf } from './overview.ts'
+import { newestFirst, type Ordered } from './lists/job-order.ts'
+import { overviewFor } from './overview.ts'
 
 export interface JobsQuery {
   readonly state: 'open' | 'ended' | 'all'
-  readonly limit: number
-  /** Number of the newest matches to skip. */
-  readonly skip?: number
+  /** Selects the jobs that follow this one, which need not exist any more. */
+  readonly before?: Ordered | undefined
+  /** Omits the jobs that ended before this time. */
+  readonly since?: number | undefined
   readonly user?: string | undefined
   readonly name?: string | undefined
   /** A name pattern with * and ?. */
   readonly like?: string | undefined
-  /** The owner's public key. */
+  /** The public key that signed the job. */
   readonly owner?: string | undefined
+  /** Selects the jobs that this key controls [NAME-4]. */
+  readonly ownedBy?: string | undefined
   readonly is?: JobStateName | undefined
   /** Selects jobs with tasks at this site. */
   readonly site?: string | undefined
@@ -31,68 +45,138 @@ export interface JobsQuery {
   readonly project?: string | undefined
 }
 
-export function listJobs(
+interface Page {
+  readonly limit: number
+  /** Number of the newest matches to skip. */
+  readonly skip?: number
+}
+
+/** Most queries want few jobs. Other requests get a turn after each page. */
+const [firstPageSize, pageSizeMax] = [64, 1_024]
+
+export async function listJobs(tables: Tables, query: JobsQuery & Page): Promise<JobSummary[]> {
+  return (await firstJobs(tables, query)).map((job) => jobSummary(tables, job))
+}
+
+export async function firstJobs(tables: Tables, query: JobsQuery & Page): Promise<Job[]> {
+  const ids: string[] = []
+  let left = query.skip ?? 0
+  for await (const id of matchingJobs(tables, query)) {
+    if (left-- <= 0 && ids.push(id) >= query.limit) break
+  }
+  // A job may have changed or been purged while the later ones were read.
+  return ids.flatMap((id) => get(tables, 'jobs', id) ?? [])
+}
+
+/** Yields the ids of the matching jobs, newest first and by id within the same time. */
+export async function* matchingJobs(tables: Tables, query: JobsQuery): AsyncIterable<string> {
+  const overview = overviewFor(tables)
+  const keys = signersOf(tables, query)
+  const users = new Set(
+    [...(keys ?? [])].flatMap((key) => [
+      ...overview.usersOf(key),
+      ...archivedOwnersOf(tables, key).map(({ user }) => user),
+    ]),
+  )
+  if (keys && users.size === 0) return
+  const user = query.user ?? (users.size === 1 ? [...users][0] : undefined)
+  const scope =
+    user === undefined
+      ? indexScopes.all
+      : query.name === undefined
+        ? indexScopes.user(user)
+        : indexScopes.name(user, query.name)
+  const isFinished = query.is && ['done', 'failed', 'cancelled', 'expired'].includes(query.is)
+  const state = query.is === undefined ? query.state : isFinished ? 'ended' : 'open'
+  let after = query.before
+  for (let size = firstPageSize; ; size = Math.min(pageSizeMax, size * 4)) {
+    // Both are read before anything else runs, so no job can move between them.
+    const resident = overview.order.page({ user, state }, after, size)
+    const range = {
+      after: `${scope}/${after ? positionOf(after) : ''}`,
+      before: `${scope}/${oldestPosition(tables, query.since)}`,
+    }
+    const stored =
+      state === 'open' ? undefined : await archivedRange(tables, 'jobIndex', range, size)
+    const rows = (stored?.records ?? []).map(([, row]) => row as IndexRow)
+    // Beyond the end of a full page, that source may have jobs that have not been read.
+    const ends = [resident.length === size && resident.at(-1), stored?.isFull && rows.at(-1)]
+    const [last] = ends.flatMap((end) => end || []).sort(newestFirst)
+    for (const one of [...resident, ...rows].sort(newestFirst)) {
+      if (last && newestFirst(one, last) > 0) break
+      const isMatch =
+        'kind' in one
+          ? matchesRow(one as IndexRow, query, keys) && matchesRecords(tables, one.id, query)
+          : matchesResident(tables, one.id, query, keys)
+      if (isMatch) yield one.id
+    }
+    if (!last) return
+    after = last
+    await clock.sleep(0)
+  }
+}
+
+function signersOf(tables: Tables, { owner, ownedBy }: JobsQuery): ReadonlySet<string> | undefined {
+  const own = ownedBy === undefined ? undefined : keysSpokenFor(tables, ownedBy)
+  if (owner === undefined) return own
+  return new Set(own && !own.has(owner) ? [] : [owner])
+}
+
+/** Returns a position that follows every archived job that ended at or after this time. */
+function oldestPosition(tables: Tables, since: number | undefined): string {
+  if (!since) return '~'
+  let submittedEpochMs = since
+  for (const [, hour] of viewOf(tables).entries('purgeHours')) {
+    if ((hour.hour + 1) * 3_600_000 <= since) continue
+    submittedEpochMs = Math.min(submittedEpochMs, hour.submittedEpochMs)
+  }
+  return positionOf({ id: '~', submittedEpochMs })
+}
+
+function matchesResident(
   tables: Tables,
+  id: string,
   query: JobsQuery,
-  isVisible: (job: Job) => boolean = () => true,
-): JobSummary[] {
-  const { skip = 0, limit, is, site } = query
-  return firstJobs(
-    tables,
-    skip,
-    limit,
-    (job) =>
-      matchesQuery(tables, job, query) &&
-      isVisible(job) &&
-      (is === undefined || stateName(tables, job) === is) &&
-      (site === undefined || sitesOf(tables, job).some((one) => matchesSitePattern(site, one))),
-  ).map((job) => jobSummary(tables, job))
+  keys: ReadonlySet<string> | undefined,
+): boolean {
+  const job = get(tables, 'jobs', id)
+  if (!job) return false
+  const key = keys ? get(tables, 'jobNotes', id)!.document.key : ''
+  const endedEpochMs = job.state.kind === 'ended' ? job.state.epochMs : Infinity
+  return matchesRow({ ...job, key, endedEpochMs }, query, keys) && matchesRecords(tables, id, query)
 }
 
-/**
- * Returns matching jobs, newest first and by id within the same time. The scan stops at the limit.
- */
-export function firstJobs(
+function matchesRow(
+  row: Pick<IndexRow, 'user' | 'name' | 'key' | 'endedEpochMs'> & Partial<Pick<IndexRow, 'kind'>>,
+  { state, user, name, like, since = 0, is }: JobsQuery,
+  keys: ReadonlySet<string> | undefined,
+): boolean {
+  return (
+    (state === 'all' || row.endedEpochMs < Infinity === (state === 'ended')) &&
+    row.endedEpochMs >= since &&
+    (user === undefined || row.user === user) &&
+    (name === undefined || row.name === name) &&
+    (is === undefined ||
+      row.kind === undefined ||
+      row.kind === (is === 'expired' ? 'failed' : is)) &&
+    (keys?.has(row.key) ?? true) &&
+    (like === undefined || matchesNamePattern(like, row.name))
+  )
+}
+
+function matchesRecords(
   tables: Tables,
-  skip: number,
-  limit: number,
-  matches: (job: Job) => boolean,
-): Job[] {
-  const found: Job[] = []
-  let left = skip
-  for (const job of jobsNewestFirst(tables)) {
-    if (found.length >= limit) break
-    if (matches(job) && left-- <= 0) found.push(job)
+  id: string,
+  { is, site, queue, project }: JobsQuery,
+): boolean {
+  if ([is, site, queue, project].every((value) => value === undefined)) return true
+  const job = get(tables, 'jobs', id)
+  if (!job || (is !== undefined && stateName(tables, job) !== is)) return false
+  if (site !== undefined && !sitesOf(tables, job).some((one) => matchesSitePattern(site, one))) {
+    return false
   }
-  return found
-}
-
-export function* jobsNewestFirst(tables: Tables): Iterable<Job> {
-  for (const id of newestFirst(tables)) {
-    const job = get(tables, 'jobs', id)
-    if (job) yield job
-  }
-}
-
-function newestFirst(tables: Tables): Iterable<JobId> {
-  const index = overviewOf(tables)
-  if (index) return index.newestFirst()
-  return sorted(tables, 'jobs')
-    .map(([, job]) => job)
-    .sort((a, b) => b.submittedEpochMs - a.submittedEpochMs)
-    .map(({ id }) => id)
-}
-
-function matchesQuery(tables: Tables, job: Job, query: JobsQuery): boolean {
-  const { state, user, name, like, owner, queue, project } = query
-  if (state !== 'all' && (job.state.kind === 'ended') !== (state === 'ended')) return false
-  if (user !== undefined && job.user !== user) return false
-  if (name !== undefined && job.name !== name) return false
-  if (like !== undefined && !matchesNamePattern(like, job.name)) return false
-  if (owner === undefined && queue === undefined && project === undefined) return true
   const document = documentNow(viewOf(tables), job.id)
   return (
-    (owner === undefined || document?.key === owner) &&
     (queue === undefined || matchesNamePattern(queue, document?.queue ?? '')) &&
     (project === undefined ||
       matchesNamePattern(projectKey(project), projectKey(document?.project ?? '')))

@@ -7,6 +7,8 @@ import { stagingText } from '../../../protocol/rules/market/locality/transfer-te
 import type { JobSummary } from '../../http/api/jobs.ts'
 import { delayOf } from './task-row.ts'
 
+const hostsNamedMax = 3
+
 /** Returns one sentence that describes the job's progress, or why there is none. */
 export function noteOf(
   job: Job,
@@ -16,6 +18,8 @@ export function noteOf(
     readonly queued: number
     readonly failed: HomeTask | undefined
     readonly delayed: HomeTask | undefined
+    /** The hosts of the queued tasks. */
+    readonly hosts: readonly string[]
     readonly waitsFor: string
     readonly parkedFor: string
     readonly staging: JobSummary['staging']
@@ -37,13 +41,21 @@ export function noteOf(
   }
   const waiting = rangesSize(job.waiting)
   const parts = now.running > 0 ? [`${now.running} running`] : []
-  const delay = now.delayed ? ` (${now.delayed.host}: ${delayOf(now.delayed)})` : ''
-  if (now.queued > 0) parts.push(`${now.queued} queued at their hosts${delay}`)
+  if (now.queued > 0) parts.push(`${now.queued} queued at ${hostsText(now.hosts, now.delayed)}`)
   if (now.staging) parts.push(stagingText(now.staging))
-  if (now.returning > 0) parts.push(`${now.returning} returning results`)
+  const why = job.resultsWait ? ` (${job.resultsWait})` : ''
+  if (now.returning > 0) parts.push(`${now.returning} returning results${why}`)
   if (waiting > 0) parts.push(`${waiting} waiting for ${now.waitsFor}`)
   const parked = rangesSize(job.parked)
   if (parked > 0) parts.push(`${parked} deferred: ${now.parkedFor}`)
   if (now.missed && now.missed.tasks > 0) parts.push(`${now.missed.tasks} ${now.missed.words}`)
   return parts.join(', ')
+}
+
+/** Names the hosts of queued tasks, with the scheduler's reason if a host has reported one. */
+function hostsText(hosts: readonly string[], delayed: HomeTask | undefined): string {
+  const names =
+    hosts.length > hostsNamedMax ? `${hosts.length} sites` : hosts.join(' and ') || 'their hosts'
+  if (!delayed) return names
+  return `${names} (${names === delayed.host ? '' : `${delayed.host}: `}${delayOf(delayed)})`
 }

@@ -3,6 +3,7 @@
 // Invariant: the owner gets only the declared outputs and the standard streams, whatever a host has
 // put in the tree. A result therefore cannot overwrite a file such as a user's .profile.
 
+import { dirname } from 'node:path'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
@@ -33,6 +34,7 @@ interface TaskResults {
   readonly files: ReadonlyMap<string, ManifestFile>
   /** Declared output directories without files. Other directories are implied by their files. */
   readonly emptyDirectories: readonly string[]
+  readonly directoryModes: ReadonlyMap<string, number>
   readonly uploads: readonly SourceEntry[]
 }
 
@@ -55,10 +57,22 @@ export async function resultList(
   for (const task of tasksOf(tables, job.id)) {
     const left = await taskResults(store, document, task)
     if (!left) continue
-    for (const file of filesOf(document, job, task, left)) files.push(file)
     const prefix = document.array === 1 ? `${task.task}/` : ''
+    const unlisted = new Map(options.directories ? left.directoryModes : [])
+    const withParents = (file: ResultFile): ResultFile => {
+      const parentModes: number[] = []
+      const path = file.path.slice(prefix.length)
+      for (let at = dirname(path); unlisted.has(at); at = dirname(at)) {
+        parentModes.unshift(unlisted.get(at)!)
+        unlisted.delete(at)
+      }
+      return parentModes.length > 0 ? { ...file, parentModes } : file
+    }
+    for (const file of filesOf(document, job, task, left)) files.push(withParents(file))
     for (const path of options.directories ? left.emptyDirectories : []) {
-      directories.push({ path: prefix + path, sizeBytes: 0, executable: false, directory: true })
+      const mode = left.directoryModes.get(path)
+      const entry = { path: prefix + path, sizeBytes: 0, executable: false, directory: true }
+      directories.push(withParents({ ...entry, ...(mode !== undefined && { mode }) }))
     }
   }
   return [...files, ...directories]
@@ -103,8 +117,9 @@ function filesOf(
 ): readonly ResultFile[] {
   const prefix = array === 1 ? `${task.task}/` : ''
   const stored = byHomeClock([...files.values()], job, task).map(
-    ({ path, sizeBytes, executable, modifiedEpochUs }) => ({
+    ({ path, sizeBytes, executable, modifiedEpochUs, mode }) => ({
       path: prefix + path,
+      ...(mode !== undefined && { mode }),
       sizeBytes,
       executable: executable === 1,
       ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
@@ -196,10 +211,11 @@ async function declaredOutputs(
   if (found) return found
   const sent = inputs && (await loadTree(store, inputs)).manifest
   const { manifest } = await loadTree(store, tree)
-  const { files: outputs, directories } = ownersResults(document, manifest, sent)
+  const { files: outputs, directories, directoryModes } = ownersResults(document, manifest, sent)
   const results = {
     files: new Map(outputs.map((file) => [file.path, file])),
     emptyDirectories: directories,
+    directoryModes: new Map(directoryModes?.map(({ path, mode }) => [path, mode])),
     uploads: await uploadsOf(store, { document, task, manifest }),
   }
   if (known.trees.has(key)) return results

@@ -75,6 +75,25 @@ export async function* jobEvents(
   }
 }
 
+/** Resolves once the job has finished or is purged, after `timeoutMs`, or on `signal`. */
+export async function jobEnd(
+  { tables, watchers }: { readonly tables: Tables; readonly watchers: Watchers },
+  id: JobId,
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const isOpen = (): boolean => (get(tables, 'jobs', id)?.state.kind ?? 'ended') !== 'ended'
+  if (!isOpen() || signal.aborted) return
+  const { promise, resolve } = Promise.withResolvers<void>()
+  const finish = (): void => resolve()
+  const stop = watchers.watch(id, () => void (isOpen() || finish()))
+  const timer = clock.after(timeoutMs, finish)
+  signal.addEventListener('abort', finish)
+  await promise
+  stop()
+  timer.stop()
+  signal.removeEventListener('abort', finish)
+}
+
 function* awardsOf(tables: Tables, id: JobId, seen: Set<string>): Iterable<JobEvent> {
   for (const contract of get(tables, 'jobs', id)?.contracts ?? []) {
     const record = get(tables, 'homeContracts', contract)

@@ -13,7 +13,10 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
+import { budgetName, tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
+import type { TaskUsage } from '../../../protocol/machine/model/archive-records.ts'
 import type { JobControl, RequestRecord } from '../../../protocol/machine/model/control-records.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type {
@@ -27,6 +30,7 @@ import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import { dataSummary } from '../../../protocol/rules/jobs/data/input-text.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { legacyWaitReason } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import { withoutPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { startSeconds } from '../../../protocol/rules/market/award.ts'
 import {
@@ -46,7 +50,8 @@ import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { noteOf } from './job-note.ts'
 import { otherPolicies } from './other-policies.ts'
-import { countTasks, overviewOf, usedBy, type JobCounts, type Used } from './overview.ts'
+import { countTasks, overviewOf, type JobCounts } from './overview.ts'
+import { queuingHosts, withCurrentReason } from './pending-reason.ts'
 import { rentalOf, withRentalTimes } from './rental-view.ts'
 import { argsOf } from './script-args.ts'
 import { stagingOf, transfersOf } from './staging-view.ts'
@@ -100,7 +105,8 @@ function countsOf(tables: Tables, id: JobId): JobCounts {
   return overviewOf(tables)?.countsOf(id) ?? countTasks(tasksOf(tables, id))
 }
 
-export function jobSummary(tables: Tables, job: Job): JobSummary {
+export function jobSummary(tables: Tables, stored: Job): JobSummary {
+  const job = withCurrentReason(tables, stored)
   const { states, failed, delayed } = countsOf(tables, job.id)
   const { queued, running, returning } = states
   const now = { queued, running, returning }
@@ -129,10 +135,12 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     name: job.name,
     user: job.user,
     state: stateName(tables, job),
+    ...(job.isPurged && { isPurged: true }),
     note: noteOf(job.note === message ? { ...job, note: parkedFor } : job, {
       ...now,
       failed,
       delayed,
+      hosts: queued > 0 ? queuingHosts(tables, job) : [],
       waitsFor: placing.text,
       parkedFor,
       staging,
@@ -159,6 +167,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     sites: sitesOf(tables, job),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
     ...(job.lostCheckpoints && { checkpointsLost: job.lostCheckpoints.count }),
+    ...(job.lostWork && { lostWork: job.lostWork }),
     ...(job.uploads && { hasUploads: true }),
     ...(queue !== undefined && { queue }),
     ...(project !== undefined && { project }),
@@ -227,10 +236,17 @@ function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly tex
   const caps = contractsOf(tables, job)
     .filter((contract) => contract.open)
     .map((contract) => contract.taskCap)
-  const tooExpensive = caps.length > 0 && caps.every((cap) => cap > left)
-  if (tooExpensive) return { wait: { reason: 'budget' }, text: 'budget reserved by running tasks' }
+  const coversNone = (amount: bigint): boolean =>
+    caps.length > 0 && caps.every((cap) => cap > amount)
+  const shared = document && tokenBalance(viewOf(tables), document.key)
+  const spent = coversNone(left)
+    ? 'budget reserved by running tasks'
+    : shared && coversNone(shared.left)
+      ? budgetName(shared.token)
+      : undefined
+  if (spent !== undefined) return { wait: { reason: 'budget' }, text: spent }
   const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
-  return { wait, text: 'a slot' }
+  return { wait, text: wait.reason === 'allowance' ? 'its allowance' : 'a slot' }
 }
 
 function contractsOf(tables: Tables, job: Job): HomeContract[] {
@@ -261,7 +277,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     outputs: document.outputs,
     ...(document.checkpoint && { checkpoint: document.checkpoint }),
     ...(job.lostCheckpoints && { lostCheckpoint: job.lostCheckpoints.last }),
-    requirements: document.requirements,
+    requirements: withoutPlatform(document.requirements),
     taskNumbers: document.tasks,
     ...(document.deadline_ms && { deadlineEpochMs: document.deadline_ms }),
     ...(document.start_by_ms && { startByEpochMs: document.start_by_ms }),
@@ -338,14 +354,14 @@ function commandRow({ told: hosts, withJob: _, ...command }: RequestRecord): Ask
   return { ...command, sites }
 }
 
-function usedRow({ tasks, cpuMs, ranMs, memoryBytesPeak }: Used, cores: number): UsedRow {
+function usedRow({ tasks, cpuMs, ranMs, memoryBytesPeak }: TaskUsage, cores: number): UsedRow {
   return { tasks, cpuMs, cpuMsMax: ranMs * cores, memoryBytesPeak }
 }
 
 function contractRow(tables: Tables, contract: HomeContract): ContractRow {
   let [held, claimed] = [0n, 0n]
   let trouble = false
-  let leaseUntilEpochMs = 0
+  let [leaseUntilEpochMs, waitsUntilEpochMs, adoptable] = [0, 0, 0]
   for (const id of contract.tranches) {
     const tranche = get(tables, 'homeTranches', id)
     if (!tranche) continue
@@ -356,7 +372,10 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     if (tranche.state.kind === 'live') {
       const together = get(tables, 'pulsesHeard', tranche.host) ?? 0
       leaseUntilEpochMs = Math.max(leaseUntilEpochMs, tranche.state.leaseUntilEpochMs, together)
-    }
+      const { waitsUntilEpochMs: until = 0 } = tranche.state
+      const isSilent = together <= tranche.state.leaseUntilEpochMs
+      if (isSilent) waitsUntilEpochMs = Math.max(waitsUntilEpochMs, until)
+    } else adoptable += rangesSize(tranche.adoption?.tasks ?? [])
   }
   return {
     contract: contract.id,
@@ -367,6 +386,8 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     claimed: String(claimed),
     accepted: String(contract.accepted),
     ...(leaseUntilEpochMs > 0 && { leaseUntilEpochMs }),
+    ...(waitsUntilEpochMs > 0 && { waitsUntilEpochMs }),
+    ...(adoptable > 0 && { adoptable }),
     ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     state: trouble
       ? 'claim under review: gridnode ledger open'
@@ -405,6 +426,7 @@ function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['roun
     openedEpochMs: auction.openedEpochMs,
     ...(auction.closedEpochMs > 0 && { closedEpochMs: auction.closedEpochMs }),
     policy,
+    ...(auction.isRevision && { isRevision: true }),
     rows,
     ...(unnamed.length > 0 && { unnamed }),
     ...(others.length > 0 && { otherPolicies: others }),

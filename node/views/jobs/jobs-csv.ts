@@ -32,17 +32,17 @@ const rowsPerBatch = 500
 
 export async function* jobsCsv(
   tables: Tables,
-  jobs: readonly Job[],
+  jobs: AsyncIterable<Job>,
   reader: Reader,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // The byte order mark lets spreadsheets detect UTF-8.
   yield Buffer.from(`\ufeff${csvText(header, [])}`)
-  for (let at = 0; at < jobs.length; at += rowsPerBatch) {
-    const some = jobs
-      .slice(at, at + rowsPerBatch)
-      .map((job) => cellsOf(asSeen(tables, reader, jobSummary(tables, job))))
-    yield Buffer.from(csvRows(some))
+  const rows: (readonly Cell[])[] = []
+  for await (const job of jobs) {
+    rows.push(cellsOf(asSeen(tables, reader, jobSummary(tables, job))))
+    if (rows.length === rowsPerBatch) yield Buffer.from(csvRows(rows.splice(0)))
   }
+  if (rows.length > 0) yield Buffer.from(csvRows(rows))
 }
 
 function cellsOf({ tasks, ...job }: JobSummary): readonly Cell[] {

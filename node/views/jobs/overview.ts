@@ -1,15 +1,26 @@
-// Maintains an index of jobs and tasks: the number of tasks of each job by state, and all jobs by
-// submission time. The loop passes each write here before applying it. The cost of a list thus
+// Maintains an index of the resident jobs and tasks: the number of tasks of each job by state, and the
+// jobs by submission time. The loop passes each write here before applying it. The cost of a list thus
 // depends on its rows and not on the number of tasks.
 //
 // Invariant: the index equals a count of the records (test/sim/checks/check-index.ts).
 
 import type { JobId } from '../../../protocol/base/ids.ts'
+import { rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
+import { taskRecordsOf } from '../../../protocol/machine/home/archive/job-records.ts'
+import {
+  nothingUsed,
+  resultBytesOf,
+  usedBy,
+  withTask,
+} from '../../../protocol/machine/home/archive/task-totals.ts'
+import { hasWaiting } from '../../../protocol/machine/home/users/queues.ts'
+import type { TaskUsage } from '../../../protocol/machine/model/archive-records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import { get } from '../../loop/tables.ts'
+import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { get, resident, viewOf } from '../../loop/tables.ts'
 import { openCachedLists, type CachedLists } from './cached-lists.ts'
+import { openJobOrder, type JobOrder } from './lists/job-order.ts'
 import { delayOf } from './task-row.ts'
 
 export type TaskState = HomeTask['state']
@@ -28,17 +39,10 @@ export interface JobCounts {
   readonly delayed?: HomeTask | undefined
 }
 
-/** Resource usage of the tasks whose CPU time was measured. */
-export interface Used {
-  readonly tasks: number
-  readonly cpuMs: number
-  readonly ranMs: number
-  readonly memoryBytesPeak: number
-}
-
 interface Entry {
   /** Number of the job's task records, plus its own record. */
   records: number
+  user: string
   readonly states: Record<TaskState, number>
   /** Undefined if no task has failed; NaN if the value must be recomputed. */
   firstFailed: number | undefined
@@ -47,7 +51,7 @@ interface Entry {
   /** Numbers of the delayed tasks. Most jobs never have any. */
   delayed?: Set<number>
   /** Its peak is NaN if it must be recomputed. */
-  used: Used
+  used: TaskUsage
 }
 
 export interface Overview {
@@ -57,11 +61,16 @@ export interface Overview {
   countsOf(job: JobId): JobCounts
   /** Returns the numbers of the tasks that have failed or are still at a host, unordered. */
   failedOrActiveOf(job: JobId): ReadonlySet<number>
-  usedOf(job: JobId): Used
-  /** Returns job ids, newest first and by id within the same time. */
-  newestFirst(): Iterable<JobId>
+  usedOf(job: JobId): TaskUsage
+  readonly order: Pick<JobOrder, 'page'>
+  /** Returns the user names under which a key has signed resident jobs. */
+  usersOf(key: string): Iterable<string>
+  /** Returns the size of the results of the resident jobs of a user, or of all users. */
+  resultBytesOf(user: string | undefined): number
   /** Returns the ids of the unfinished jobs. */
   open(): ReadonlySet<JobId>
+  /** Returns the number of unplaced tasks that are eligible for placement. */
+  waitingTasks(): number
   active(state: ActiveState, place: Place): number
 }
 
@@ -71,6 +80,11 @@ const overviews = new WeakMap<Tables, Overview>()
 /** Returns undefined for tables that do not belong to a loop. */
 export function overviewOf(tables: Tables): Overview | undefined {
   return overviews.get(tables)
+}
+
+/** For tables that do not belong to a loop, the result is valid until the next write. */
+export function overviewFor(tables: Tables): Overview {
+  return overviews.get(tables) ?? indexOf(tables, '')
 }
 
 const noTasks = (): Record<TaskState, number> => ({
@@ -87,26 +101,6 @@ function activeState({ state, report }: HomeTask): ActiveState | undefined {
   if (state === 'queued') return report?.halt === 'held' ? 'held' : 'queued'
   if (state === 'running') return report?.halt === 'suspended' ? 'suspended' : 'running'
   return state === 'returning' ? state : undefined
-}
-
-const nothingUsed: Used = { tasks: 0, cpuMs: 0, ranMs: 0, memoryBytesPeak: 0 }
-
-/** Sums the resource usage in task records. */
-export function usedBy(tasks: readonly HomeTask[]): Used {
-  return tasks.reduce((all, task) => withTask(all, task, 1), nothingUsed)
-}
-
-function withTask(used: Used, { report }: HomeTask, by: 1 | -1): Used {
-  if (report?.cpu_ms === undefined) return used
-  const ranMs = Math.max(0, report.ended_ms - report.started_ms)
-  const peak = (report.memory_kib ?? 0) * 1_024
-  const { memoryBytesPeak: max } = used
-  return {
-    tasks: used.tasks + by,
-    cpuMs: used.cpuMs + by * report.cpu_ms,
-    ranMs: used.ranMs + by * ranMs,
-    memoryBytesPeak: by === 1 ? Math.max(max, peak) : peak > 0 && peak === max ? NaN : max,
-  }
 }
 
 /** A task's usage does not change while its results are being returned. */
@@ -135,10 +129,20 @@ export function countTasks(tasks: readonly HomeTask[]): JobCounts {
 
 /** Builds the index from the existing records. It is then updated on every write. */
 export function openOverview(tables: Tables, own: string): Overview {
+  const overview = indexOf(tables, own)
+  overviews.set(tables, overview)
+  return overview
+}
+
+function indexOf(tables: Tables, own: string): Overview {
   const entries = new Map<JobId, Entry>()
-  const order: Pick<Job, 'id' | 'submittedEpochMs'>[] = []
+  const order = openJobOrder()
+  /** By key and user: the number of jobs. */
+  const signers = new Map<string, Map<string, number>>()
+  const resultBytes = new Map<string | undefined, number>()
   const open = new Set<JobId>()
   const active = new Map<string, number>()
+  let waitingTasks = 0
   const lists = openCachedLists(tables)
 
   const entryOf = (job: JobId): Entry => {
@@ -148,6 +152,7 @@ export function openOverview(tables: Tables, own: string): Overview {
         job,
         (entry = {
           records: 0,
+          user: '',
           states: noTasks(),
           firstFailed: undefined,
           failedOrActive: new Set(),
@@ -166,6 +171,8 @@ export function openOverview(tables: Tables, own: string): Overview {
     else if (isFailedOrActive(task)) entry.failedOrActive.add(task.task)
     if (by === -1) entry.delayed?.delete(task.task)
     else if (delayOf(task) !== undefined) (entry.delayed ??= new Set()).add(task.task)
+    const bytes = by * resultBytesOf(task)
+    if (bytes !== 0) for (const user of [entry.user, undefined]) addTo(resultBytes, user, bytes)
     const shown = activeState(task)
     if (shown) {
       const key = `${shown}/${task.host === own ? 'home' : 'away'}`
@@ -179,13 +186,19 @@ export function openOverview(tables: Tables, own: string): Overview {
 
   const noteJob = (old: Job | undefined, now: Job | undefined): void => {
     const { id } = (now ?? old)!
-    if (!old && now) {
-      order.splice(sortedIndex(order, now), 0, { id, submittedEpochMs: now.submittedEpochMs })
-    }
-    if (old && !now) order.splice(sortedIndex(order, old), 1)
+    order.note(old, now)
+    waitingTasks += waitingOf(now) - waitingOf(old)
+
+    if (now) entryOf(id).user = now.user
     if (now && now.state.kind !== 'ended') open.add(id)
     else open.delete(id)
     entryOf(id).records += Number(now !== undefined) - Number(old !== undefined)
+  }
+
+  const countNote = ({ document: { key, user } }: CoreTables['jobNotes'], by: 1 | -1): void => {
+    const users = signers.get(key) ?? signers.set(key, new Map()).get(key)!
+    addTo(users, user, by)
+    if (users.size === 0) signers.delete(key)
   }
 
   const evict = (job: JobId): void => {
@@ -194,13 +207,20 @@ export function openOverview(tables: Tables, own: string): Overview {
 
   const writing = (writes: readonly Write[]): void => {
     lists.writing(writes)
+    // The results of a task count for the user of its job.
     for (const { table, key, value } of writes) {
-      if (table === 'jobs') {
-        const old = get(tables, 'jobs', key)
-        if (old || value !== undefined) noteJob(old, value as Job | undefined)
-        evict(key as JobId)
+      if (table !== 'jobs') continue
+      const old = resident(tables, 'jobs', key)
+      if (old || value !== undefined) noteJob(old, value as Job | undefined)
+      evict(key as JobId)
+    }
+    for (const { table, key, value } of writes) {
+      if (table === 'jobNotes') {
+        const old = resident(tables, 'jobNotes', key)
+        if (old) countNote(old, -1)
+        if (value !== undefined) countNote(value as CoreTables['jobNotes'], 1)
       } else if (table === 'homeTasks') {
-        const [old, now] = [get(tables, 'homeTasks', key), value as HomeTask | undefined]
+        const [old, now] = [resident(tables, 'homeTasks', key), value as HomeTask | undefined]
         const job = (now ?? old)?.job
         if (job === undefined) continue
         if (old) countTask(old, -1)
@@ -215,18 +235,16 @@ export function openOverview(tables: Tables, own: string): Overview {
     }
   }
 
-  for (const job of (tables.get('jobs') ?? new Map()).values()) noteJob(undefined, job as Job)
+  const view = viewOf(tables)
+  const jobs = Array.from(view.entries('jobs'), ([, job]) => job)
+  for (const job of jobs.sort((a, b) => a.submittedEpochMs - b.submittedEpochMs))
+    noteJob(undefined, job)
+  for (const [, note] of view.entries('jobNotes')) countNote(note, 1)
   for (const task of (tables.get('homeTasks') ?? new Map()).values() as Iterable<HomeTask>) {
     countTask(task, 1)
     const entry = entryOf(task.job)
     entry.used = withTask(entry.used, task, 1)
   }
-
-  /** A full scan, needed only after the task with the highest peak was removed. */
-  const tasksOf = (job: JobId): HomeTask[] =>
-    [
-      ...((tables.get('homeTasks') ?? new Map<string, unknown>()).values() as Iterable<HomeTask>),
-    ].filter((task) => task.job === job)
 
   const firstFailed = (job: JobId, entry: Entry): HomeTask | undefined => {
     if (entry.firstFailed === undefined) return undefined
@@ -241,47 +259,46 @@ export function openOverview(tables: Tables, own: string): Overview {
     return get(tables, 'homeTasks', taskKey(job, entry.firstFailed))
   }
 
-  const overview: Overview = {
+  return {
     lists,
     writing,
     countsOf(job) {
       const entry = entries.get(job)
-      if (!entry) return { states: noTasks(), failed: undefined }
+      if (!entry) {
+        const { states, failed: [[first] = []] = [] } = get(tables, 'archivedJobs', job) ?? {}
+        const failed =
+          first === undefined ? undefined : get(tables, 'homeTasks', taskKey(job, first))
+        return { states: { ...noTasks(), ...states }, failed }
+      }
       let number = Infinity
       for (const task of entry.delayed ?? []) number = Math.min(number, task)
       const delayed = number < Infinity && get(tables, 'homeTasks', taskKey(job, number))
       return { states: entry.states, failed: firstFailed(job, entry), ...(delayed && { delayed }) }
     },
-    failedOrActiveOf: (job) => entries.get(job)?.failedOrActive ?? new Set(),
+    failedOrActiveOf: (job) =>
+      entries.get(job)?.failedOrActive ??
+      new Set(rangesValues(get(tables, 'archivedJobs', job)?.failed ?? [])),
     usedOf(job) {
       const entry = entries.get(job)
-      if (entry && Number.isNaN(entry.used.memoryBytesPeak)) entry.used = usedBy(tasksOf(job))
-      return entry?.used ?? nothingUsed
+      if (entry && Number.isNaN(entry.used.memoryBytesPeak))
+        entry.used = usedBy(taskRecordsOf(viewOf(tables), job))
+      return entry?.used ?? get(tables, 'archivedJobs', job)?.used ?? nothingUsed
     },
-    *newestFirst() {
-      for (let at = order.length - 1; at >= 0; at--) yield order[at]!.id
-    },
+    order,
+    usersOf: (key) => signers.get(key)?.keys() ?? [],
+    resultBytesOf: (user) => resultBytes.get(user) ?? 0,
     open: () => open,
+    waitingTasks: () => waitingTasks,
     active: (state, place) => active.get(`${state}/${place}`) ?? 0,
   }
-  overviews.set(tables, overview)
-  return overview
 }
 
-/** Returns a job's position in the order from oldest to newest. */
-function sortedIndex(
-  order: readonly Pick<Job, 'id' | 'submittedEpochMs'>[],
-  job: Pick<Job, 'id' | 'submittedEpochMs'>,
-): number {
-  let [low, high] = [0, order.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const one = order[middle]!
-    const isBefore =
-      one.submittedEpochMs < job.submittedEpochMs ||
-      (one.submittedEpochMs === job.submittedEpochMs && one.id > job.id)
-    if (isBefore) low = middle + 1
-    else high = middle
-  }
-  return low
+function waitingOf(job: Job | undefined): number {
+  return job && hasWaiting(job) ? rangesSize(job.waiting) : 0
+}
+
+function addTo<K>(sums: Map<K, number>, key: K, amount: number): void {
+  const sum = (sums.get(key) ?? 0) + amount
+  if (sum === 0) sums.delete(key)
+  else sums.set(key, sum)
 }

@@ -7,6 +7,7 @@ import {
   decodeDataList,
   type DataEntry,
 } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { withoutVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import type { RemoteInputs } from '../../http/api/transfers.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -44,7 +45,9 @@ function rowsOf(entry: DataEntry): RemoteInputs['rows'] {
   if (entry.kind === 'local') return []
   const place = { path: entry.path, ...(entry.task !== undefined && { task: entry.task }) }
   if (entry.kind === 'source') {
-    return [{ kind: 'url', source: entry.url, sizeBytes: entry.size_bytes, ...place }]
+    return [
+      { kind: 'url', source: withoutVariant(entry.url), sizeBytes: entry.size_bytes, ...place },
+    ]
   }
   const source = entry.subpath === '' ? entry.name : `${entry.name}/${entry.subpath}`
   return [{ kind: 'dataset', source, ...place }]

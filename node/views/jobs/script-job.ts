@@ -10,7 +10,11 @@ import { nearest } from '../../../protocol/base/nearest.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { dialects, type Dialect, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import { formatDirectiveError, readDirectives } from '../../../protocol/scripts/directives.ts'
+import {
+  formatDirectiveError,
+  readDirectives,
+  type DirectiveError,
+} from '../../../protocol/scripts/directives.ts'
 import { fixedOffsetEpochMs } from '../../../protocol/scripts/options/begin-time.ts'
 import {
   joinJobOptions,
@@ -19,15 +23,26 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import {
-  ownFlagNames,
   ownOptionAliases,
-  ownOptionNames,
   readOwnOption,
 } from '../../../protocol/scripts/options/native-options.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import type { SubmitResponse } from '../../http/api/jobs.ts'
+import {
+  flagOptions,
+  needsClient,
+  repeatable,
+  supportedOptions,
+  unsupportedOptions,
+} from '../../http/openapi/script-options.ts'
 import type { GivenOption, ScriptRequest } from '../../http/openapi/script-request.ts'
-import { dataOptionOf, scriptNotes, unsignedJob, type DraftContext } from './job-draft.ts'
+import {
+  dataOptionOf,
+  scriptNotes,
+  unsignedJob,
+  withSelection,
+  type DraftContext,
+} from './job-draft.ts'
 
 export interface ScriptContext extends DraftContext {
   readonly nowEpochMs: number
@@ -43,30 +58,6 @@ export interface ScriptJob {
   readonly notes: NonNullable<SubmitResponse['notes']>
 }
 
-const needsClient = "it needs your files or credentials; use 'gridnode submit'"
-
-/** Options of `gridnode submit` that the API rejects, each with the alternative. */
-export const unsupportedOptions: ReadonlyMap<string, string> = new Map([
-  ['in', 'send the inputs in "files"'],
-  ['each', needsClient],
-  ['image', needsClient],
-  ['out-to', needsClient],
-  ['may-submit', 'a token cannot create the token of a job'],
-  ['template', 'send the text of the template in "script"'],
-  ['wait', 'read /v1/jobs/ID/events'],
-  ['fetch', 'download /v1/jobs/ID/results/all'],
-  ['choose', "use 'gridnode submit'"],
-  ['take', "use 'gridnode submit'"],
-  ['dry-run', "use 'gridnode submit'"],
-  ['quiet', 'it affects only the output of the command'],
-])
-
-export const supportedOptions: readonly string[] = [...ownOptionNames, 'dialect', 'hold'].filter(
-  (name) => !unsupportedOptions.has(name),
-)
-
-/** Options whose values accumulate. A second value of another option would be lost. */
-const repeatable: ReadonlySet<string> = new Set(['out', 'checkpoint', 'env', 'notify'])
 const errorsShownMax = 20
 /** A script for a scheduler usually expects the files of the directory that it is submitted in. */
 const noInputsNote = { code: 'no_inputs', text: 'no input files are sent; add them to "files"' }
@@ -83,21 +74,18 @@ export function readScriptJob(
   const [prompt] = Object.entries(promptErrors(promptsOf(script), options))
   if (prompt) return refuse(prompt.join(': '))
   const read = readDirectives(script, { dialect, overrides, node: context.node })
-  if (!read.ok) {
-    const { faults } = read.refusal
-    const more =
-      faults.length > errorsShownMax ? [`and ${faults.length - errorsShownMax} more`] : []
-    const shown = faults.slice(0, errorsShownMax).map(formatDirectiveError)
-    return refuse(`script: ${[...shown, ...more].join('\n')}`)
-  }
+  if (!read.ok) return refuse(errorsText(read.refusal.faults))
   const directives = read.value
-  const merged = overrideJobOptions(overrideJobOptions(context.site, directives.options), overrides)
+  const stated = overrideJobOptions(overrideJobOptions(context.site, directives.options), overrides)
+  const placed = withSelection(stated, context.home)
+  if (!placed.ok) return refuse(errorsText(placed.refusal))
+  const { merged } = placed.value
   const problem = inputProblem(merged, context.inputPaths)
   if (problem !== undefined) return refuse(problem)
   const times = timeConstraints(merged, context.nowEpochMs)
   if (!times.ok) return times
   const beginEpochMs = merged.begin && fixedOffsetEpochMs(merged.begin, context.nowEpochMs)
-  const parsed = { directives, merged }
+  const parsed = { directives, ...placed.value }
   const job = unsignedJob({ script, args, fallbackName: 'script', beginEpochMs }, context, parsed)
   if (!job.ok) return job
   const notes = scriptNotes(script, parsed).map(({ line, ...note }) => ({
@@ -115,6 +103,12 @@ export function readScriptJob(
   })
 }
 
+function errorsText(faults: readonly DirectiveError[]): string {
+  const more = faults.length > errorsShownMax ? [`and ${faults.length - errorsShownMax} more`] : []
+  const shown = faults.slice(0, errorsShownMax).map(formatDirectiveError)
+  return `script: ${[...shown, ...more].join('\n')}`
+}
+
 function readOptions(
   options: readonly GivenOption[],
 ): Outcome<{ readonly overrides: JobOptions; readonly dialect: Dialect | undefined }, string> {
@@ -128,8 +122,7 @@ function readOptions(
     if (!supportedOptions.includes(name)) return bad(whyRejected(name))
     if (seen.has(name) && !repeatable.has(name)) return bad(`${name} takes only one value`)
     seen.add(name)
-    if (isFlag && name !== 'hold' && !ownFlagNames.includes(name))
-      return bad(`expected a string, got ${value}`)
+    if (isFlag && !flagOptions.includes(name)) return bad(`expected a string, got ${value}`)
     if (name === 'dialect') {
       dialect = dialects.find((one) => one === value)
       if (!dialect) return bad(`expected one of ${dialects.join(', ')}`)

@@ -5,7 +5,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { StagingRow, TransferRow } from '../../http/api/transfers.ts'
 import { get } from '../../loop/tables.ts'
 
-/** Returns undefined unless a host is fetching inputs or unpacking the image. */
+/** Returns undefined unless a host is fetching inputs or unpacking an image or a layer. */
 export function stagingOf(tables: Tables, job: JobId): StagingRow | undefined {
   const total = transfersOf(tables, job).reduce(added, { bytesDone: 0, bytesTotal: 0 })
   return total.bytesDone === total.bytesTotal && !total.unpacking ? undefined : total

@@ -23,6 +23,7 @@ export function taskRow(task: HomeTask): TaskRow {
     ...(report?.cpu_ms !== undefined && { cpuMs: report.cpu_ms }),
     ...(report?.memory_kib !== undefined && { memoryBytesPeak: report.memory_kib * 1_024 }),
     ...(task.preempted && { preempted: preemptedRow(task.preempted) }),
+    ...(task.recalled && { recalled: task.recalled }),
     ...(task.checkpoint && { restarts: task.checkpoint.restarts }),
   }
 }

@@ -30,6 +30,11 @@ export function seesOnlyOwn(reader: Reader): reader is UserReader {
   return reader !== 'unrestricted' && !reader.isAdmin && reader.others === 'none'
 }
 
+/** Returns the part of a query that selects the jobs whose summary the reader may see. */
+export function visibleTo(reader: Reader): { readonly ownedBy?: string } {
+  return seesOnlyOwn(reader) ? { ownedBy: reader.key } : {}
+}
+
 /** Returns the reader's name if the site has verified it, otherwise ''. */
 export function provenName(tables: Tables, { key }: UserReader): string {
   const known = get(tables, 'keys', key)
@@ -63,7 +68,13 @@ export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
 /** Removes the private fields from a result of `asSeen`. */
 export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobDetail): JobDetail {
   const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...shown } = detail
-  const { checkpoint: _patterns, lostCheckpoint: _lost, argsText: _args, ...rest } = shown
+  const {
+    checkpoint: _patterns,
+    lostCheckpoint: _lost,
+    argsText: _args,
+    token: _token,
+    ...rest
+  } = shown
   return {
     ...rest,
     script: '',

@@ -9,6 +9,8 @@ import { get, viewOf } from '../../loop/tables.ts'
 export interface NoWork {
   readonly sinceEpochMs: number
   readonly reason: string
+  /** The end of the downtime that the administrator has announced. */
+  readonly untilEpochMs?: number
 }
 
 /** Returns the reason if the administrator has drained the running site. */

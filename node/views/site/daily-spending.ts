@@ -1,17 +1,19 @@
 // Computes a user's spending by day, and the part of it spent on failed tasks.
 
-import { failedTaskCost } from '../../../protocol/accounting/failed-task-cost.ts'
-import { monthStart } from '../../../protocol/base/months.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { JobUsage } from '../../../protocol/machine/model/log-records.ts'
+import {
+  costliestMax,
+  lostBy,
+  spentDayKey,
+  spentDaysMax as daysShown,
+  timeOfUsage,
+} from '../../../protocol/machine/ledger/spent-days.ts'
+import type { JobUsage, SpentDay } from '../../../protocol/machine/model/log-records.ts'
+import { dayMs, dayOf } from '../../../protocol/rules/ledger/digest.ts'
 import type { LostRow, MoneyResponse } from '../../http/api/console.ts'
-import { get } from '../../loop/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { overviewOf } from '../jobs/overview.ts'
-
-const dayMs = 86_400_000
-const daysShown = 30
-const jobsShown = 5
 
 type Row = { -readonly [name in keyof LostRow]: LostRow[name] } & { money: bigint; of: bigint }
 
@@ -19,25 +21,31 @@ export function spentDays(
   tables: Tables,
   { user, now }: { readonly user: string; readonly now: number },
 ): Pick<MoneyResponse, 'days' | 'lost' | 'lostBy'> {
-  const today = Math.floor(now / dayMs)
+  const today = dayOf(now)
   const days = Array.from({ length: daysShown }, () => 0n)
   const jobs = new Map<string, Row>()
   let lost = 0n
-  for (const record of ((tables.get('jobUsage') ?? new Map()) as Map<string, JobUsage>).values()) {
-    if (record.user !== user) continue
-    const { job, name, tasks, failed, core_s, failed_s, amount, month, ran } = record
-    // A charge that arrived in the month after the last task is dated to the start of that month.
-    const at = today - Math.floor((ran?.endedEpochMs ?? monthStart(month)) / dayMs)
+  const records: JobUsage[] = []
+  for (const [, record] of viewOf(tables).entries('jobUsage')) {
+    const at = record.user === user ? today - dayOf(timeOfUsage(record)) : -1
     if (at < 0 || at >= daysShown) continue
-    days[daysShown - 1 - at]! += amount
-    const part = failedTaskCost({
-      tasks,
-      failed,
-      coreSeconds: core_s,
-      failedSeconds: failed_s,
-      amount,
-    })
-    lost += part
+    days[daysShown - 1 - at]! += record.amount
+    lost += lostBy(record)
+    records.push(record)
+  }
+  const archived: SpentDay['costliest'][number][] = []
+  for (let at = 0; at < daysShown; at++) {
+    const sum = get(tables, 'spentDays', spentDayKey(today - at, user))
+    if (!sum) continue
+    days[daysShown - 1 - at]! += sum.amount
+    lost += sum.lost
+    archived.push(...sum.costliest)
+  }
+  for (const { key } of archived.sort((a, b) => Number(b.lost - a.lost)).slice(0, costliestMax)) {
+    records.push(...[get(tables, 'jobUsage', key) ?? []].flat())
+  }
+  for (const record of records) {
+    const { job, name, tasks, failed, amount } = record
     const row = jobs.get(job) ?? {
       job,
       name,
@@ -51,13 +59,13 @@ export function spentDays(
     jobs.set(job, row)
     row.tasks += tasks
     row.failed += failed
-    row.money += part
+    row.money += lostBy(record)
     row.of += amount
   }
   const costliest = [...jobs.values()]
     .filter(({ money }) => money > 0n)
     .toSorted((a, b) => Number(b.money - a.money))
-    .slice(0, jobsShown)
+    .slice(0, costliestMax)
   return {
     days: days.map((amount, index) => ({
       day: new Date((today - daysShown + 1 + index) * dayMs).toISOString().slice(0, 10),

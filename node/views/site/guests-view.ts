@@ -75,6 +75,12 @@ export function guestsResponse(tables: Tables, own: SiteName, limit: number): Gu
   return { guests: all.slice(0, limit).map(({ row }) => row), total: all.length }
 }
 
+export function recentLosses(tables: Tables, nowEpochMs: number): Pick<GuestsResponse, 'lost'> {
+  const all = get(tables, 'guestLosses', 'own') ?? []
+  const lost = all.filter(({ epochMs }) => epochMs > nowEpochMs - 7 * 86_400_000)
+  return lost.length > 0 ? { lost } : {}
+}
+
 export function hostedJobs(tables: Tables, own: SiteName): HostedJobsResponse {
   const all = guestsHere(tables).map(({ row, tranches }): HostedJobRow => {
     const { contract } = tranches[0]!

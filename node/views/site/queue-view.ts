@@ -1,33 +1,37 @@
 // Views of pending work for the administrator: the placement order of jobs with the reasons, and
 // the effect of draining the site now.
 
+import { smallest } from '../../../protocol/base/earliest.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import { draft, type Tables } from '../../../protocol/base/tables.ts'
-import { hasWaiting, inOrder, jobPriorities } from '../../../protocol/machine/home/users/queues.ts'
+import { type Tables } from '../../../protocol/base/tables.ts'
+import { hasWaiting } from '../../../protocol/machine/home/users/queues.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
+import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { opensAt } from '../../../protocol/rules/jobs/hours.ts'
-import { pointsOf, queueOf } from '../../../protocol/rules/jobs/queue.ts'
+import { queueOf } from '../../../protocol/rules/jobs/queue.ts'
 import type { DrainPreview, QueuePage, QueueRow } from '../../http/api/console.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
+import { overviewFor } from '../jobs/overview.ts'
+import { firstPending, pendingCount } from './queue-order.ts'
 
 const rowsMax = 200
 
 /** Lists the jobs with unplaced tasks, in placement order. */
-export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: number): QueuePage {
+export function queuePage(
+  tables: Tables,
+  self: Pick<Self, 'site' | 'queues' | 'people'>,
+  now: number,
+): QueuePage {
   const view = viewOf(tables)
-  const turn = { view, self, now }
-  const waiting = inOrder(turn, jobsWaiting(tables))
-  const shown = waiting.slice(0, rowsMax)
-  const points = jobPriorities(turn, shown)
   return {
-    jobs: waiting.length,
-    rows: shown.map((job) => {
-      const parts = points.get(job.id)
-      const queue = documentNow(view, job.id)?.queue ?? self.queues?.byDefault
+    jobs: pendingCount(tables),
+    rows: firstPending({ tables, self }, now, rowsMax).map(({ job, tier, points, parts }) => {
+      const queue =
+        documentNow(view, job.id)?.queue ??
+        (self.queues?.queues.length ? self.queues.byDefault : undefined)
       const { name, user, note } = jobSummary(tables, job)
       return {
         job: job.id,
@@ -36,7 +40,9 @@ export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: numbe
         note,
         tasks: rangesSize(job.waiting),
         ...(queue !== undefined && { queue, ...opening(self.queues, queue, now) }),
-        ...(parts && { points: pointsOf(parts), parts }),
+        ...(parts && { points, parts }),
+        ...(tier > 0 && { isUrgent: true }),
+        ...(tier < 0 && { isOverAllowance: true }),
       }
     }),
   }
@@ -57,16 +63,14 @@ export function waitingNow(tables: Tables): {
   readonly tasks: number
   readonly sinceEpochMs: number | undefined
 } {
-  let [tasks, sinceEpochMs]: [number, number | undefined] = [0, undefined]
-  for (const { waiting, submittedEpochMs } of jobsWaiting(tables)) {
-    tasks += rangesSize(waiting)
-    sinceEpochMs = Math.min(submittedEpochMs, sinceEpochMs ?? submittedEpochMs)
+  const tasks = overviewFor(tables).waitingTasks()
+  return {
+    tasks,
+    sinceEpochMs: tasks > 0 ? smallest(tables.get('jobs')!, waitingSince) : undefined,
   }
-  return { tasks, sinceEpochMs }
 }
 
-const jobsWaiting = (tables: Tables): readonly Job[] =>
-  draft<CoreTables>(tables).where('jobs', hasWaiting)
+const waitingSince = (job: Job): number => (hasWaiting(job) ? job.submittedEpochMs : Infinity)
 
 export function drainPreview(tables: Tables, own: SiteName): DrainPreview {
   const view = viewOf(tables)

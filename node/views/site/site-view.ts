@@ -35,6 +35,8 @@ export function offerRow(
   const { reasons = [] } = (own && view.get('capacity', 'own')) || {}
   const attributes: Record<string, string | number> = {}
   for (const { name, value } of offer.attributes) attributes[name] = value
+  const { modules: _, ...platform } = offer.platform ?? {}
+  for (const [name, value] of Object.entries(platform)) attributes[name] = [value].flat().join(' ')
   return {
     site: offer.site,
     own,

@@ -10,4 +10,6 @@ export interface LogFiles {
    * undefined if the file does not exist.
    */
   read(path: string, bytesMax: number): Promise<Uint8Array | undefined>
+  /** Yields the text of an existing file of any size in pieces. Only directories support this. */
+  text?(path: string): AsyncIterable<string>
 }

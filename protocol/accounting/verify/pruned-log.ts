@@ -11,7 +11,12 @@ import type { SiteName } from '../../base/ids.ts'
 import { leafHash, nodeHash } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import { readLeaf } from '../../rules/audit/replay.ts'
-import { loadLedger, type LoadedLedger } from '../../rules/ledger/snapshot.ts'
+import {
+  archivedLedgerTables,
+  openLedgerReader,
+  type LoadedLedger,
+  type LoadedRecord,
+} from '../../rules/ledger/snapshot.ts'
 import type { LedgerHead } from '../../rules/ledger/tables.ts'
 import { bundlesOf } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
@@ -26,7 +31,9 @@ export type LogStart =
       readonly index: number
       /** The first bundle that is present. */
       readonly bundle: number
+      /** Without the contracts and credit holds, which `holdsAndContracts` yields. */
       readonly book: LoadedLedger
+      holdsAndContracts(): AsyncIterable<LoadedRecord>
       /** For each tile level, the partial tile in which the snapshot ends. */
       readonly open: readonly OpenTile[]
       readonly faults: readonly StartError[]
@@ -62,12 +69,21 @@ export async function findStart(
     for (const [at, entry] of read.entries.entries()) {
       const index = read.index + at
       if (!isSnapshotAt(entry, site, index)) continue
-      const bytes = await files.read(`snapshot/${index}`, snapshotBytesMax)
-      if (!bytes) continue
-      return snapshotStart(files, { bytes, site, size, index, bundle, signal })
+      const text = await textOf(files, `snapshot/${index}`)
+      if (!text) continue
+      return snapshotStart(files, { text, site, size, index, bundle, signal })
     }
   }
   return fromFirstEntry
+}
+
+type Text = () => AsyncIterable<string> | Iterable<string>
+
+async function textOf(files: LogFiles, path: string): Promise<Text | undefined> {
+  const bytes = await files.read(path, files.text ? 0 : snapshotBytesMax)
+  if (!bytes) return undefined
+  return () =>
+    files.text?.(path) ?? [Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()]
 }
 
 /** Returns the index of the first entry that is present. Pruning removes only a prefix. */
@@ -100,14 +116,14 @@ function isSnapshotAt(entry: Uint8Array, site: SiteName, index: number): boolean
 async function snapshotStart(
   files: LogFiles,
   {
-    bytes,
+    text,
     site,
     size,
     index,
     bundle,
     signal,
   }: {
-    readonly bytes: Uint8Array
+    readonly text: Text
     readonly site: SiteName
     readonly size: number
     readonly index: number
@@ -118,17 +134,30 @@ async function snapshotStart(
   const faults: StartError[] = []
   const fault = (rule: 'I1' | 'I10', at: number | undefined, detail: string): void =>
     void faults.push({ rule, index: at, detail })
-  const loaded = loadLedger(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
+  const isLarge = ({ table }: LoadedRecord): boolean =>
+    archivedLedgerTables.some((one) => one === table)
+  const [reader, records] = [openLedgerReader(), [] as LoadedRecord[]]
+  for await (const piece of text()) {
+    signal?.throwIfAborted()
+    for (const record of reader.take(piece)) if (!isLarge(record)) records.push(record)
+  }
+  const loaded = reader.end()
+  // The replay compares the state of these records with the snapshot statement.
+  async function* holdsAndContracts(): AsyncGenerator<LoadedRecord, undefined> {
+    const again = openLedgerReader()
+    for await (const piece of text()) yield* again.take(piece).filter(isLarge)
+  }
+  const start = { kind: 'snapshot', index, bundle, holdsAndContracts, faults } as const
   const path = `snapshot/${index}`
   if (!loaded.ok) {
     fault('I10', index, `${path} is not a valid snapshot: ${loaded.refusal.detail}`)
-    return { kind: 'snapshot', index, bundle, book: emptySnapshot, open: [], faults }
+    return { ...start, book: emptySnapshot, open: [] }
   }
-  const book = loaded.value
+  const book = { state: loaded.value, records }
   const head = book.records.find(({ table }) => table === 'ledgerHead')?.value as LedgerHead
   if (head.site !== site || head.frontier.size !== index) {
     fault('I10', index, `${path} is a snapshot of ${head.site} at ${head.frontier.size} entries`)
-    return { kind: 'snapshot', index, bundle, book: emptySnapshot, open: [], faults }
+    return { ...start, book: emptySnapshot, open: [] }
   }
   const { faults: below, open } = await checkBelow(files, { size, index, signal })
   for (const detail of below) fault('I1', undefined, detail)
@@ -146,7 +175,7 @@ async function snapshotStart(
       fault('I1', read.index + at, 'the entry does not match its hash tile')
     }
   }
-  return { kind: 'snapshot', index, bundle, book, open, faults }
+  return { ...start, book, open }
 }
 
 const emptySnapshot: LoadedLedger = { state: '' as LoadedLedger['state'], records: [] }

@@ -110,6 +110,9 @@ export async function verifyLog(
         ...(start.kind === 'snapshot' && { from: start.book }),
       },
     )
+    if (start.kind === 'snapshot') {
+      for await (const record of start.holdsAndContracts()) replay.load(record)
+    }
     for await (const bundle of readAhead(files, checkpoint.size, start.bundle, options)) {
       if (!('entries' in bundle)) {
         fault('I1', bundle.index, bundle.detail)

@@ -281,8 +281,13 @@ function dropChallenges(turn: Turn, site: SiteName): void {
 }
 
 export function onInviteRequested(turn: Turn, event: EventOf<'inviteRequested'>): void {
-  const { secretHash, expiresEpochMs, note, request } = event
-  turn.view.put('invites', secretHash, { expiresEpochMs, usedBy: '', ...(note && { note }) })
+  const { secretHash, expiresEpochMs, note, issuer, request } = event
+  turn.view.put('invites', secretHash, {
+    expiresEpochMs,
+    usedBy: '',
+    ...(note && { note }),
+    ...(issuer && { issuer }),
+  })
   setTimer(turn, `invite/${secretHash}`, expiresEpochMs)
   answer(turn, request, { kind: 'done', detail: secretHash })
 }

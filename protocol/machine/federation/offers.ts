@@ -8,6 +8,7 @@ import { limits } from '../../base/limits.ts'
 import { unshape } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
 import { largestMax, type LargestTask } from '../../rules/jobs/needs.ts'
+import type { OfferedPlatform, OwnPlatform } from '../../rules/jobs/platform/site-platform.ts'
 import { readAddresses } from '../../rules/ledger/membership.ts'
 import { guestSpan, guestWalltime } from '../../rules/market/guests.ts'
 import {
@@ -21,10 +22,18 @@ import {
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
 import { dataAbilities, offeredData } from '../../rules/market/site-data.ts'
 import { offeredFactor, programFactor, queryOfferPrice } from '../host/bidder.ts'
-import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
+import {
+  committed,
+  coresLeft,
+  gpusLeft,
+  isDraining,
+  leftByOthers,
+  memoryLeft,
+} from '../host/capacity.ts'
 import { offersInterruptible, preemptibleCores } from '../host/preemptible.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
+import { prefetchModules } from '../links/module-lists.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isMesh } from '../links/reach.ts'
 import { offeredRoutes, rememberRoutes } from '../links/routes.ts'
@@ -60,31 +69,22 @@ export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: num
   }
 }
 
-/**
- * Publishes the local offer if it is due. Call it after anything that may have changed the offer.
- * Returns true if the site has more free capacity than before.
- */
-export function refreshOffer(turn: Turn): boolean {
+/** Publishes the local offer if it is due. Call it after anything that may have changed it. */
+export function refreshOffer(turn: Turn): void {
   const { view, now } = turn
-  if (isQuarantined(turn)) return false
+  if (isQuarantined(turn)) return
   queryOfferPrice(turn)
   const drafted = draftOffer(turn)
-  if (!drafted) return false
+  if (!drafted) return
   const last = view.get('offerState', 'own')
   const digest = sha256Hex(JSON.stringify(unshape(drafted)))
   const hourMs = nextHourlyChange(turn)
-  const grows = storeLocalCapacity(turn)
+  storeLocalCapacity(turn)
   const due = Math.min(hourMs, (last?.publishedEpochMs ?? 0) + (last?.pace.heartbeatMs ?? 0))
-  if (last && last.digest === digest && now < due) {
-    setTimer(turn, 'offer/own', due)
-    return grows
-  }
+  if (last && last.digest === digest && now < due) return setTimer(turn, 'offer/own', due)
   // Changes are batched, so that a busy site does not flood the federation.
   const earliest = last ? last.publishedEpochMs + gapBefore(turn, drafted, last.pace) : now
-  if (now < earliest) {
-    setTimer(turn, 'offer/own', earliest)
-    return grows
-  }
+  if (now < earliest) return setTimer(turn, 'offer/own', earliest)
   const pace = paceOf(turn)
   const sequence = Math.max((view.get('offerSequence', 'own') ?? 0) + 1, now)
   const valid_seconds = Math.max(drafted.valid_seconds, pace.validSeconds)
@@ -100,10 +100,9 @@ export function refreshOffer(turn: Turn): boolean {
   const note = noteOf(turn, offer)
   view.put('offerSequence', 'own', sequence)
   view.put('offerState', 'own', { publishedEpochMs: now, digest, pace })
-  const hasGrown = storeOffer(turn, note)
+  storeOffer(turn, note)
   turn.effects.push({ kind: 'publishOffer', note, isFlooded: offer.flooded === 1 })
   setTimer(turn, 'offer/own', Math.min(hourMs, now + pace.heartbeatMs))
-  return hasGrown || grows
 }
 
 /**
@@ -115,6 +114,7 @@ function gapBefore({ view, self }: Turn, next: ClusterOffer, pace: Pace): number
   if (!last || pace.loadGapMs === pace.gapMs) return pace.gapMs
   const hasMoreFree =
     next.cores_free > last.cores_free ||
+    (next.cores_idle ?? 0) > (last.cores_idle ?? 0) ||
     next.memory_mib_free > last.memory_mib_free ||
     (next.gpus_free ?? 0) > (last.gpus_free ?? 0)
   return hasMoreFree || termsOf(next) !== termsOf(last) ? pace.gapMs : pace.loadGapMs
@@ -170,7 +170,9 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
   const { view, self } = turn
   const capacity = view.get('capacity', 'own')
   const tariff = postedPrices(turn)
-  if (!capacity || !tariff || !capacity.reachable) return undefined
+  if (!capacity || !tariff) return undefined
+  // Without its scheduler, a site withdraws its free cores and then lets the offer expire.
+  if (!capacity.reachable && !view.get('offers', self.site)?.offer.cores_free) return undefined
   const { queues = [] } = capacity
   const siteAbilities = [
     ...(self.accounts && self.accounts.map.length > 0 ? ['accounts' as const] : []),
@@ -190,9 +192,12 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     scheduler: self.scheduler,
     memory_mib_total: capacity.memoryMibTotal,
     memory_mib_free: Math.max(0, memoryLeft(turn)),
+    cores_idle: Math.max(capacity.coresFree, ...queues.map(({ coresFree }) => coresFree)),
+    cores_other: capacity.coresTotal - leftByOthers(turn).cores,
     tasks_queued: capacity.tasksQueued,
     tasks_running: capacity.tasksRunning,
     ...guestCapacity(turn, capacity),
+    ...(!capacity.reachable && { cores_free: 0, cores_idle: 0 }),
     speed_permille: tariff.speed_permille,
     tariff: tariff.sid,
     rate_task: tariff.task,
@@ -207,6 +212,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),
     ...(siteAbilities.length > 0 && { abilities: siteAbilities }),
     ...(capacity.data && { data: offeredData(self.data, capacity.data) }),
+    ...(capacity.platform && { platform: offeredPlatform(capacity.platform) }),
     ...largestOf(capacity),
     ...(capacity.more && {
       abilities: [...capacity.more.abilities, ...siteAbilities],
@@ -217,6 +223,10 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
       queues: capacity.more.queues,
     }),
   }
+}
+
+function offeredPlatform({ software: _, modules, ...machine }: OwnPlatform): OfferedPlatform {
+  return { ...machine, ...(modules && { modules: modules.digest }) }
 }
 
 function offeredRentals(turn: Turn, capacity: CapacityRecord): Pick<ClusterOffer, 'rentals'> {
@@ -293,20 +303,17 @@ function guestCapacity(
   }
 }
 
-/**
- * Stores the capacity for local jobs if it differs from the offer. Returns true if it has grown.
- */
-function storeLocalCapacity(turn: Turn): boolean {
+/** Stores the capacity for local jobs if it differs from the offer. */
+function storeLocalCapacity(turn: Turn): void {
   const { view, self } = turn
   const capacity = view.get('capacity', 'own')
   const before = view.get('ownFigures', 'own')
   const isForAll = !self.guests && capacity?.queues === undefined && !offersInterruptible(turn)
   if (isForAll && before) view.remove('ownFigures', 'own')
-  if (isForAll || !capacity) return false
+  if (isForAll || !capacity) return
   const coresFree = Math.min(capacity.coresTotal, coresLeft(turn) + preemptibleCores(turn))
   const local = { ...localCapacity(turn, capacity), cores_free: Math.max(0, coresFree) }
   view.put('ownFigures', 'own', local)
-  return local.cores_free > (before?.cores_free ?? 0)
 }
 
 /** Lists the largest task sizes when no single queue has the highest limit for every resource. */
@@ -339,7 +346,10 @@ function isWithin(one: LargestTask, other: LargestTask): boolean {
   )
 }
 
-function attributesOf(turn: Turn, { more, data }: CapacityRecord): ClusterOffer['attributes'] {
+function attributesOf(
+  turn: Turn,
+  { more, data, platform }: CapacityRecord,
+): ClusterOffer['attributes'] {
   // The capacity is still advertised, so that homes of any version call and receive the reason.
   const closed =
     whyUnisolated(turn, 'guest') === undefined
@@ -350,42 +360,41 @@ function attributesOf(turn: Turn, { more, data }: CapacityRecord): ClusterOffer[
     value: version,
   }))
   const attributes = [...closed, ...software, ...(more?.attributes ?? []), ...turn.self.attributes]
-  return [...new Map(attributes.map((one) => [one.name, one])).values()].map(({ name, value }) =>
+  const byName = new Map(attributes.map((one) => [one.name, one]))
+  for (const one of platform?.software ?? []) {
+    if (byName.size < limits.attributesPerOffer && !byName.has(one.name)) byName.set(one.name, one)
+  }
+  return [...byName.values()].map(({ name, value }) =>
     typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value },
   )
 }
 
-/**
- * Stores an offer if it is authentic and newer, and otherwise increments a counter. Returns true if
- * it has more free cores than the previous offer.
- */
-export function storeOffer(turn: Turn, note: string): boolean {
+/** Stores an offer if it is authentic and newer, and otherwise increments a counter. */
+export function storeOffer(turn: Turn, note: string): void {
   const considered = considerOffer(note, offerContext(turn.view, turn.self, turn.now))
   if (considered.ok) return storeVerifiedOffer(turn, considered.value)
   count(turn, `offer_${considered.refusal.reason}`)
-  return false
 }
 
 /**
  * Like `storeOffer`, but for an offer that is already verified, as gossip is before it is
  * forwarded. Offers are not persisted.
  */
-export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): boolean {
+export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): void {
   const { offer } = cached
   const known = turn.view.get('offers', offer.site)
   if (known && known.offer.sequence >= offer.sequence) {
     const reason: OfferRefusal['reason'] = 'not_newer'
-    count(turn, `offer_${reason}`)
-    return false
+    return count(turn, `offer_${reason}`)
   }
   const isSecondhand = offer.site !== turn.self.site && !turn.view.get('links', offer.site)
   turn.view.put('offers', offer.site, isSecondhand ? { ...cached, isSecondhand } : cached)
+  prefetchModules(turn, offer.site)
   const moved = !known || known.offer.addresses.join() !== offer.addresses.join()
   if (moved && offer.site !== turn.self.site) rememberAddresses(turn, offer)
   if (offer.site !== turn.self.site && rememberRoutes(turn, offer)) {
     turn.effects.push({ kind: 'connectMembers' })
   }
-  return offer.cores_free > (known?.offer.cores_free ?? 0)
 }
 
 function rememberAddresses(turn: Turn, offer: ClusterOffer): void {
@@ -401,6 +410,8 @@ function rememberAddresses(turn: Turn, offer: ClusterOffer): void {
 export function evictOffers({ view, now }: Turn, page: Page): void {
   for (const site of namesOn(view, page)) {
     const cached = view.get('offers', site)
-    if (cached && cached.expiresEpochMs <= now) view.remove('offers', site)
+    if (!cached || cached.expiresEpochMs > now) continue
+    view.remove('offers', site)
+    if (view.get('moduleLists', site)) view.remove('moduleLists', site)
   }
 }

@@ -3,11 +3,13 @@
 
 import { compareBytes, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { agrees, directionOf, pairState } from '../../rules/ledger/pairs.ts'
+import { isOpen } from '../../rules/ledger/retention.ts'
 import type { StatementOf } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
 import { saveOutcomes } from '../home/claims.ts'
 import { endUnusedHold } from '../host/claims.ts'
 import { issue } from '../ledger/delivery.ts'
+import { hasEndedHolds } from '../ledger/finished-records.ts'
 import {
   checkQuietAgain,
   positionOf,
@@ -43,21 +45,25 @@ export function onReconcileDue(turn: Turn, peer: SiteName): void {
   endOrphanedHolds(turn, peer)
   saveOutcomes(turn, peer)
   if (isSettled) return
-  const isFull = endedHolds(turn, peer) > endedMax
+  const isFull = hasEndedHolds(turn, peer, endedMax)
   const isQuiet = issued === record.seenIssued && received === record.seenReceived
-  const isKnown = (view.get('delivery', peer)?.acked ?? 0) === issued
+  // In a steady stream some statement is nearly always unacknowledged, but not one from the last
+  // check.
+  const isKnown = (view.get('delivery', peer)?.acked ?? 0) >= Math.min(issued, record.seenIssued)
   if (!isKnown || (!isQuiet && !isFull)) return checkQuietAgain(turn, peer, quietMs)
   if (compareBytes(self.site, peer) > 0) return
+  // An offer to a busy peer usually fails because a statement crosses it, and waiting does not help.
+  if (!isQuiet) return offer(turn, peer, record.tries)
   const waitMs = Math.min(atLeastMs, quietMs * 2 ** Math.min(10, record.tries))
   const earliest = Math.max(
     record.epochMs > 0 && !isFull ? record.epochMs + atLeastMs : 0,
     record.offeredEpochMs > 0 ? record.offeredEpochMs + waitMs : 0,
   )
   if (now < earliest) return checkQuietAgain(turn, peer, earliest - now)
-  offer(turn, peer)
+  offer(turn, peer, record.tries + 1)
 }
 
-function offer(turn: Turn, peer: SiteName): void {
+function offer(turn: Turn, peer: SiteName, tries: number): void {
   const { view, self } = turn
   const counted = directionOf(view, self.site, peer)
   const direction = directionKey(self.site, peer)
@@ -70,7 +76,6 @@ function offer(turn: Turn, peer: SiteName): void {
   })
   count(turn, issued.ok ? 'reconcile_offered' : `reconcile_refused_${issued.refusal.reason}`)
   const record = reconcileRecord(turn, peer)
-  const tries = record.tries + 1
   view.put('reconciles', peer, { ...record, tries, offeredEpochMs: turn.now })
   checkQuietAgain(turn, peer, quietMs)
 }
@@ -111,19 +116,11 @@ function agreed(turn: Turn, peer: SiteName): void {
   setTimer(turn, `reconcile/${peer}`, undefined)
 }
 
-function endedHolds(turn: Turn, peer: SiteName): number {
-  let ended = 0
-  for (const [, { home, host, endedIndex }] of turn.view.entries('ledgerHolds')) {
-    if (endedIndex > 0 && (home === peer || host === peer)) ended++
-  }
-  return ended
-}
-
 /** [RECONCILE-4] Ends credit holds that no longer have a tranche. */
 function endOrphanedHolds(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
-  for (const [, hold] of Array.from(view.entries('ledgerHolds'))) {
-    if (hold.host !== self.site || hold.home !== peer || hold.endedIndex > 0) continue
+  for (const hold of view.where('ledgerHolds', isOpen)) {
+    if (hold.host !== self.site || hold.home !== peer) continue
     const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
     const isFollowed =
       (tranche?.hold === hold.sid && tranche.phase !== 'settled') ||

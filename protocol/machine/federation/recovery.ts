@@ -13,9 +13,11 @@ import {
   type Received,
 } from '../../rules/ledger/ledger.ts'
 import { describeLedgerRefusal } from '../../rules/ledger/refusal.ts'
+import { isOpen as isOpenHold } from '../../rules/ledger/retention.ts'
 import { everybody, parseStatement, type PairStatement } from '../../rules/ledger/statement.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
 import { acceptIfDue } from '../home/claims.ts'
+import { wakeAll } from '../home/queue/parking.ts'
 import { claimIfDue, endUnusedHold } from '../host/claims.ts'
 import {
   acknowledge,
@@ -27,9 +29,11 @@ import {
   requestCounter,
   type CopyState,
 } from '../ledger/delivery.ts'
+import { finishSnapshot } from '../ledger/snapshots.ts'
 import { countingTransfers } from '../ledger/usage-months.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
-import { isRecovering, noteCounterReceived } from '../links/readiness.ts'
+import { isRecovering, isWritingSnapshot, noteCounterReceived } from '../links/readiness.ts'
+import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { sendOwnMember } from './members.ts'
@@ -47,6 +51,8 @@ export function onPeerStatements(
   message: MessageOf<'statements'>,
   react: OnLogged,
 ): void {
+  // [DAY-3] The peer resends its statements until they are acknowledged.
+  if (isWritingSnapshot(turn)) return
   const before = turn.view.get('heardPeers', from)
   onCopyState(turn, from, onStatements(turn, from, message, react))
   if (!before && turn.view.get('heardPeers', from)) issueOverdue(turn, from)
@@ -132,7 +138,7 @@ export function onHistory(
   react: OnLogged,
 ): void {
   const { view } = turn
-  if (isQuarantined(turn)) return
+  if (isQuarantined(turn) || isWritingSnapshot(turn)) return
   // [RECOVER-1] Statements of the current epoch cannot be restored: they prove that the local
   // database is stale.
   if (isProof(turn, from, message.issued)) return
@@ -257,6 +263,7 @@ export function onCloseWanted(
 ): void {
   const { view, self } = turn
   const { epoch, ends, issued, last } = message
+  if (isWritingSnapshot(turn)) return
   const before = view.get('heardPeers', from)
   onCopyState(turn, from, acknowledge(turn, from, message))
   if (!before && view.get('heardPeers', from)) issueOverdue(turn, from)
@@ -331,6 +338,14 @@ function restartDelivery(turn: Turn, peer: SiteName, acked: number): void {
   turn.toDeliver.add(peer)
 }
 
+/** [DAY-3] Resumes the work that the snapshot has paused. */
+export function onSnapshotWritten(turn: Turn, event: EventOf<'snapshotWritten'>): void {
+  const peers = finishSnapshot(turn, event)
+  if (!peers) return
+  for (const peer of peers) issueOverdue(turn, peer)
+  wakeAll(turn)
+}
+
 /** Issues deferred statements: credit limits, acceptances, claims and the ends of credit holds. */
 function issueOverdue(turn: Turn, peer: SiteName): void {
   const { view, self } = turn
@@ -342,8 +357,8 @@ function issueOverdue(turn: Turn, peer: SiteName): void {
     if (home === peer) claimIfDue(turn, id as never)
   }
   // [RECOVER-4] End credit holds that have no tranche.
-  for (const [, hold] of Array.from(view.entries('ledgerHolds'))) {
-    if (hold.host !== self.site || hold.home !== peer || hold.endedIndex > 0) continue
+  for (const hold of view.where('ledgerHolds', isOpenHold)) {
+    if (hold.host !== self.site || hold.home !== peer) continue
     const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
     const isWorking = tranche !== undefined && tranche.phase !== 'settled'
     if (isWorking || view.get('holdChecks', hold.sid)) continue

@@ -5,7 +5,7 @@ import type { JobId } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { rangesSize, subtractRanges } from '../../base/ranges.ts'
 import { formatCredits } from '../../base/units.ts'
-import type { JobChange } from '../../rules/jobs/request.ts'
+import type { JobRequest } from '../../rules/jobs/request.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
@@ -13,9 +13,11 @@ import { setTimer, type Turn } from '../model/turn.ts'
 import { checkConstraints } from './constraints.ts'
 import { tooLate } from './deadlines.ts'
 import { inheritAgain } from './inherited-inputs.ts'
+import { wakeJob } from './queue/classes.ts'
 import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
 import { whyFamilyUnchanged } from './users/children.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
+import { setBudget, whyBudgetTooLow } from './users/token-budgets.ts'
 import { checkWait, registerWithParents, wakeSingleton } from './waiting.ts'
 
 interface Refused {
@@ -27,10 +29,11 @@ interface Refused {
 export function alter(
   turn: Turn,
   job: Job,
-  constraint: JobChange,
+  request: JobRequest,
 ): Outcome<{ readonly detail: string; readonly told: [] }, Refused> {
+  const constraint = request.change ?? {}
   const names = [...new Set(Object.keys(constraint).map(displayName))]
-  const error = checkChange(turn, job, constraint)
+  const error = checkChange(turn, job, request)
   if (names.length === 0)
     return refuse({ reason: 'malformed', detail: 'alter: no changes specified' })
   if (error) return refuse(error)
@@ -55,6 +58,7 @@ export function alter(
   registerWithParents(turn, job.id, documentOf(turn, job.id))
   if (constraint.name !== undefined) wakeSingleton(turn, before)
   if (constraint.queue !== undefined) countQueues(turn)
+  if (constraint.may_submit) setBudget(turn, job.id, constraint.may_submit)
   const changesTerms =
     constraint.walltime_seconds !== undefined ||
     constraint.requirements !== undefined ||
@@ -63,8 +67,7 @@ export function alter(
     constraint.at_most !== undefined ||
     constraint.sites_max !== undefined
   if (changesTerms) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
-  const waits = rangesSize(unplaced(job)) > 0
-  if (waits) setTimer(turn, `round/${job.id}`, turn.now)
+  wakeJob(turn, job.id)
   const left = job.total - rangesSize(unplaced(job))
   const rest =
     changesTerms && left > 0 ? `; tasks already placed or finished are unchanged (${left})` : ''
@@ -77,8 +80,9 @@ function displayName(key: string): string {
 }
 
 /** Returns why the change is rejected, or undefined if it is valid. */
-function checkChange(turn: Turn, job: Job, constraint: JobChange): Refused | undefined {
-  const fixed = whyFamilyUnchanged(turn, job.id, constraint)
+function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undefined {
+  const constraint = request.change ?? {}
+  const fixed = whyFamilyUnchanged(turn, job.id, request)
   if (fixed !== undefined) return { reason: 'malformed', detail: fixed }
   if (constraint.interruptible !== undefined) {
     return { reason: 'malformed', detail: '--interruptible can be set only at submission' }
@@ -92,8 +96,15 @@ function checkChange(turn: Turn, job: Job, constraint: JobChange): Refused | und
         `${formatCredits(committed)} is already spent or reserved`,
     }
   }
+  const low = constraint.may_submit && whyBudgetTooLow(turn.view, job.id, constraint.may_submit)
+  if (low) return { reason: 'state', detail: `--may-submit: ${low}` }
   if ((constraint.inputs === undefined) !== (constraint.inputs_bytes === undefined)) {
     return { reason: 'malformed', detail: 'inputs and inputs_bytes must be altered together' }
+  }
+  // [INHERIT-5] No host would accept the tasks.
+  if (constraint.inputs !== undefined && documentOf(turn, job.id).inherits !== 1) {
+    const detail = `the inputs of job ${job.id} cannot be replaced, because it does not set inherits`
+    return { reason: 'state', detail }
   }
   const forWaiting = (
     ['walltime_seconds', 'requirements', 'sites', 'after', 'begin_ms', 'inputs'] as const
@@ -133,11 +144,12 @@ function checkChange(turn: Turn, job: Job, constraint: JobChange): Refused | und
   }
   const unfitConstraint = checkConstraints(turn, constraint)
   if (unfitConstraint !== undefined) return { reason: 'malformed', detail: unfitConstraint }
-  const { tasks } = documentOf(turn, job.id)
+  const { tasks, inherits } = documentOf(turn, job.id)
   const after = constraint.after ?? []
   const wait = checkWait(turn, {
     tasks,
     after,
+    ...(inherits !== undefined && { inherits }),
     ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),
   })
   if (wait !== undefined) return { reason: 'malformed', detail: wait }

@@ -3,14 +3,14 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { rangesSize } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
+import { clampMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Auction, Job } from '../model/home-records.ts'
 import { auctionKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { inputBytes } from './inherited-inputs.ts'
-import { budgetLeft, documentOf, openContracts } from './records.ts'
+import { budgetLeft, documentOf } from './records.ts'
 
 export interface AuctionRequest {
   readonly document: ConstrainedJob
@@ -20,8 +20,10 @@ export interface AuctionRequest {
   readonly budgetLeft: Microcredits
   /** [ANNOUNCE-11] Seed that, combined with the site names, breaks ties between equal sites. */
   readonly lot: string
-  /** Sites that already run tasks of the job and are not called again. */
+  /** Sites that are not called: the job has a contract there, or other jobs go first. */
   readonly taken: readonly SiteName[]
+  /** Sites that are called before all others. */
+  readonly preferred?: readonly SiteName[]
   /** Sites that the owner has moved the job away from. */
   readonly avoid: readonly SiteName[]
   /** [ANNOUNCE-20] Present for a follow-up round: the sites that are not called again. */
@@ -34,14 +36,16 @@ const passedOverMax = 256
 
 export function auctionRequestFor(turn: Turn, job: Job): AuctionRequest {
   const previous = turn.view.get('auctions', auctionKey(job.id, job.round))
+  const round = turn.view.get('openRounds', job.id)
   return {
     document: documentOf(turn, job.id),
-    tasks: rangesSize(job.waiting),
+    tasks: round?.revises ? round.tasks : rangesSize(job.waiting),
     inputsBytes: inputBytes(turn, job.id),
     pieces: turn.view.get('jobPieces', job.id),
-    budgetLeft: budgetLeft(turn, job),
+    budgetLeft: clampMicrocredits(budgetLeft(turn, job) + (round?.revises?.reserved ?? 0n)),
     lot: `${job.sid} ${job.round + 1}`,
-    taken: openContracts(turn, job).map((contract) => contract.host),
+    taken: round?.skipped ?? [],
+    ...(round && { preferred: round.preferred }),
     avoid: turn.view.get('jobOrders', job.id)?.avoid ?? [],
     ...(previous && awaitsFollowUp(turn, previous) && { passedOver: passedOverBy(previous) }),
     job,

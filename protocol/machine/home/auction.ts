@@ -1,63 +1,41 @@
 // Runs the auction rounds of a job: sends calls for bids, collects responses during the bidding
-// window, ranks the bids and awards tasks. A round closes early once every called site has
+// window, and has the tasks awarded. A round closes early once every called site has
 // responded. Its record is retained for `gridnode why`.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import { contractIdOf, type JobId, type SiteName } from '../../base/ids.ts'
-import { limits } from '../../base/limits.ts'
-import { rangesSize } from '../../base/ranges.ts'
-import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { type JobId, type SiteName } from '../../base/ids.ts'
 import { configuredName } from '../../rules/jobs/users/project-name.ts'
-import { allot, rankBids, withoutQueueSlots, type RankedBid } from '../../rules/market/award.ts'
 import { readBidResponse } from '../../rules/market/bid.ts'
-import { termsFor } from '../../rules/market/contract.ts'
-import { issue, outboxFull } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
 import { reach } from '../links/reach.ts'
-import type { Auction, AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
+import type { Auction, Job } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { auctionKey } from '../model/tables.ts'
 import { change, count, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { auctionRequestFor } from './auction-request.ts'
-import { inTimeFirst, withinConstraints } from './constraints.ts'
-import { whyIdle } from './idle-round.ts'
-import { completePlan, followsPlan, wantsPlan } from './job-plan.ts'
-import { lateBids, slowTransfer } from './locality/late-starters.ts'
+import { award, openContractWith, setEntry } from './award.ts'
 import { bidEntry, refusalEntry } from './prices/bid-entry.ts'
-import { ownPrice } from './prices/local-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
+import { classOf } from './queue/classes.ts'
+import { explainClass } from './queue/explain.ts'
+import { whyIdle } from './queue/idle-round.ts'
+import { closeRevision } from './queue/revision-bids.ts'
+import { noteRound } from './queue/rounds.ts'
 import { abandonQuotes, onQuoteResponse, sendWaitingQuotes } from './quotes.ts'
-import {
-  atOnceLeft,
-  budgetLeft,
-  changeJob,
-  documentOf,
-  openContracts,
-  payableAt,
-} from './records.ts'
-import { withoutRefusers } from './refusals.ts'
+import { changeJob, documentOf, openContracts } from './records.ts'
 import { bookRental } from './rentals/booking.ts'
-import {
-  callFor,
-  callsFor,
-  callTo,
-  isRuledOut,
-  rankOf,
-  shortlist,
-  type Entries,
-} from './shortlist.ts'
-import { hasAllSites, withinSiteLimit } from './site-limit.ts'
-import { commitTasks } from './tranches.ts'
-import { whyNoAllowance } from './users/allowances.ts'
+import { callFor, callsFor, callTo, isRuledOut, shortlist, type Entries } from './shortlist.ts'
+import { whyNoAllowance, type Unpaid } from './users/allowances.ts'
 
 /** Number of rounds retained: the first and the latest three. */
 export const roundsRetained = 4
 
-export function openAuction(turn: Turn, id: JobId): void {
+/** Opens a round, and returns the number of sites that it calls. */
+export function openAuction(turn: Turn, id: JobId): number {
   const job = turn.view.get('jobs', id)
   // [RENT-6] A rental has one round.
-  if (!job || (job.rental && job.round > 0)) return
+  if (!job || (job.rental && job.round > 0)) return 0
   const round = job.round + 1
   const auctionRequest = auctionRequestFor(turn, job)
   const { asked: called, entries, unnamed, hasMoreSites } = shortlist(turn, auctionRequest)
@@ -67,14 +45,11 @@ export function openAuction(turn: Turn, id: JobId): void {
     notifyLosers(turn, auctionKey(id, job.round))
     change(turn, 'auctions', auctionKey(id, job.round), { hasMoreSites: false })
   }
-  if (
-    (called.length === 0 && openContracts(turn, job).length > 0) ||
-    followsPlan(turn, job) ||
-    hasAllSites(turn, job)
-  ) {
+  const isRevision = turn.view.get('openRounds', id)?.revises !== undefined
+  if (called.length === 0 && (isRevision || openContracts(turn, job).length > 0)) {
     // There is no further site to call, and the open contracts take tasks as fast as they can.
-    changeJob(turn, id, { idleRounds: job.idleRounds + 1, wait: { reason: 'resources' } })
-    return void turn.toPlace.add(id)
+    if (!isRevision) noteRound(turn, job, { entries, unnamed }, 0)
+    return 0
   }
   const auction: Auction = {
     id: sha256Hex('gridnode/v1/auction\n', `${job.sid} ${round}`).slice(0, 16),
@@ -89,6 +64,7 @@ export function openAuction(turn: Turn, id: JobId): void {
     unnamed,
     ...(hasMoreSites && { hasMoreSites }),
     ...(passedOver && { passedOver }),
+    ...(isRevision && { isRevision }),
   }
   dropOldRound(turn, job)
   turn.view.put('auctions', auctionKey(id, round), auction)
@@ -96,8 +72,12 @@ export function openAuction(turn: Turn, id: JobId): void {
   const sites = called.length === 1 ? '1 site' : `${called.length} sites`
   // A retry keeps the previous round's reason, so that the reason does not flicker.
   const wait = (job.idleRounds > 0 && job.wait) || ({ reason: 'auction' } as const)
-  changeJob(turn, id, { round, note: `auction ${round}: waiting for bids from ${sites}`, wait })
-  if (called.length === 0) return closeAuction(turn, auction.id)
+  const note = `auction ${round}: waiting for bids from ${sites}`
+  changeJob(turn, id, isRevision ? { round } : { round, note, wait })
+  if (called.length === 0) {
+    closeAuction(turn, auction.id)
+    return 0
+  }
   setTimer(turn, `window/${auction.id}`, auction.closesEpochMs)
   const calls = callsFor(turn, auctionRequest, auction)
   for (const site of called) {
@@ -107,6 +87,7 @@ export function openAuction(turn: Turn, id: JobId): void {
       turn.view.put('callsWaiting', site, [...waiting, auction.id])
     }
   }
+  return called.length
 }
 
 /** Sends queued calls to a newly linked site. */
@@ -231,12 +212,6 @@ function wasCalled(turn: Turn, auction: Auction, site: SiteName): boolean {
   return !ruledOut && listed && place !== 'home' && site !== turn.self.site
 }
 
-function setEntry(turn: Turn, key: string, site: SiteName, entry: AuctionEntry): void {
-  const auction = turn.view.get('auctions', key)
-  if (!auction) return
-  change(turn, 'auctions', key, { entries: { ...auction.entries, [site]: entry } })
-}
-
 function notifyClosed(turn: Turn, site: SiteName, auction: string): void {
   send(turn, site, { kind: 'auction_closed', auction })
 }
@@ -261,6 +236,10 @@ export function closeAuction(turn: Turn, id: string): void {
     notifyLosers(turn, key)
     return void turn.toPlace.add(job.id)
   }
+  if (auction.isRevision) {
+    if (!closeRevision(turn, job, turn.view.get('auctions', key)!)) notifyLosers(turn, key)
+    return
+  }
   let awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
   if (awarded === 0 && auction.hasMoreSites) {
     // No bidder has a usable free slot, so the offers are unreliable. Queue slots are used instead.
@@ -269,8 +248,6 @@ export function closeAuction(turn: Turn, id: string): void {
   }
   if (awarded === 0) notifyLosers(turn, key)
   const open = turn.view.get('auctions', key)!
-  // [ANNOUNCE-20] The timer is cleared at the end of the step if no task is left.
-  if (open.hasMoreSites) setTimer(turn, `round/${job.id}`, turn.now)
   const idleRounds = awarded > 0 ? job.idleRounds : job.idleRounds + 1
   const unpaid = awarded > 0 ? undefined : whyUnpaid(turn, job)
   const working = openContracts(turn, job).length > 0 && awarded === 0
@@ -285,7 +262,10 @@ export function closeAuction(turn: Turn, id: string): void {
           ? {}
           : whyIdle(turn, job, open, unpaid)
     changeJob(turn, job.id, { idleRounds, ...progress, ...why })
+    const key = classOf(turn, job.id)?.key
+    if (key !== undefined && 'wait' in why) explainClass(turn, key, why)
   }
+  noteRound(turn, job, open, awarded)
   turn.toPlace.add(job.id)
 }
 
@@ -296,7 +276,7 @@ export function closeAuction(turn: Turn, id: string): void {
 function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const { view, self, now } = turn
   const job = view.get('jobs', auction.job)
-  if (auction.gossiped || job?.state.kind !== 'open') return false
+  if (auction.gossiped || auction.isRevision || job?.state.kind !== 'open') return false
   const { place, data, may_submit: maySubmit } = documentOf(turn, job.id)
   // [ANNOUNCE-13] Released sites treat a call with these requirements as malformed gossip.
   if (place === 'home' || data || maySubmit || job.rental) return false
@@ -327,18 +307,8 @@ export function notifyLosers(turn: Turn, key: string): void {
   }
 }
 
-/** [AWARD-4] Awards the tasks that a winner declined to the next best bid that is still valid. */
-export function awardNext(turn: Turn, contract: HomeContract, reason: string): void {
-  const key = turn.view.get('auctionKeys', contract.auction)
-  const auction = key === undefined ? undefined : turn.view.get('auctions', key)
-  const job = turn.view.get('jobs', contract.job)
-  if (!key || !auction || !job) return
-  setEntry(turn, key, contract.host, { kind: 'withdrew', reason })
-  if (job.state.kind === 'open' && !auction.told && !job.rental) award(turn, key, job)
-}
-
-/** [ALLOW-5] Returns a job note if the allowance prevented placement in the latest round. */
-export function whyUnpaid(turn: Turn, job: Job): string | undefined {
+/** [ALLOW-5] Returns why the allowance or token prevented placement in the latest round. */
+export function whyUnpaid(turn: Turn, job: Job): Unpaid | undefined {
   const auction = turn.view.get('auctions', auctionKey(job.id, job.round))
   if (!auction) return undefined
   const { entries, unnamed = {} } = auction
@@ -352,7 +322,8 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
     // One task costs more than the project can ever be granted.
     const isTooMuch =
       limit !== undefined && cheapestTask(turn, job.id, offersUnpaid(turn, job)) > limit
-    return isTooMuch ? undefined : `waiting for ${of} to grant the project more credit`
+    const note = `waiting for ${of} to grant the project more credit`
+    return isTooMuch ? undefined : { reason: 'allowance', note }
   }
   const caps = Object.values(entries).flatMap((entry) =>
     entry.kind === 'bid' && entry.taskCap > 0n ? [entry.taskCap] : [],
@@ -364,131 +335,4 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   const [first, ...others] = caps
   const least = others.reduce((one, other) => (other < one! ? other : one), first)
   return whyNoAllowance(turn, job, least)
-}
-
-function award(turn: Turn, key: string, job: Job): number {
-  const auction = turn.view.get('auctions', key)!
-  const bids: RankedBid[] = []
-  for (const [site, entry] of Object.entries(auction.entries)) {
-    if (entry.kind !== 'bid' || entry.awarded > 0 || entry.expiresEpochMs <= turn.now) continue
-    const { note, transfer, taskCap, completionSeconds: seconds } = entry
-    const { bid, leftOut } = withinConstraints(turn, job.id, entry)
-    if (leftOut) setEntry(turn, key, site as SiteName, { ...entry, leftOut })
-    if (leftOut || isFrozen(turn.view, bid.host)) continue
-    const affordable = affordableTasks(turn, job.id, { host: bid.host, taskCap })
-    const offer = turn.view.get('offers', bid.host)?.offer
-    const rank = offer ? rankOf(turn, documentOf(turn, job.id), offer) : 0n
-    bids.push({ bid, transfer, note, rank, taskCap, completionSeconds: seconds, affordable })
-  }
-  const able = withoutRefusers(turn, job, bids, ({ bid }) => bid.host)
-  const document = documentOf(turn, job.id)
-  const all = inTimeFirst(turn, document, rankBids(document.policy, able))
-  const tasks = Math.min(rangesSize(job.waiting), atOnceLeft(turn, job))
-  const plan = wantsPlan(turn, job)
-    ? completePlan(turn, job, turn.view.get('auctions', key)!.entries)
-    : undefined
-  const allowed = plan ? all : withinSiteLimit(turn, job, all)
-  const late = plan ? [] : lateBids(turn, job, allowed)
-  const ranked = allowed.filter((one) => !late.includes(one))
-  const usable = auction.hasMoreSites ? ranked.map(withoutQueueSlots) : ranked
-  const shares = plan ?? allot(usable, tasks, budgetLeft(turn, job), document.policy)
-  const allotments = new Map(shares.map((one) => [one.host, one.tasks]))
-  let placed = 0
-  ranked.forEach((entry, at) => {
-    const { host } = entry.bid
-    const wanted = allotments.get(host) ?? 0
-    const contract =
-      wanted > 0 ? openContractWith(turn, job.id, entry, plan && { planned: wanted }) : undefined
-    const slots = plan ? entry.bid.slots || entry.bid.queue_slots : wanted
-    const awarded = contract ? commitTasks(turn, contract.id, Math.min(wanted, slots)) : 0
-    placed += awarded
-    const old = turn.view.get('auctions', key)!.entries[host]
-    if (old?.kind !== 'bid') return
-    const { leftOut: _, ...bid } = old
-    setEntry(turn, key, host, { ...bid, rank: at + 1, awarded })
-  })
-  for (const excluded of all.filter((one) => !ranked.includes(one))) {
-    const { host } = excluded.bid
-    const old = turn.view.get('auctions', key)!.entries[host]
-    const detail = `the job's site limit (${document.sites_max}) is reached`
-    const leftOut = late.includes(excluded)
-      ? slowTransfer
-      : ({ reason: 'too_many_sites', detail } as const)
-    if (old?.kind === 'bid') setEntry(turn, key, host, { ...old, leftOut })
-  }
-  return placed
-}
-
-function affordableTasks(
-  turn: Turn,
-  id: JobId,
-  { host, taskCap }: { host: SiteName; taskCap: Microcredits },
-): number {
-  if (host === turn.self.site || taskCap === 0n) return limits.tasksPerJob
-  const tasks = payableAt(turn, id, host) / taskCap
-  return tasks > BigInt(limits.tasksPerJob) ? limits.tasksPerJob : Number(tasks)
-}
-
-/** Issues the home's side of the contract before the award. Local work needs no statement. */
-function openContractWith(
-  turn: Turn,
-  id: JobId,
-  { bid, transfer, note, taskCap }: RankedBid,
-  plan?: Pick<HomeContract, 'planned'>,
-): HomeContract | undefined {
-  const { view, self } = turn
-  const job = view.get('jobs', id)!
-  const local = bid.host === self.site
-  if (outboxFull(turn, bid.host)) return undefined
-  const own = local && taskCap > 0n ? ownPrice(turn, documentOf(turn, id)) : undefined
-  // The local price is not known yet, for example just after startup. The next round retries.
-  if (local && taskCap > 0n && !own) return undefined
-  let sid: HomeContract['sid'] = ''
-  if (!local) {
-    const terms = termsFor({
-      job: documentOf(turn, id),
-      jobSid: job.sid,
-      bid,
-      bidNote: note,
-      tasksMax: limits.tasksPerJob,
-      leaseSeconds: self.market.leaseSeconds,
-      acceptSeconds: self.market.acceptSeconds,
-      interimSeconds: self.market.interimSeconds,
-      exposurePermille: self.market.exposurePermille,
-      autoPermille: self.market.autoPermille,
-      arbiter: self.market.arbiter,
-    })
-    const issued = issue(turn, { kind: 'contract', to: bid.host, ...terms })
-    if (!issued.ok) {
-      count(turn, `contract_refused_${issued.refusal.reason}`)
-      return undefined
-    }
-    sid = issued.value.sid
-  }
-  const named = sid === '' ? sha256Hex('gridnode/v1/own\n', `${bid.auction} ${self.site}`) : sid
-  const contract: HomeContract = {
-    id: contractIdOf(named),
-    sid,
-    job: id,
-    host: bid.host,
-    auction: bid.auction,
-    slots: bid.slots,
-    queueSlots: bid.queue_slots,
-    queueSeconds: bid.queue_seconds,
-    ...(bid.notice_s !== undefined && { noticeSeconds: bid.notice_s }),
-    ...(transfer?.seconds ? { stagedEpochMs: turn.now + transfer.seconds * 1_000 } : {}),
-    speedPermille: bid.speed_permille,
-    taskCap,
-    ...(own && { ownPrice: own }),
-    ran: { tasks: 0, ms: 0 },
-    ...plan,
-    outstanding: 0,
-    open: true,
-    committed: 0,
-    tranches: [],
-    accepted: zeroMicrocredits,
-  }
-  view.put('homeContracts', contract.id, contract)
-  changeJob(turn, id, { contracts: [...job.contracts, contract.id] })
-  return contract
 }

@@ -64,6 +64,8 @@ export function acceptIfDue(turn: Turn, id: TrancheId): void {
   const { view } = turn
   const tranche = view.get('homeTranches', id)
   if (!tranche || tranche.state.kind === 'settled' || tranche.hold === '') return
+  // [ADOPT-3] A host that is paid deletes its results.
+  if (tranche.adoption) return
   const hold = view.get('ledgerHolds', tranche.hold)
   if (!hold || hold.endedIndex > 0) return freeIfEnded(turn, id)
   const claim = hold.claims.at(-1)
@@ -170,6 +172,7 @@ export function freeIfEnded(turn: Turn, id: TrancheId): void {
   // The tranche must stay open while the host still owes an award response or results.
   const isWaiting =
     tranche.state.kind === 'awarded' ||
+    tranche.adoption !== undefined ||
     (tranche.state.kind === 'live' && !hasAllResults(turn, tranche))
   if (!end || isWaiting) return
   noteTrouble(turn, tranche, '')

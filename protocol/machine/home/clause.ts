@@ -28,7 +28,7 @@ export function answerClause(turn: Turn, id: TrancheId): void {
   const dueMs = tranche.claimedEpochMs + terms.accept_s * 1000
   if (now < dueMs) return setTimer(turn, `clause/${id}`, dueMs)
   // A host that is paid in full would delete results that have not been fetched yet.
-  if (tranche.state.kind === 'live' && !hasAllResults(turn, tranche)) {
+  if (tranche.adoption || (tranche.state.kind === 'live' && !hasAllResults(turn, tranche))) {
     return setTimer(turn, `clause/${id}`, now + retryMs)
   }
   const amount = hold.clause < hold.asks ? hold.clause : hold.asks

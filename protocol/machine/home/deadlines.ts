@@ -1,23 +1,11 @@
 // Enforces the deadline and latest start time of a job: recalls tasks from hosts where they would
 // start too late, and cancels tasks that no site can run in time.
-//
-// Invariant: a running task is never terminated. A task is therefore first held at its host, and
-// recalled only after the host reports it as held. A task that starts in the meantime keeps
-// running.
 
 import { clip } from '../../base/clip.ts'
 import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
 import { timeText } from '../../base/iso-time.ts'
 import { limits } from '../../base/limits.ts'
-import {
-  addRanges,
-  emptyRanges,
-  rangesOf,
-  rangesSize,
-  rangesValues,
-  subtractRanges,
-  type Ranges,
-} from '../../base/ranges.ts'
+import { emptyRanges, rangesSize, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import { formatDuration } from '../../base/units.ts'
 import { checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
@@ -34,14 +22,14 @@ import { offerResources } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTranche, Job } from '../model/home-records.ts'
-import { auctionKey, taskKey } from '../model/tables.ts'
+import { mismatchAt } from '../model/site-platforms.ts'
+import { auctionKey } from '../model/tables.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
+import { holdForRecall, requeueRecalled } from './queue/recalled-tasks.ts'
 import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from './records.ts'
 import { attributesOf } from './shortlist.ts'
-import { backloggedHost, sendControl, tranchesWith } from './task-control.ts'
+import { backloggedHost, tranchesWith } from './task-control.ts'
 
-/** A host that does not report a task as held within this time may be unable to hold it. */
-const holdMsMax = 60_000
 const retryMs = 5_000
 const everyTask: Ranges = [[0, limits.taskNumberMax]]
 
@@ -89,6 +77,7 @@ function fastestFor(turn: Turn, document: ConstrainedJob): Fastest | undefined {
       ? compiled.value(attributesOf(turn, document, offer, requirements))
       : undefined
     if (met && !(met.ok && met.value)) continue
+    if ((mismatchAt(turn, document, offer)?.kind ?? 'pending') !== 'pending') continue
     found = { site, speedPermille }
   }
   return found
@@ -136,7 +125,10 @@ export function enforceDeadlines(turn: Turn, id: JobId): void {
   if (planned > turn.now && !control.recalled) return endMissed(turn, job)
   const cutoff = times ? startCutoff(turn, job, times) : Infinity
   const recalls = times ? recall(turn, job, times) : Infinity
-  const next = Math.min(cutoff, recalls, requeueRecalled(turn, job))
+  const isLate = ({ contract }: HomeTranche): boolean =>
+    times !== undefined &&
+    turn.now > latestStart(times, turn.view.get('homeContracts', contract)!.speedPermille)
+  const next = Math.min(cutoff, recalls, requeueRecalled(turn, job, isLate))
   setTimer(turn, `late/${id}`, next === Infinity ? undefined : next)
   endMissed(turn, job)
 }
@@ -224,7 +216,6 @@ function endMissed(turn: Turn, { id }: Job): void {
 function recall(turn: Turn, job: Job, times: Times): number {
   let next = Infinity
   const { again, recalled } = turn.view.get('jobOrders', job.id)!
-  let holding = emptyRanges
   for (const contract of openContracts(turn, job)) {
     if (turn.now > latestStart(times, contract.speedPermille)) closeContract(turn, contract)
   }
@@ -236,50 +227,7 @@ function recall(turn: Turn, job: Job, times: Times): number {
     else if (rangesSize(fresh) === 0) continue
     else if (backloggedHost(turn, [{ tranche }]) !== undefined)
       next = Math.min(next, turn.now + retryMs)
-    else {
-      sendControl(turn, tranche, { verb: 'hold', tasks: fresh })
-      holding = addRanges(holding, fresh)
-    }
+    else holdForRecall(turn, tranche, fresh)
   }
-  if (rangesSize(holding) === 0) return next
-  turn.view.put('jobOrders', job.id, {
-    ...turn.view.get('jobOrders', job.id)!,
-    recalled: { tasks: addRanges(recalled?.tasks ?? emptyRanges, holding), sinceEpochMs: turn.now },
-  })
   return next
-}
-
-/** [LATE-1] Requeues the recalled tasks that are now held. Running tasks continue. */
-function requeueRecalled(turn: Turn, job: Job): number {
-  const { recalled, ...control } = turn.view.get('jobOrders', job.id)!
-  if (!recalled) return Infinity
-  const until = recalled.sinceEpochMs + holdMsMax
-  let [again, left] = [control.again, emptyRanges]
-  for (const { tranche, tasks } of tranchesWith(turn, job, recalled.tasks, ['queued'])) {
-    const open = subtractRanges(tasks, again)
-    // Until the host responds, it may have started these tasks.
-    const isAcknowledged = (turn.view.get('trancheOrders', tranche.id)?.open.length ?? 0) === 0
-    const held = turn.now >= until && isAcknowledged ? open : heldIn(turn, tranche, open)
-    const isFull = rangesSize(held) > 0 && backloggedHost(turn, [{ tranche }]) !== undefined
-    if (rangesSize(held) > 0 && !isFull) {
-      sendControl(turn, tranche, { verb: 'requeue', tasks: held })
-      again = addRanges(again, held)
-    }
-    left = addRanges(left, isFull ? open : subtractRanges(open, held))
-  }
-  const waits = rangesSize(left) > 0
-  turn.view.put('jobOrders', job.id, {
-    ...control,
-    again,
-    ...(waits && { recalled: { ...recalled, tasks: left } }),
-  })
-  return waits ? Math.max(until, turn.now + retryMs) : Infinity
-}
-
-function heldIn(turn: Turn, { job }: HomeTranche, tasks: Ranges): Ranges {
-  return rangesOf(
-    [...rangesValues(tasks)].filter(
-      (task) => turn.view.get('homeTasks', taskKey(job, task))?.report?.halt === 'held',
-    ),
-  )
 }

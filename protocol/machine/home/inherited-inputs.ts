@@ -11,7 +11,7 @@ import {
   rangesValues,
   type Ranges,
 } from '../../base/ranges.ts'
-import type { View } from '../../base/tables.ts'
+import type { Draft } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import { documentNow } from '../model/current-job.ts'
@@ -21,6 +21,7 @@ import { taskKey, type CoreTables, type InheritedInputs } from '../model/tables.
 import type { Turn } from '../model/turn.ts'
 import { setJobPieces } from './locality/site-pieces.ts'
 import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
+import { isSameToken } from './users/token-budgets.ts'
 
 /** The input and output trees of one parent task; '' means none. */
 export interface ParentOutput {
@@ -32,7 +33,7 @@ export interface ParentOutput {
   readonly left: Hash
 }
 
-type Reads = Pick<View<CoreTables>, 'get' | 'entries'>
+type Reads = Pick<Draft<CoreTables>, 'get' | 'having'>
 
 const nothingYet: InheritedInputs = { wish: 0, past: [], from: [], bytesCalled: 0, tries: 0 }
 
@@ -182,6 +183,10 @@ export function withParentOutputs(
   return [...all].map(([job, tasks]) => ({ job, tasks }))
 }
 
+function nameIfFinished({ name, state }: Job): string | undefined {
+  return state.kind === 'ended' ? name : undefined
+}
+
 function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
   const parents = new Map<JobId, Job>()
   for (const { kind, job: named } of document.after ?? []) {
@@ -189,9 +194,9 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
     if (parent && isSameOwner(view, parent, document)) parents.set(parent.id, parent)
     if (kind !== 'singleton') continue
     const { submittedEpochMs: sinceMs } = job
-    for (const [, other] of view.entries('jobs')) {
+    // [ARCHIVE-2] These stay resident.
+    for (const [, other] of view.having('jobs', nameIfFinished, document.name)) {
       const isEarlier =
-        other.name === document.name &&
         other.submittedEpochMs < sinceMs &&
         other.state.kind === 'ended' &&
         other.state.epochMs >= sinceMs
@@ -207,9 +212,7 @@ export function isSameOwner(view: Reads, parent: Job, { user, key }: JobDocument
   const parentKey = view.get('jobNotes', parent.id)?.document.key ?? ''
   // [TOKEN-2] Inherited files and secrets would reveal jobs that this token may not see.
   const token = view.get('keys', key)?.token
-  if (token?.scope === 'submit' && parentKey !== key) {
-    return token.parent !== undefined && token.parent === view.get('keys', parentKey)?.token?.parent
-  }
+  if (token?.scope === 'submit') return isSameToken(view, key, parentKey)
   // The name of a removed user may have been reused.
   return (
     parentKey === key ||

@@ -1,29 +1,27 @@
-// Accepts submitted jobs at their home, cancels them, and purges their records after the retention
-// period.
+// Accepts submitted jobs at their home, and cancels them.
 
-import type { JobId } from '../../base/ids.ts'
-import { emptyRanges, rangesSize, rangesValues } from '../../base/ranges.ts'
+import { emptyRanges, rangesSize } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
-import { auctionKey, taskKey } from '../model/tables.ts'
-import { answer, setTimer, type Turn } from '../model/turn.ts'
+import { answer, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
 import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
 import { whyNotInterruptible } from './interruptible/preemption.ts'
 import { setJobPieces } from './locality/site-pieces.ts'
-import { obstacleOf, overAllowance } from './obstacle.ts'
-import { purgeTime, waitsForQueue } from './placing.ts'
-import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
+import { obstacleOf, overAllowance, whyRetired } from './obstacle.ts'
+import { nextSequence } from './queue/priority.ts'
+import { changeJob, dropWaiting } from './records.ts'
 import { whyInvalidRental } from './rentals/admission.ts'
 import { stopTranches } from './tranches.ts'
 import { grantNamed } from './users/allocations.ts'
 import { familyRefusal } from './users/children.ts'
+import { whyTooManyJobs } from './users/open-jobs.ts'
 import { countJob, hasWaiting, queueRefusal, whyNoQueueCapacity } from './users/queues.ts'
-import { countTokenJob, purgeTokenJob } from './users/token-budgets.ts'
+import { countTokenJob } from './users/token-budgets.ts'
 import { tokenRefusal } from './users/tokens.ts'
-import { beginWaiting, checkWait, isWaitedFor, submittedAt } from './waiting.ts'
+import { beginWaiting, checkWait, submittedAt } from './waiting.ts'
 
 /**
  * [JOB-6] Resubmitting the same signed note refers to the same job and returns the same response.
@@ -39,12 +37,11 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     }
     return answerSubmitted(turn, request, known, true)
   }
-  const limit = turn.self.jobsOpenMax
-  if (openJobs(turn) >= limit) {
-    const detail = `this site has reached its limit of ${limit} active jobs; wait for some to finish`
-    return answer(turn, request, { kind: 'refused', code: 'too_many_jobs', detail })
-  }
   const { document, note } = signed
+  const tooMany = whyTooManyJobs(turn, document.user, note.length)
+  if (tooMany !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'too_many_jobs', detail: tooMany })
+  }
   const ofToken = tokenRefusal(turn, document) ?? familyRefusal(turn, document, event.alter?.change)
   if (ofToken) return answer(turn, request, { kind: 'refused', ...ofToken })
   const { allocation } = document
@@ -70,6 +67,10 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (late !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'too_late', detail: late })
   }
+  const retired = whyRetired(turn, { ...document, ...event.alter?.change })
+  if (retired !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: retired })
+  }
   const full = queueRefusal(turn, document, rangesSize(signed.tasks))
   if (full) {
     return answer(turn, request, { kind: 'refused', code: full.reason, detail: full.detail })
@@ -87,6 +88,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   }
   // Nothing below can fail.
   const submittedEpochMs = submittedAt(turn, document)
+  const sequence = nextSequence(turn, submittedEpochMs)
   view.put('jobNotes', signed.id, { note, document })
   storeConstraints(turn, event)
   setJobPieces(turn, signed.id, event.pieces)
@@ -96,6 +98,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     name: document.name,
     user: document.user,
     submittedEpochMs,
+    ...(sequence > 0 && { sequence }),
     total: rangesSize(signed.tasks),
     waiting: signed.tasks,
     parked: emptyRanges,
@@ -118,22 +121,13 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   answerSubmitted(turn, request, view.get('jobs', signed.id)!, false)
   beginWaiting(turn, signed.id)
   enforceDeadlines(turn, signed.id)
-  const job = view.get('jobs', signed.id)!
-  const isDue = job.rental || (rangesSize(job.waiting) > 0 && !waitsForQueue(turn, job))
-  if (isDue) openAuction(turn, signed.id)
+  // [RENT-6] A rental does not wait in the queue.
+  if (startEpochMs) openAuction(turn, signed.id)
 }
 
 function answerSubmitted(turn: Turn, request: string, job: Job, already: boolean): void {
   const obstacle = hasWaiting(job) ? obstacleOf(turn, job) : undefined
   answer(turn, request, { kind: 'submitted', job: job.id, already, ...(obstacle && { obstacle }) })
-}
-
-function openJobs(turn: Turn): number {
-  return turn.view.countWhere('jobs', isOpen)
-}
-
-function isOpen({ state }: Job): boolean {
-  return state.kind !== 'ended'
 }
 
 export function onCancelRequested(turn: Turn, event: EventOf<'cancelRequested'>): void {
@@ -152,41 +146,4 @@ export function cancelJob(turn: Turn, job: Job): void {
   dropWaiting(turn, turn.view.get('jobs', job.id)!, 'cancelled before placement')
   stopTranches(turn, job)
   turn.toPlace.add(job.id)
-}
-
-/** Deletes the records and results of a finished job. Its cost remains in the ledger. */
-export function onPurge(turn: Turn, id: JobId): void {
-  const { view } = turn
-  const job = view.get('jobs', id)
-  if (job?.state.kind !== 'ended') return
-  const unsettled = job.contracts.some(
-    (contract) => (view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
-  )
-  if (unsettled || isWaitedFor(turn, id)) return setTimer(turn, `forget/${id}`, purgeTime(turn))
-  for (const task of rangesValues(tasksOf(documentOf(turn, id)))) {
-    const key = taskKey(id, task)
-    if (view.get('homeTasks', key)) view.remove('homeTasks', key)
-  }
-  for (let round = 1; round <= job.round; round++) {
-    const auction = view.get('auctions', auctionKey(id, round))
-    if (!auction) continue
-    view.remove('auctions', auctionKey(id, round))
-    view.remove('auctionKeys', auction.id)
-  }
-  for (const [key, tranche] of view.entries('homeTranches')) {
-    if (tranche.job !== id) continue
-    view.remove('homeTranches', key)
-    view.remove('trancheOrders', key)
-    setTimer(turn, `control/${key}`, undefined)
-  }
-  for (const contract of job.contracts) view.remove('homeContracts', contract)
-  purgeTokenJob(turn, job)
-  view.remove('jobOrders', id)
-  view.remove('inherited', id)
-  setJobPieces(turn, id, undefined)
-  view.remove('stagings', id)
-  view.remove('children', id)
-  view.remove('jobNotes', id)
-  view.remove('jobs', id)
-  turn.effects.push({ kind: 'releaseInputs', job: id })
 }

@@ -7,6 +7,7 @@ import { missingContainerProgram } from '../../rules/jobs/container-program.ts'
 import { providedCount } from '../../rules/jobs/data/data-needs.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
+import { withoutPlatform } from '../../rules/jobs/platform/platform-term.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
 import {
   shortfallOf,
@@ -19,6 +20,7 @@ import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
 import { isBuyerOnly, offerResources, pricesOf } from '../../rules/market/offer.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
@@ -26,6 +28,8 @@ import type { Turn } from '../model/turn.ts'
 import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
 import { allowanceObstacle, fullAllowance } from './users/allowances.ts'
+import { budgetName, tokenLimit } from './users/token-budgets.ts'
+import { isBudgetFinal } from './users/tokens.ts'
 
 /** Why one site cannot run the job. For equal reasons, the higher `merit` is the closer match. */
 interface Miss {
@@ -112,14 +116,42 @@ export function obstacleFor(turn: Turn, document: ConstrainedJob, job?: Job): Ob
   return { ...obstacle, detail: clip(obstacle.detail, 300) + rest }
 }
 
-/**
- * [ALLOW-10] Returns why the allowance can never cover a task in any period. Returns undefined
- * while a site's offer is unknown, or if its price may drop enough with load or time of day.
- */
+/** [JOB-17] Returns why the job can never run, if all the sites that it names are retired. */
+export function whyRetired({ view }: Turn, { sites }: ConstrainedJob): string | undefined {
+  if (sites.length === 0 || !sites.every((site) => isRetired(view, site))) return undefined
+  const which = `${sites.join(', ')}, which ${sites.length === 1 ? 'has' : 'have'} been retired`
+  return clip(`the job can run only at ${which} from the federation; change --sites`, 500)
+}
+
+/** [ALLOW-10] Returns why the allowance can never cover a task in any period. */
 export function overAllowance(turn: Turn, document: ConstrainedJob): string | undefined {
-  const { view, self, now } = turn
   const allowance = fullAllowance(turn, document)
-  if (allowance === undefined) return undefined
+  const least = allowance === undefined ? undefined : leastCapAbove(turn, document, allowance)
+  const obstacle = least === undefined ? undefined : allowanceObstacle(turn, document, least)
+  return obstacle && `the job ${obstacle.detail}; ${obstacle.advice}`
+}
+
+/** [TOKEN-7] Returns why the job's token or parent can never pay for another task. */
+export function overFinalBudget(turn: Turn, job: Job): string | undefined {
+  const document = documentOf(turn, job.id)
+  const token = turn.view.get('keys', document.key)?.token
+  if (!token || !isBudgetFinal(turn, document.key)) return undefined
+  // Placed tasks may still finish at no cost.
+  const limit = tokenLimit(turn.view, document.key)!
+  const least = leastCapAbove(turn, document, limit)
+  if (least === undefined) return undefined
+  return (
+    `one task needs up to ${formatCredits(least)}, but ${budgetName(token)} has ` +
+    `${formatCredits(limit)} left, and ${token.parent ? 'that job' : 'the token'} has ended`
+  )
+}
+
+/**
+ * Returns the cap of the cheapest task if it exceeds `limit` at every site. Returns undefined while
+ * a site's offer is unknown, or if its price may drop enough with load or time of day.
+ */
+function leastCapAbove(turn: Turn, document: ConstrainedJob, limit: bigint): bigint | undefined {
+  const { view, self, now } = turn
   const requirement = volatile.test(document.requirements)
     ? undefined
     : compiled(document.requirements)
@@ -132,12 +164,11 @@ export function overAllowance(turn: Turn, document: ConstrainedJob): string | un
     const offer = { ...idle, factor_permille: Math.min(idle.factor_permille, 1_000) }
     const candidate = candidateOf(turn, document, { ...cached, offer })
     if (unsuitable(document, requirement, candidate) ?? tooSmall(document, candidate)) continue
-    if (candidate.taskCap <= allowance || pricesOf(offer).rows.some((row) => row.hours))
+    if (candidate.taskCap <= limit || pricesOf(offer).rows.some((row) => row.hours))
       return undefined
     if (least === undefined || candidate.taskCap < least) least = candidate.taskCap
   }
-  const obstacle = least === undefined ? undefined : allowanceObstacle(turn, document, least)
-  return obstacle && `the job ${obstacle.detail}; ${obstacle.advice}`
+  return least
 }
 
 function isAllowed({ self }: Turn, { sites, place }: ConstrainedJob, site: string): boolean {
@@ -217,15 +248,25 @@ function unsuitable(
       advice:
         missing === 'seen_at'
           ? 'use gridnode submit, or ask the site to install bubblewrap'
-          : missing === 'image'
-            ? 'ask a site to enable data.images, or run the job without --image'
-            : data && (missing === undefined || missing === 'data')
-              ? 'change its inputs or image; gridnode offers SITE lists what a site provides'
-              : 'remove that request',
+          : missing === 'roots'
+            ? "ask a site to upgrade and to install bubblewrap, or send only the job's directory with --no-share"
+            : missing === 'image'
+              ? 'ask a site to enable data.images, or run the job without --image'
+              : data && (missing === undefined || missing === 'data')
+                ? 'change its inputs or image; gridnode offers SITE lists what a site provides'
+                : 'remove that request',
     })
     return miss('ability', explain, provided)
   }
-  if (isMet(requirement, candidate)) return undefined
+  if (isMet(requirement, candidate)) {
+    const { mismatch, offer } = candidate
+    if (!mismatch || mismatch.kind === 'pending') return undefined
+    return miss('requirements', (sites) => ({
+      reason: 'requirements',
+      detail: `needs software or a CPU that no ${sites} has (${offer.site}: ${mismatch.detail})`,
+      advice: 'allow other sites, or submit it without that dependency',
+    }))
+  }
   const model = requiredGpuModel(document.requirements)
   if (model !== undefined && !isMet(compiled(withGpuModel(undefined, model)), candidate)) {
     return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike))
@@ -240,7 +281,7 @@ function unsuitable(
   }
   return miss('requirements', (sites) => ({
     reason: 'requirements',
-    detail: `has a requirement that no ${sites} meets: ${document.requirements}`,
+    detail: `has a requirement that no ${sites} meets: ${withoutPlatform(document.requirements)}`,
     advice: "change the requirement; gridnode offers SITE lists a site's attributes",
   }))
 }

@@ -106,6 +106,17 @@ export function budgetLeft(turn: Turn, job: Job): Microcredits {
   return withinAllowance(turn, document, left > 0n ? left : 0n)
 }
 
+/** Returns how many more tasks the budget and the credit cover under a contract. */
+export function affordable(turn: Turn, contract: HomeContract, job: Job): number {
+  if (contract.taskCap === 0n) return limits.tasksPerTranche
+  const credit =
+    contract.sid === '' ? budgetLeft(turn, job) : payableAt(turn, job.id, contract.host)
+  const budget = budgetLeft(turn, job)
+  const least = credit < budget ? credit : budget
+  const tasks = least / contract.taskCap
+  return tasks > BigInt(limits.tasksPerTranche) ? limits.tasksPerTranche : Number(tasks)
+}
+
 /** Returns the job's contracts that still accept tasks, sorted by host. */
 export function openContracts(turn: Turn, job: Job): HomeContract[] {
   return (
@@ -120,11 +131,15 @@ export function openContracts(turn: Turn, job: Job): HomeContract[] {
 
 /** Returns how many more tasks may run concurrently under the limits of the job and its queue. */
 export function atOnceLeft(turn: Turn, job: Job): number {
-  const available = queueCapacity(turn, job).tasks
+  return Math.min(queueCapacity(turn, job).tasks, ownTasksLeft(turn, job))
+}
+
+/** Returns how many more tasks the job's own limit on concurrent tasks allows. */
+export function ownTasksLeft(turn: Turn, job: Job): number {
   const limit = documentOf(turn, job.id).tasks_at_once
-  if (limit === 0) return available
+  if (limit === 0) return Infinity
   const over = job.done + job.failed + job.cancelled + rangesSize(unplaced(job))
-  return Math.max(0, Math.min(available, limit - (job.total - over)))
+  return Math.max(0, limit - (job.total - over))
 }
 
 export function runningAuction(turn: Turn, job: Job): boolean {
@@ -175,7 +190,8 @@ export function placeAgain(
     if (!known || isOver(known)) continue
     // [RUN-8] A requeue requested by the owner does not count as an attempt.
     const wasRecalled = isRecalled(control, task)
-    const isFree = wasRecalled || !isAttempt || isFreePreemption(known)
+    const isFree =
+      wasRecalled || known.recall !== undefined || !isAttempt || isFreePreemption(known)
     const attempts = Math.max(0, known.attempts - (isFree ? 1 : 0))
     const isDropped = control !== undefined && rangesHave(control.dropped, task)
     const over =
@@ -201,7 +217,9 @@ export function placeAgain(
                 reason: 'attempts_exhausted',
                 detail: `failed after ${attempts} attempts: ${preemptedTooOftenText(known) ?? detail}`,
               }
-    if (over === 'waiting' && control?.changed.checkpoint) {
+    // A run that can be adopted has not lost its checkpoint yet.
+    const isAdoptable = known.lapsedRuns?.some(({ tranche }) => tranche === known.tranche)
+    if (over === 'waiting' && control?.changed.checkpoint && !isAdoptable) {
       lostCheckpoints = withLostCheckpoint(lostCheckpoints, known, detail)
     }
     const left = { ...withoutTree(known), attempts }
@@ -222,7 +240,7 @@ export function placeAgain(
 }
 
 /** [RUN-15] Adds an attempt that has started and left no complete checkpoint. */
-function withLostCheckpoint(
+export function withLostCheckpoint(
   before: Job['lostCheckpoints'],
   { task, host, state, report, checkpoint, runsSinceEpochMs }: HomeTask,
   ended: string,
@@ -251,7 +269,7 @@ export function isRecalled(control: JobControl | undefined, task: number): boole
 }
 
 /** [JOB-10] Returns whether the task has started and its job is not rerunnable. */
-function mayNotRunAgain(turn: Turn, { job, report }: HomeTask): boolean {
+export function mayNotRunAgain(turn: Turn, { job, report }: HomeTask): boolean {
   return documentOf(turn, job).rerun === 0 && (report?.started_ms ?? 0) > 0
 }
 

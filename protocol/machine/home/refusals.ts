@@ -8,6 +8,7 @@ import { refusalMeaning } from '../../rules/jobs/run.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { backOff } from './queue/classes.ts'
 import { changeJob, closeContract, openContracts, placeAgain } from './records.ts'
 
 const excludedMs = 10 * 60_000
@@ -60,6 +61,7 @@ export function placeRefused(
     if (isAttempt) changeJob(turn, id, { idleRounds: attempts })
   }
   placeAgain(turn, id, tasks, `${host} did not start the task: ${detail}`, { isAttempt })
+  backOff(turn, id)
 }
 
 /** [ANNOUNCE-18] Records that a host returned tasks of the job, and why. */

@@ -2,19 +2,21 @@
 // handles lease expiry when the host stops responding.
 
 import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
-import { rangesHave, rangesSize, rangesValues, type Ranges } from '../../base/ranges.ts'
+import { rangesHave, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { nothingRan, verdictOf, type TaskReport } from '../../rules/jobs/run.ts'
 import type { HomeTask, HomeTranche } from '../model/home-records.ts'
 import type { Ack, MessageOf, Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
-import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { awardNext, notifyLosers } from './auction.ts'
+import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { notifyLosers } from './auction.ts'
+import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
 import { noteStaging } from './locality/staging.ts'
+import { backOff } from './queue/classes.ts'
 import {
   changeJob,
   closeContract,
@@ -28,6 +30,9 @@ import { noteReturnedTasks, placeRefused } from './refusals.ts'
 import { noteMachineReport } from './rentals/confirmation.ts'
 import { countRun, fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
+import { cancelRecalls, endAdoption, onHostReturned, reviewAdoption } from './silence/adoption.ts'
+import { saveRuns } from './silence/lapsed-runs.ts'
+import { waitsUntil } from './silence/waiting-time.ts'
 import { placeAfterSourceFailure, reportsSourceFailure } from './source-failures.ts'
 import { isStalled, lastProgressAt } from './stall-timeout.ts'
 import { freeReservation, recallTasks, removeOpenTasks, renew } from './tranches.ts'
@@ -105,6 +110,7 @@ function placeElsewhere(turn: Turn, tranche: HomeTranche, reason: string): void 
     awardNext(turn, contract, reason)
   }
   notifyLosersWhenHeld(turn, tranche)
+  backOff(turn, tranche.job)
   turn.toPlace.add(tranche.job)
 }
 
@@ -113,19 +119,55 @@ export function onLeaseEnd(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('homeTranches', id)
   if (!tranche) return
   const { kind } = tranche.state
+  const nextEpochMs = turn.now + turn.self.market.leaseSeconds * 1000
+  if (kind === 'lapsed' && tranche.adoption) {
+    // A job that expires is not marked again, and a claim may be waiting for the decision.
+    setTimer(turn, `lease/${id}`, nextEpochMs)
+    return reviewAdoption(turn, id)
+  }
   if (kind !== 'awarded' && kind !== 'live') return
   const until = leaseUntil(turn.view, tranche)
   if (until > turn.now) return setTimer(turn, `lease/${id}`, until)
+  const waitsUntilEpochMs = waitsUntil(turn, tranche)
+  if (waitsUntilEpochMs > turn.now) {
+    // A heartbeat does not move this timer, and may withdraw a downtime.
+    setTimer(turn, `lease/${id}`, Math.min(waitsUntilEpochMs, nextEpochMs))
+    return waitForHost(turn, tranche, waitsUntilEpochMs)
+  }
   count(turn, kind === 'awarded' ? 'awards_unanswered' : 'leases_lapsed')
+  // [JOB-7] The tasks were placed until now, however long ago they started.
+  if (kind === 'live' && !isStalled(turn, tranche)) changeJobProgress(turn, tranche.job)
   markLapsed(turn, tranche)
   requeueUnfetched(turn, tranche)
   const why =
     kind === 'awarded' ? 'did not respond to the award' : 'did not report before its lease expired'
   placeElsewhere(turn, turn.view.get('homeTranches', id)!, why)
   turn.toAck.add(id)
-  if (tranche.hold === '') endOwnTranche(turn, tranche)
+  if (kind === 'live') setTimer(turn, `lease/${id}`, nextEpochMs)
+  if (tranche.hold === '') {
+    endAdoption(turn, id, 'host_gave_up')
+    return endOwnTranche(turn, tranche)
+  }
+  if (tranche.machine) endAdoption(turn, id, 'ended')
+  else if (!tranche.stop && isUp(turn, tranche.host) && isStalled(turn, tranche)) {
+    endAdoption(turn, id, 'stalled')
+  }
   // A claim that arrived in time may have been waiting only for results.
-  else acceptIfDue(turn, id)
+  acceptIfDue(turn, id)
+}
+
+/** [ADOPT-1] Keeps the tasks at a silent host. The job's other tasks go elsewhere. */
+function waitForHost(turn: Turn, tranche: HomeTranche, waitsUntilEpochMs: number): void {
+  const { id, job, hold, state } = tranche
+  if (hold === '' || state.kind !== 'live') return
+  const leaseUntilEpochMs = leaseUntil(turn.view, tranche)
+  const isSame = state.leaseUntilEpochMs === leaseUntilEpochMs
+  if (isSame && state.waitsUntilEpochMs === waitsUntilEpochMs) return
+  change(turn, 'homeTranches', id, { state: { ...state, leaseUntilEpochMs, waitsUntilEpochMs } })
+  const contract = turn.view.get('homeContracts', tranche.contract)
+  if (contract) closeContract(turn, contract)
+  changeJob(turn, job, {})
+  turn.toPlace.add(job)
 }
 
 /**
@@ -139,6 +181,7 @@ export function abandonHost(turn: Turn, host: SiteName): number {
     markLapsed(turn, tranche)
     requeueUnfetched(turn, tranche)
     placeElsewhere(turn, turn.view.get('homeTranches', id)!, 'was abandoned by an administrator')
+    endAdoption(turn, id as TrancheId, 'abandoned')
     const hold = tranche.hold === '' ? undefined : turn.view.get('ledgerHolds', tranche.hold)
     freeReservation(turn, turn.view.get('homeTranches', id)!, 'closed', hold?.accepted ?? 0n)
   }
@@ -146,9 +189,10 @@ export function abandonHost(turn: Turn, host: SiteName): number {
 }
 
 /** The tasks of an award that the host never confirmed do not count as lost. */
-function markLapsed(turn: Turn, { id, state, open }: HomeTranche): void {
-  const lost = state.kind === 'live' && { lost: rangesSize(open) }
-  change(turn, 'homeTranches', id, { state: { kind: 'lapsed' }, ...lost })
+function markLapsed(turn: Turn, tranche: HomeTranche): void {
+  cancelRecalls(turn, tranche)
+  if (tranche.state.kind === 'live') saveRuns(turn, tranche)
+  change(turn, 'homeTranches', tranche.id, { state: { kind: 'lapsed' } })
 }
 
 /** Requeues tasks that finished at the host but whose results never arrived. */
@@ -182,8 +226,10 @@ export function onReports(turn: Turn, from: SiteName, message: MessageOf<'report
 
 function onReport(turn: Turn, from: SiteName, report: Report): void {
   const { view } = turn
-  const tranche = view.get('homeTranches', report.tranche)
-  if (!tranche || tranche.host !== from) return unknownTranche(turn, from, report)
+  const before = view.get('homeTranches', report.tranche)
+  if (!before || before.host !== from) return unknownTranche(turn, from, report)
+  if (before.adoption && before.state.kind !== 'settled') onHostReturned(turn, before.id, report)
+  const tranche = view.get('homeTranches', before.id)!
   turn.toAck.add(tranche.id)
   if (tranche.state.kind === 'lapsed' || tranche.state.kind === 'settled') {
     const revision = Math.max(tranche.revision, report.revision)
@@ -196,7 +242,8 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   const movedEpochMs = lastProgressAt(turn, tranche, report)
   const unanswered = early || isStalled(turn, { ...tranche, movedEpochMs })
   if (unanswered) return void turn.toAck.delete(tranche.id)
-  const revision = Math.max(tranche.revision, report.revision)
+  // The host must repeat the reports of undecided tasks, which are ignored until their adoption.
+  const revision = tranche.adoption ? tranche.revision : Math.max(tranche.revision, report.revision)
   change(turn, 'homeTranches', tranche.id, { revision, movedEpochMs })
   if (tranche.state.kind === 'awarded') startLease(turn, tranche)
   else renew(turn, tranche)
@@ -253,7 +300,7 @@ function onTaskReport(
     change(turn, 'homeTasks', key, { report })
     // A host that stops work on its own initiative receives no more tasks under this contract.
     const contract = turn.view.get('homeContracts', tranche.contract)
-    const isOurs = report.how === 'requeued' && wasRequeued(turn, tranche.job, report.task)
+    const isOurs = report.how === 'requeued' && wasRequeued(turn, known)
     const isTheirs = report.how === 'stopped' || (report.how === 'requeued' && !isOurs && !isSaved)
     if (isTheirs && contract) closeContract(turn, contract)
     const job = turn.view.get('jobs', tranche.job)
@@ -281,8 +328,8 @@ function noteHalt(turn: Turn, key: string, task: HomeTask): void {
 }
 
 /** Returns whether the home requested the requeue. */
-function wasRequeued(turn: Turn, job: JobId, task: number): boolean {
-  return isRecalled(turn.view.get('jobOrders', job), task)
+function wasRequeued(turn: Turn, { job, task, recall }: HomeTask): boolean {
+  return recall !== undefined || isRecalled(turn.view.get('jobOrders', job), task)
 }
 
 function changeJobProgress(turn: Turn, job: JobId): void {

@@ -1,22 +1,30 @@
 // Computes a site's reputation for use in job expressions, from this home's own ledger. Accepted
-// claims raise it; amounts that a ruling deducted from claims lower it. `gridnode reputation`
-// considers more factors (protocol/accounting/reputation.ts).
+// claims raise it; amounts that a ruling deducted from claims lower it, and so do missed starts.
+// `gridnode reputation` considers more factors (protocol/accounting/reputation.ts).
 
 import type { SiteName } from '../../base/ids.ts'
-import type { View } from '../../base/tables.ts'
 import {
   clampMicrocredits,
   microcredits,
   zeroMicrocredits,
   type Microcredits,
 } from '../../base/units.ts'
-import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputation.ts'
+import type { HoldRecord } from '../../rules/ledger/tables.ts'
+import {
+  holdWeightMax,
+  scoreOf,
+  weighByAge,
+  withMissedStarts,
+  type Weights,
+} from '../../rules/market/reputation.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import type { CoreTables } from '../model/tables.ts'
+import type { StartRecord } from '../model/queue-records.ts'
 import type { Turn } from '../model/turn.ts'
 
+const dayMs = 86_400_000
+
 type Reader = Pick<Turn, 'now'> & {
-  readonly view: View<CoreTables>
+  readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site'>
 }
 
@@ -37,9 +45,34 @@ export interface Dealings {
   readonly refused: Microcredits
 }
 
-export function noDealings({ view }: Pick<Reader, 'view'>, site: SiteName): Dealings {
+/** [RECALL-5] Records whether a host started a task by the time that its bid stated. */
+export function noteStartKept(turn: Turn, host: SiteName, isKept: boolean): void {
+  if (host === turn.self.site) return
+  const known = startsOf(turn, host)
+  const field = isKept ? 'kept' : 'missed'
+  turn.view.put('startRecords', host, { ...known, [field]: known[field] + 1_000 })
+}
+
+function startsOf({ view, now }: Pick<Reader, 'view' | 'now'>, host: SiteName): StartRecord {
+  const { kept = 0, missed = 0, epochMs = now } = view.get('startRecords', host) ?? {}
+  // Decay applies by whole days, so that rounding does not erode a record that changes often.
+  const ageMs = Math.max(0, now - epochMs - ((now - epochMs) % dayMs))
+  const decayed = (value: number): number => Number(weighByAge(BigInt(value), ageMs))
+  return { kept: decayed(kept), missed: decayed(missed), epochMs: epochMs + ageMs }
+}
+
+function standingOf(
+  reader: Pick<Reader, 'view' | 'now'>,
+  host: SiteName,
+  weights: Weights,
+): number {
+  if (isFrozen(reader.view, host)) return 0
+  return withMissedStarts(scoreOf(weights), startsOf(reader, host))
+}
+
+export function noDealings(reader: Pick<Reader, 'view' | 'now'>, site: SiteName): Dealings {
   const none = zeroMicrocredits
-  const standing = isFrozen(view, site) ? 0 : scoreOf({ kept: none, failed: none })
+  const standing = standingOf(reader, site, { kept: none, failed: none })
   return { standing, tasks: 0, accepted: none, refused: none }
 }
 
@@ -58,10 +91,11 @@ export function dealings(
       refused: bigint
     }
   >()
-  for (const [, hold] of view.entries('ledgerHolds')) {
+  const holds =
+    only === undefined ? view.entries('ledgerHolds') : view.having('ledgerHolds', doneAt, only)
+  for (const [, hold] of holds) {
     const { home, host, state, claimed, accepted } = hold
     if (home !== self.site || host === home || state !== 'done') continue
-    if (only !== undefined && host !== only) continue
     const sum = sums.get(host) ?? { kept: 0n, failed: 0n, tasks: 0, accepted: 0n, refused: 0n }
     sums.set(host, sum)
     const age = Math.max(0, now - hold.claimedEpochMs)
@@ -76,15 +110,20 @@ export function dealings(
     [...sums].map(([host, { kept, failed, tasks, accepted, refused }]) => [
       host,
       {
-        standing: isFrozen(view, host)
-          ? 0
-          : scoreOf({ kept: microcredits(kept), failed: microcredits(failed) }),
+        standing: standingOf({ view, now }, host, {
+          kept: microcredits(kept),
+          failed: microcredits(failed),
+        }),
         tasks,
         accepted: clampMicrocredits(accepted),
         refused: clampMicrocredits(refused),
       },
     ]),
   )
+}
+
+function doneAt({ state, host }: HoldRecord): string | undefined {
+  return state === 'done' ? host : undefined
 }
 
 function bounded(value: bigint): bigint {

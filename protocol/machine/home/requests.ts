@@ -1,5 +1,5 @@
 // Executes requests on a submitted job: hold, release, alter, signal, suspend, resume, requeue,
-// move and cancel. Only the home decides. Hosts that have tasks of the job receive control commands
+// move, cancel and purge. Only the home decides. Hosts that have tasks of the job receive control commands
 // (task-control.ts).
 
 import { limits } from '../../base/limits.ts'
@@ -28,7 +28,9 @@ import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { answer, change, type Turn } from '../model/turn.ts'
 import { alter } from './alter.ts'
+import { purgeResults, whyRetained } from './archive/purge.ts'
 import { cancelJob } from './jobs.ts'
+import { wakeJob } from './queue/classes.ts'
 import {
   changeJob,
   closeContract,
@@ -84,6 +86,14 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     // Nothing below can fail. The children may have outlived their parent.
     for (const child of openChildrenOf(turn, job.id)) cancelJob(turn, child)
   }
+  if (action === 'purge') {
+    if (params.tasks !== undefined) return refused('malformed', 'purge applies to whole jobs only')
+    const why =
+      job.state.kind === 'ended' ? whyRetained(turn, job) : 'is still active; cancel it first'
+    if (why !== undefined) return refused('state', `job ${job.id} ${why}`)
+    purgeResults(turn, job)
+    return answer(turn, caller, { kind: 'done', detail: 'results purged' })
+  }
   if (job.state.kind !== 'open') {
     const how =
       job.state.kind === 'ended' ? `has already ended (${job.state.how})` : 'is being cancelled'
@@ -130,7 +140,11 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   answer(turn, caller, { kind: 'done', detail })
 }
 
-function execute(turn: Turn, action: JobAction, params: RequestParams): RequestResult {
+function execute(
+  turn: Turn,
+  action: Exclude<JobAction, 'purge'>,
+  params: RequestParams,
+): RequestResult {
   switch (action) {
     case 'hold':
       return hold(turn, params)
@@ -151,7 +165,7 @@ function execute(turn: Turn, action: JobAction, params: RequestParams): RequestR
     case 'cancel':
       return cancel(turn, params)
     case 'alter':
-      return alter(turn, params.job, params.request.change ?? {})
+      return alter(turn, params.job, params.request)
   }
 }
 
@@ -213,8 +227,10 @@ function sizeOf(tasks: Ranges): string {
 }
 
 function release(turn: Turn, { job, tasks }: RequestParams): RequestResult {
-  const { held } = turn.view.get('jobOrders', job.id)!
-  const sent = sendCommand(turn, { job, tasks: commonRanges(held, tasks) }, ['queued'], {
+  const { held, recalled } = turn.view.get('jobOrders', job.id)!
+  // [RECALL-4] A task that is being recalled stays held, or it could start before its requeue.
+  const atHosts = subtractRanges(commonRanges(held, tasks), recalled?.tasks ?? [])
+  const sent = sendCommand(turn, { job, tasks: atHosts }, ['queued'], {
     verb: 'release',
   })
   if (!sent.ok) return sent
@@ -328,6 +344,7 @@ function ruleOut(
     const isOut = to.length > 0 ? !to.includes(contract.host) : avoid.includes(contract.host)
     if (isOut) closeContract(turn, contract)
   }
+  wakeJob(turn, job.id)
 }
 
 function cancel(turn: Turn, { job, tasks, isAll }: RequestParams): RequestResult {

@@ -1,5 +1,5 @@
 // Fetches the results of finished tasks from their hosts, with exponential backoff after failed
-// attempts.
+// attempts. While the home has no space for them, the results wait at the host.
 
 import { clip } from '../../base/clip.ts'
 import { parseHash, type SiteName, type TrancheId } from '../../base/ids.ts'
@@ -17,13 +17,16 @@ import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
+import { noteUsed } from './queue/priority.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
+import { isStalled } from './stall-timeout.ts'
 import { noteTimeout } from './users/notices.ts'
-import { noteUsed } from './users/queues.ts'
 
 const resultTriesMax = 12
 const resultRetryMsMin = 1_000
 const resultRetryMsMax = 60_000
+/** Covers a weekend, and is far below the 30 days for which hosts keep results by default. */
+const spaceWaitMsMax = 3 * 24 * 3_600_000
 
 export function fetchResult(turn: Turn, { job, task, tranche, host, report }: HomeTask): void {
   if (!report) return
@@ -83,12 +86,18 @@ function restart(turn: Turn, task: HomeTask, why: string): void {
 
 /** Records that the results of one run have arrived, and accounts for its usage. */
 function closeRun(turn: Turn, task: HomeTask): void {
-  setTimer(turn, `result/${taskKey(task.job, task.task)}`, undefined)
+  endRetries(turn, task)
   const tranche = turn.view.get('homeTranches', task.tranche)
   if (!tranche || !turn.view.get('jobs', task.job)) return
   const taken = addRanges(tranche.taken, [[task.task, task.task]])
   change(turn, 'homeTranches', tranche.id, { taken })
   countRun(turn, task)
+}
+
+/** If the results of other tasks still wait, their next attempt states the reason again. */
+function endRetries(turn: Turn, { job, task }: HomeTask): void {
+  setTimer(turn, `result/${taskKey(job, task)}`, undefined)
+  if (turn.view.get('jobs', job)?.resultsWait) changeJob(turn, job, { resultsWait: '' })
 }
 
 /** Adds the usage of a task's latest run to its owner's share and to the site's reports. */
@@ -97,9 +106,10 @@ export function countRun(turn: Turn, task: HomeTask): void {
   // [RUN-4] A lost task has no usage, even if its checkpoint arrives.
   if (!job || task.report?.how === 'lost') return
   // Regardless of the host's report, usage cannot exceed the task's cores times its walltime.
-  const { cores, walltime_seconds: walltime } = documentOf(turn, job.id)
+  const document = documentOf(turn, job.id)
+  const { cores, walltime_seconds: walltime } = document
   const core_s = Math.min(task.report?.core_s ?? 0, cores * walltime)
-  noteUsed(turn, job.user, core_s)
+  noteUsed(turn, document, core_s)
   if (task.report) countOwnTask(turn, task, { ...task.report, core_s })
 }
 
@@ -129,23 +139,37 @@ export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void
   const key = taskKey(event.job, event.task)
   const known = turn.view.get('homeTasks', key)
   if (known?.state !== 'returning' || known.tranche !== event.tranche) return
-  // Attempts count only while the host is linked. While it is unreachable, the lease applies.
-  const tries = known.tries + (isUp(turn, known.host) ? 1 : 0)
   count(turn, 'result_failed')
   const detail = clip(event.detail, 500)
   const isOpen = turn.view.get('jobs', event.job)?.state.kind === 'open'
-  if (tries >= resultTriesMax && event.here === true) {
-    // The home cannot store the results, so another host would not help.
-    return finish(turn, withoutTree(known), {
-      kind: 'failed',
-      reason: 'results_not_stored',
-      detail: `cannot store the results: ${detail}`,
-    })
-  }
+  if (isOpen && event.here === true) return waitForSpace(turn, known, detail)
+  // Attempts count only while the host is linked. While it is unreachable, the lease applies.
+  const tries = known.tries + (isUp(turn, known.host) ? 1 : 0)
   if (tries >= resultTriesMax || !isOpen) return abandonResult(turn, { ...known, detail })
   change(turn, 'homeTasks', key, { tries, detail })
   const wait = Math.min(resultRetryMsMax, resultRetryMsMin * 2 ** Math.min(10, tries))
   setTimer(turn, `result/${key}`, turn.now + wait)
+}
+
+/** [TRANCHE-4] Leaves the results at the host. Running the task elsewhere would not help. */
+function waitForSpace(turn: Turn, known: HomeTask, why: string): void {
+  const tranche = turn.view.get('homeTranches', known.tranche)
+  const waitedMs = turn.now - (tranche?.movedEpochMs ?? 0)
+  // A stalled tranche lapses, and its tasks would run again.
+  const soon = { ...turn, now: turn.now + 2 * resultRetryMsMax }
+  if (!tranche || waitedMs >= spaceWaitMsMax || isStalled(soon, tranche)) {
+    const detail = `cannot store the results: ${why}`
+    const verdict = { kind: 'failed', reason: 'results_not_stored', detail } as const
+    return finish(turn, withoutTree(known), verdict)
+  }
+  const key = taskKey(known.job, known.task)
+  const detail = `the results wait at ${known.host}: ${why}`
+  if (detail !== known.detail || !turn.view.get('jobs', known.job)?.resultsWait) {
+    change(turn, 'homeTasks', key, { detail })
+    changeJob(turn, known.job, { resultsWait: detail })
+  }
+  const waitMs = Math.min(resultRetryMsMax, Math.max(resultRetryMsMin, waitedMs))
+  setTimer(turn, `result/${key}`, turn.now + waitMs)
 }
 
 /** [TRANCHE-4] Requeues a task whose results could not be fetched from its host. */
@@ -154,7 +178,7 @@ function abandonResult(turn: Turn, known: HomeTask): void {
   // [RUN-14] A host with nothing to claim keeps the credit hold until the checkpoint is dismissed.
   if (known.report?.how === 'lost' || known.report?.started_ms === 0) closeRun(turn, known)
   count(turn, 'results_given_up')
-  setTimer(turn, `result/${taskKey(job, task)}`, undefined)
+  endRetries(turn, known)
   placeAgain(turn, job, [[task, task]], `cannot fetch the results from ${host}: ${detail}`)
   freeIfLocalDone(turn, tranche)
   acceptIfDue(turn, tranche)
@@ -168,11 +192,12 @@ export function onResultRetry(turn: Turn, key: string): void {
 
 /** Continues the failed transfers from a host that is linked again, without their backoff. */
 export function retryResultsFrom(turn: Turn, host: SiteName): void {
-  const prefix = 'result/'
-  const waiting = [...turn.view.entries('timers')].flatMap(([name]) =>
-    name.startsWith(prefix) ? [name.slice(prefix.length)] : [],
-  )
-  for (const key of waiting) {
-    if (turn.view.get('homeTasks', key)?.host === host) setTimer(turn, `result/${key}`, turn.now)
+  for (const [key] of turn.view.having('homeTasks', hostIfReturning, host)) {
+    if (turn.view.get('timers', `result/${key}`) !== undefined)
+      setTimer(turn, `result/${key}`, turn.now)
   }
+}
+
+function hostIfReturning({ state, host }: HomeTask): string | undefined {
+  return state === 'returning' ? host : undefined
 }

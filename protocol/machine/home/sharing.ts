@@ -8,12 +8,11 @@ import { lanesOf, sharesOf, type Lanes } from '../../rules/market/late-binding.t
 import { outboxFull } from '../ledger/delivery.ts'
 import { reach } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
-import type { HomeContract, Job } from '../model/home-records.ts'
+import type { ExpectedStart, HomeContract, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, type Turn } from '../model/turn.ts'
 import { leftInPlan } from './job-plan.ts'
-import { atOnceLeft, documentOf } from './records.ts'
-import { affordable } from './tranches.ts'
+import { affordable, atOnceLeft, documentOf } from './records.ts'
 
 /**
  * Maximum number of tasks inspected individually. The rest are assumed to be queued at the host.
@@ -105,6 +104,27 @@ export function paceOf(
   const walltimeMs = documentOf(turn, job.id).walltime_seconds * 1000
   const ms = tasks > 0n ? Number(referenceMs / tasks) : walltimeMs * 1000
   return Math.max(1, Math.floor(ms / speedPermille))
+}
+
+/** Estimates when `tasks` more tasks start under a contract, from its bid and the task runtime. */
+export function expectedStart(
+  turn: Turn,
+  job: Job,
+  contract: HomeContract,
+  tasks: number,
+): ExpectedStart {
+  const { slots, queueSeconds = 0, stagedEpochMs = 0, outstanding, committed } = contract
+  const isFirst = committed === 0
+  const first =
+    Math.max(turn.now, stagedEpochMs) + (isFirst && slots === 0 ? queueSeconds * 1_000 : 0)
+  // Without free slots in the bid, the tasks that are still open show what the job can get.
+  const lanes = Math.max(1, slots, slots === 0 ? Math.max(outstanding, tasks) : 0)
+  const waves = Math.floor((outstanding + tasks - 1) / lanes)
+  return {
+    awardedEpochMs: turn.now,
+    dueEpochMs: first + (waves === 0 ? 0 : waves * paceOf(turn, job, contract)),
+    ...(isFirst && { promisedEpochMs: first }),
+  }
 }
 
 /** Returns when each slot of the host is free. No slot is free before the inputs are staged. */

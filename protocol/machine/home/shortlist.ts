@@ -15,6 +15,7 @@ import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
+import { platformOf } from '../../rules/jobs/platform/platform-term.ts'
 import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
 import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
@@ -38,11 +39,13 @@ import {
 import { pricedTask } from '../../rules/market/prices.ts'
 import { freeSlots, sitesToFill } from '../../rules/market/round-width.ts'
 import { isFrozen } from '../ledger/evidence.ts'
+import { requestModules } from '../links/module-lists.ts'
 import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import { whyUnreachable } from '../links/routes.ts'
 import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
 import type { Calls } from '../model/quote-records.ts'
+import { mismatchAt } from '../model/site-platforms.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
 import { transferTo } from './locality/site-pieces.ts'
@@ -138,7 +141,9 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
   const { job, pieces, document, budgetLeft, passedOver } = auctionRequest
   const skipped = new Set(passedOver)
   const fit: Candidate[] = []
-  for (const { site, why, candidate } of judged(turn, auctionRequest)) {
+  let requested = 0
+  for (const { site, why, candidate, awaitsModules } of judged(turn, auctionRequest)) {
+    if (awaitsModules && requested++ < limits.shortlistSites) requestModules(turn, site)
     if (why) exclude(site, why)
     else if (skipped.has(site)) exclude(site, alreadyCalled)
     else fit.push({ ...candidate, transferSeconds: transferTo(turn, site, pieces)?.seconds })
@@ -153,7 +158,9 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
     const detail = 'it returned tasks of this job; other sites are called first'
     exclude(offer.site, { reason: 'gave_back', detail })
   }
+  const preferred = new Set(auctionRequest.preferred)
   const compare = (left: Candidate, right: Candidate): number =>
+    Number(preferred.has(right.offer.site)) - Number(preferred.has(left.offer.site)) ||
     compareCandidates(left, right, document)
   const ranked =
     able.length <= limit
@@ -187,16 +194,31 @@ const alreadyCalled: Ineligibility = {
 /** [ANNOUNCE-19] Quotes, plans and jobs with a site limit choose a few sites from the shortlist. */
 function tasksToSpread(turn: Turn, { job, document, tasks }: AuctionRequest): number {
   const isNarrow = document.sites_max || document.whole || document.rental
-  return !job || isNarrow ? 0 : Math.min(tasks, atOnceLeft(turn, job))
+  return !job || isNarrow || job.waiting.length === 0 ? 0 : Math.min(tasks, atOnceLeft(turn, job))
 }
 
-type Judged = { readonly site: SiteName } & (
+/** `awaitsModules`: the site may be eligible once its module list has arrived [PLATFORM-3]. */
+type Judged = { readonly site: SiteName; readonly awaitsModules?: boolean } & (
   | { readonly why: Ineligibility; readonly candidate?: undefined }
   | { readonly why?: undefined; readonly candidate: Candidate }
 )
 
 /** Yields every site with a valid offer, as a candidate or with the reason it is ineligible. */
 export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Judged> {
+  const judge = siteJudge(turn, auctionRequest)
+  const taken = new Set(auctionRequest.taken)
+  for (const [, cached] of turn.view.entries('offers')) {
+    if (taken.has(cached.offer.site) || cached.expiresEpochMs <= turn.now) continue
+    const verdict = judge(cached)
+    if (verdict) yield verdict
+  }
+}
+
+/** Returns a function that judges one site. It returns undefined for a site that is not listed. */
+export function siteJudge(
+  turn: Turn,
+  auctionRequest: AuctionRequest,
+): (cached: StoredOffer) => Judged | undefined {
   const { document, avoid } = auctionRequest
   const { rental } = document
   // The bids for a rental are needed to report its cost and what is left.
@@ -204,38 +226,34 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const requirement = compiled?.ok ? compiled.value : undefined
-  const taken = new Set(auctionRequest.taken)
-  for (const [, cached] of turn.view.entries('offers')) {
+  return (cached) => {
     const { site } = cached.offer
-    if (taken.has(site) || cached.expiresEpochMs <= turn.now) continue
-    if (rental?.machines.length && !rental.machines.some((one) => one.site === site)) continue
+    if (rental?.machines.length && !rental.machines.some((one) => one.site === site))
+      return undefined
     // [BUY-1] Other buyers are listed only if the job names them.
     if (isBuyerOnly(cached.offer) && site !== turn.self.site && !document.sites.includes(site))
-      continue
+      return undefined
     if (isFrozen(turn.view, site)) {
       const detail = "there is proof that it misbehaved; run 'gridnode evidence'"
-      yield { site, why: { reason: 'frozen', detail } }
-      continue
+      return { site, why: { reason: 'frozen', detail } }
     }
     if (avoid.includes(site)) {
-      yield {
-        site,
-        why: { reason: 'placement', detail: 'the owner moved the job away from this site' },
-      }
-      continue
+      const detail = 'the owner moved the job away from this site'
+      return { site, why: { reason: 'placement', detail } }
     }
     const noRentals = rental && whyNoRentals(turn, cached.offer)
-    if (noRentals) {
-      yield { site, why: noRentals }
-      continue
-    }
+    if (noRentals) return { site, why: noRentals }
     const stored = rental ? { ...cached, offer: offerForRentals(cached.offer) } : cached
     const candidate = candidateOf(turn, document, stored)
     const why =
       compiled && !compiled.ok
         ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
         : ineligibilityOf(document, requirement, budgetLeft, candidate)
-    yield why ? { site, why: namingAllowance(turn, auctionRequest, why) } : { site, candidate }
+    const { mismatch } = candidate
+    const awaitsModules = mismatch?.kind === 'pending' && why?.detail === mismatch.detail
+    return why
+      ? { site, why: namingAllowance(turn, auctionRequest, why), awaitsModules }
+      : { site, candidate }
   }
 }
 
@@ -269,7 +287,9 @@ export function isRuledOut(
   site: SiteName,
 ): boolean {
   const cached = turn.view.get('offers', site)
-  if (!cached) return false
+  // [PLATFORM-5] A bidder does not check the platform, and only its offer states it.
+  if (!cached)
+    return platformOf(document.requirements) !== undefined && !document.sites.includes(site)
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
@@ -350,6 +370,7 @@ export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOff
       (isGranted ? whyAllocationSuspended(turn, grantFor(turn, document)) : undefined),
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
+    mismatch: mismatchAt(turn, document, offer),
     mayGo:
       own ||
       mayExport(

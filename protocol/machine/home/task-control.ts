@@ -107,9 +107,10 @@ export function resendControl(turn: Turn, id: TrancheId): void {
   const control = turn.view.get('trancheOrders', id)
   if (!control) return
   const kind = tranche?.state.kind
-  const isOver =
-    !tranche || kind === 'lapsed' || kind === 'settled' || rangesSize(tranche.open) === 0
-  if (isOver) return dropCommands(turn, id)
+  // The sequence continues if the tranche is adopted.
+  if (kind === 'lapsed' && tranche?.adoption) return
+  const isIdle = tranche && rangesSize(tranche.open) === 0 && !tranche.dropped && !tranche.adoption
+  if (!tranche || kind === 'lapsed' || kind === 'settled' || isIdle) return dropCommands(turn, id)
   send(turn, tranche.host, { kind: 'control', tranche: id, orders: control.open })
   setTimer(turn, `control/${id}`, turn.now + retryMs)
 }

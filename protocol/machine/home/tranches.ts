@@ -41,15 +41,17 @@ import { leftInTime, scheduleStartCheck } from './deadlines.ts'
 import { inheritedInputs } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
 import { oweProof } from './proofs.ts'
+import { trackTranche } from './queue/backlog.ts'
 import {
+  affordable,
   allocationOf,
-  budgetLeft,
   changeJob,
   documentOf,
   nothingReported,
-  payableAt,
   placeAgain,
 } from './records.ts'
+import { expectedStart } from './sharing.ts'
+import { awaitsReportOf } from './silence/waiting-time.ts'
 import { promisedUntil } from './stall-timeout.ts'
 import { childBudgetOf } from './users/children.ts'
 
@@ -92,6 +94,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   const job = contract && view.get('jobs', contract.job)
   if (!contract || !job || outboxFull(turn, contract.host)) return 0
   if (contract.sid !== '' && whyNoWorkWith(turn, contract.host) !== undefined) return 0
+  if (awaitsReportOf(turn, job, contract.host)) return 0
   const limit = Math.min(
     affordable(turn, contract, job),
     leftInTime(turn, contract),
@@ -142,6 +145,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     ...(rentalEnd && {
       machine: { stage: 'requested', leaseUntilEpochMs: rentalEnd + leaseAfterRentalMs },
     }),
+    start: expectedStart(turn, job, contract, rangesSize(tasks)),
     cap,
     open: tasks,
     taken: emptyRanges,
@@ -162,6 +166,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     tranches: [...contract.tranches, tranche.id],
   })
   for (const task of rangesValues(tasks)) commitTask(turn, tranche, task)
+  trackTranche(turn, tranche.id)
   const reserved = clampMicrocredits(job.reserved + cap)
   changeJob(turn, job.id, { waiting: rest, reserved })
   setTimer(turn, `lease/${tranche.id}`, now + self.market.awardWithinSeconds * 1000)
@@ -176,16 +181,6 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
  */
 function rampLimit({ committed, ran }: HomeContract): number {
   return ran.tasks === 0 ? limits.tasksPerTranche : Math.max(rampTasksMin, committed)
-}
-
-export function affordable(turn: Turn, contract: HomeContract, job: Job): number {
-  if (contract.taskCap === 0n) return limits.tasksPerTranche
-  const credit =
-    contract.sid === '' ? budgetLeft(turn, job) : payableAt(turn, job.id, contract.host)
-  const budget = budgetLeft(turn, job)
-  const least = credit < budget ? credit : budget
-  const tasks = least / contract.taskCap
-  return tasks > BigInt(limits.tasksPerTranche) ? limits.tasksPerTranche : Number(tasks)
 }
 
 function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
@@ -203,7 +198,9 @@ function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
     tries: 0,
     ...(known?.checkpoint && { checkpoint: known.checkpoint }),
     ...(known?.preempted && { preempted: known.preempted }),
+    ...(known?.recalled && { recalled: known.recalled }),
     ...(known?.sourceFailedAt && { sourceFailedAt: known.sourceFailedAt }),
+    ...(known?.lapsedRuns && { lapsedRuns: known.lapsedRuns }),
   }
   turn.view.put('homeTasks', key, fresh)
 }
@@ -327,6 +324,8 @@ export function ackMarked(turn: Turn): void {
   for (const id of turn.toAck) {
     const tranche = turn.view.get('homeTranches', id)
     if (!tranche || tranche.state.kind === 'awarded' || !isUp(turn, tranche.host)) continue
+    // [ADOPT-3] Any directive would decide the undecided tasks.
+    if (tranche.adoption) continue
     const acks = byHost.get(tranche.host) ?? []
     acks.push(ackOf(turn, tranche))
     byHost.set(tranche.host, acks)
@@ -347,5 +346,7 @@ function ackOf(turn: Turn, tranche: HomeTranche): Ack {
     directive: lapsed ? 'lapsed' : tranche.stop ? 'stop' : 'go',
     lease_seconds: Math.max(turn.self.market.leaseSeconds, promisedSeconds),
     taken: formatRanges(tranche.taken),
+    ...(!lapsed && tranche.dropped && { dropped: formatRanges(tranche.dropped) }),
+    ...(tranche.lossReason && { loss: tranche.lossReason }),
   }
 }

@@ -17,13 +17,14 @@ import {
 import { waitStateOf, type Parent, type WaitState } from '../../rules/jobs/dependency.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
-import { emptyJobControl, type JobControl } from '../model/control-records.ts'
+import { emptyJobControl, type Children, type JobControl } from '../model/control-records.ts'
 import { splitPlaceable } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { inherits, noteFailure, noteInputs, requestInputs } from './inherited-inputs.ts'
+import { wakeJob } from './queue/classes.ts'
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 
 export const waitMsMax = 366 * 86_400_000
@@ -35,7 +36,7 @@ const mergeTriesMax = 10
  */
 export function checkWait(
   turn: Turn,
-  document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks'>,
+  document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks' | 'inherits'>,
 ): string | undefined {
   if ((document.begin_ms ?? 0) > turn.now + waitMsMax) {
     return 'the begin time must be within one year of submission; choose an earlier time'
@@ -49,6 +50,9 @@ export function checkWait(
         `${kind}: job ${job || '(none specified)'} not found at this site; a dependency must ` +
         'be a job of the same site that has not been purged'
       )
+    }
+    if (parent.isPurged && document.inherits === 1) {
+      return `${kind}: the results of job ${job} were purged, so this job cannot receive its files`
     }
     if (kind !== 'aftercorr') continue
     const rest = subtractRanges(tasksIn(document), tasksIn(notes.document))
@@ -84,7 +88,12 @@ export function registerWithParents(turn: Turn, id: JobId, document: JobDocument
     const known = turn.view.get('children', key) ?? { jobs: [], eager: false, begunEpochMs: 0 }
     const eager = known.eager || kind === 'after' || kind === 'aftercorr'
     const jobs = known.jobs.includes(id) ? known.jobs : [...known.jobs, id]
-    turn.view.put('children', key, { ...known, jobs, eager })
+    turn.view.put('children', key, {
+      ...known,
+      jobs,
+      eager,
+      ...(kind === 'singleton' && { singleton: nameOf(document) }),
+    })
     if (kind === 'after') noteBegun(turn, job as JobId)
   }
 }
@@ -95,8 +104,7 @@ function singletonKey({ key, name }: Pick<JobDocument, 'key' | 'name'>): string 
 }
 
 /**
- * Repartitions a job's tasks into eligible and parked ones. Newly eligible tasks trigger a round
- * immediately. Idempotent.
+ * Repartitions a job's tasks into eligible and parked ones. Idempotent.
  */
 export function updateWaiting(turn: Turn, id: JobId): void {
   const { view, now } = turn
@@ -145,7 +153,7 @@ export function updateWaiting(turn: Turn, id: JobId): void {
       ...(setsNote && { note: message }),
     })
   }
-  if (isFreed) setTimer(turn, `round/${id}`, now)
+  if (isFreed && job.contracts.length > 0) wakeJob(turn, id)
   const expiresMs = sinceEpochMs + waitMsMax
   const until = Math.min(state.untilMs ?? expiresMs, expiresMs)
   setTimer(turn, `wait/${id}`, waits ? until : undefined)
@@ -253,33 +261,37 @@ function parentOf(turn: Turn, id: JobId): Parent | undefined {
  */
 function earlierOf(turn: Turn, job: Job, document: JobDocument): string {
   if (!document.after?.some(({ kind }) => kind === 'singleton')) return ''
-  for (const other of turn.view.where('jobs', isOpen)) {
-    if (other.name !== job.name || other.id === job.id) continue
-    if (other.submittedEpochMs >= job.submittedEpochMs) continue
-    if (other.user === job.user) return other.id
+  for (const [id, other] of turn.view.having('jobs', nameIfOpen, nameOf(job))) {
+    if (other.submittedEpochMs < job.submittedEpochMs) return id
   }
   return ''
 }
 
-function isOpen({ state }: Job): boolean {
-  return state.kind !== 'ended'
+function nameOf({ user, name }: Pick<Job, 'user' | 'name'>): string {
+  return `${user}/${name}`
+}
+
+function nameIfOpen(job: Job): string | undefined {
+  return job.state.kind === 'ended' ? undefined : nameOf(job)
+}
+
+/** Returns whether an open singleton job was submitted before this job of the same name ended. */
+export function mayBeInheritedBySingleton(turn: Turn, id: JobId, endedEpochMs: number): boolean {
+  const { jobs = [] } = turn.view.get('children', singletonKey(documentOf(turn, id))) ?? {}
+  return jobs.some((child) => {
+    const job = turn.view.get('jobs', child)
+    return job?.state.kind === 'open' && job.submittedEpochMs <= endedEpochMs
+  })
 }
 
 /**
  * Returns a submission time that is later than that of every other job with this owner and name.
  */
-export function submittedAt(turn: Turn, { name, user }: JobDocument): number {
-  let at = turn.now
-  // Usually empty. Matches only jobs submitted in the same millisecond or before a clock step back.
-  for (const [id, age] of turn.view.upTo('jobs', -at, newestFirst)) {
-    const other = turn.view.get('jobs', id)
-    if (other?.name === name && other.user === user) at = Math.max(at, 1 - age)
-  }
+export function submittedAt({ view, now }: Turn, document: JobDocument): number {
+  for (const [name] of view.upTo('submissionTimes', now - 1)) view.remove('submissionTimes', name)
+  const at = Math.max(now, (view.get('submissionTimes', nameOf(document)) ?? 0) + 1)
+  view.put('submissionTimes', nameOf(document), at)
   return at
-}
-
-function newestFirst({ submittedEpochMs }: Job): number {
-  return -submittedEpochMs
 }
 
 /**
@@ -308,16 +320,28 @@ export function wakeSingleton(
   turn: Turn,
   document: Pick<JobDocument, 'user' | 'key' | 'name'>,
 ): void {
-  const { user, name } = document
-  const keys = new Set([document.key])
-  for (const other of turn.view.where('jobs', isParked)) {
-    if (other.name === name && other.user === user) keys.add(documentOf(turn, other.id).key)
-  }
-  for (const key of [...keys].sort(compareBytes)) wakeOldest(turn, singletonKey({ key, name }))
+  const own = singletonKey(document)
+  const keys = turn.view.having('children', singletonName, nameOf(document)).map(([key]) => key)
+  for (const key of new Set([own, ...keys.sort(compareBytes)])) wakeOldest(turn, key)
 }
 
-function isParked({ state, parked }: Job): boolean {
-  return state.kind === 'open' && parked.length > 0
+function singletonName({ singleton }: Children): string | undefined {
+  return singleton
+}
+
+/** Runs at startup. The clock may have been set back, and old records do not name their singletons. */
+export function resumeSingletons(turn: Turn): void {
+  for (const [, job] of turn.view.entries('jobs')) {
+    const latest = turn.view.get('submissionTimes', nameOf(job)) ?? turn.now
+    if (job.submittedEpochMs >= latest)
+      turn.view.put('submissionTimes', nameOf(job), job.submittedEpochMs)
+  }
+  for (const [key, { jobs, singleton }] of Array.from(turn.view.entries('children'))) {
+    const slash = key.indexOf('/')
+    const job = slash < 0 || singleton ? undefined : turn.view.get('jobs', jobs.at(-1) ?? '')
+    if (job)
+      change(turn, 'children', key, { singleton: nameOf({ ...job, name: key.slice(slash + 1) }) })
+  }
 }
 
 function wakeOldest(turn: Turn, singleton: string): void {

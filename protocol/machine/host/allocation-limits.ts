@@ -2,6 +2,7 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
+import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import { desiredLimit } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { SpendingReader } from '../ledger/spending.ts'
@@ -54,10 +55,14 @@ function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
  */
 function heldFor({ view, self }: Turn, authority: SiteName): bigint {
   let held = 0n
-  for (const [, hold] of view.entries('ledgerHolds')) {
-    if (hold.grant === '' || hold.state !== 'held' || hold.host !== self.site) continue
+  for (const hold of view.where('ledgerHolds', isHeldOnAllocation)) {
+    if (hold.host !== self.site) continue
     if (view.get('ledgerGrants', hold.grant)?.authority !== authority) continue
     held += hold.amount - hold.accepted
   }
   return held
+}
+
+function isHeldOnAllocation({ grant, state }: HoldRecord): boolean {
+  return grant !== '' && state === 'held'
 }

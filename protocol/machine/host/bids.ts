@@ -45,6 +45,7 @@ import {
 import { calledSize, dataResources } from './data-checks.ts'
 import { exposedTo } from './exposure.ts'
 import { stateForGuest } from './guest-capacity.ts'
+import { whyHomeIsFull } from './home-limits.ts'
 import { stateWithPreemption } from './preemptible.ts'
 import {
   isDedicated,
@@ -54,7 +55,8 @@ import {
   publishOnDemand,
   type TaskPrice,
 } from './prices.ts'
-import { queueSeconds, tasksBesideBookings } from './queue.ts'
+import { queueShareOf } from './queue-share.ts'
+import { queueSeconds, tasksBesideBookings, tasksFittingNow } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
 import { tasksLeft } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
@@ -119,7 +121,7 @@ function consider(
   // Tariffs for GPU tasks and for program-selected rows are published with the bid.
   const mayPost = (task.gpus > 0 || chosen !== undefined) && call.home !== turn.self.site
   if (price.sid === undefined && !mayPost) return refuse(noPrices)
-  const account = accountOf(turn, call.home, call.owner)
+  const account = accountOf(turn, call.home, call.owner, startMs)
   const known = hostStateFor(turn, call, { price, factorPermille })
   if (!known) return refuse(noScheduler)
   const state = account.ok ? known : { ...known, noAccount: account.refusal.detail }
@@ -131,6 +133,8 @@ function consider(
         )
       : considerRental(turn, call, { startMs, row, state })
   if (!capacity.ok) return capacity
+  const full = whyHomeIsFull(turn, call.home)
+  if (full !== undefined) return refuse({ reason: 'too_many_bids', detail: full })
   return ok({
     price,
     factorPermille,
@@ -325,6 +329,8 @@ function hostStateFor(
     call.grant === undefined || home === self.site ? undefined : authorityHeadroom(turn, call.grant)
   const limited = headroom && headroom.left < paid ? headroom : undefined
   const left = (limited?.left ?? paid) - bids.worth
+  const secondsUntilStart = queueSeconds(turn, call, { queue })
+  const mayBackfill = secondsUntilStart === 0 && call.tasks > 1 && ours.cores > free.cores
   return {
     coresFree: free.cores,
     coresReserved: ours.cores,
@@ -349,7 +355,9 @@ function hostStateFor(
         (limited?.detail ??
           `${home} may ${call.grant === undefined ? 'owe' : 'pay'} the host only ` +
             `${formatCredits(left > 0n ? left : 0n)} more`),
-    secondsUntilStart: queueSeconds(turn, call, { queue }),
+    secondsUntilStart,
+    ...(mayBackfill && { tasksBackfilled: Math.max(1, tasksFittingNow(turn, call, { queue })) }),
+    share: queueShareOf(turn, home, queue),
     tasksBesideBookings: tasksBesideBookings(turn, call, { queue }),
   }
 }

@@ -3,7 +3,6 @@
 // what other workloads leave unused, less all unfinished gridnode tasks.
 
 import type { SiteName } from '../../base/ids.ts'
-import { limits } from '../../base/limits.ts'
 import type { SiteResources } from '../../rules/jobs/needs.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { CapacityRecord } from '../model/tables.ts'
@@ -159,18 +158,4 @@ export function isDraining(turn: Turn): boolean {
     turn.view.get('drained', 'own') !== undefined ||
     whyAutoDrained(turn) !== undefined
   )
-}
-
-/**
- * Limits the total size of the job scripts stored for one home: a short task may have a long
- * script.
- */
-export function jobFits(turn: Turn, contract: HostContract, note: string): boolean {
-  const { view } = turn
-  if (contract.home === turn.self.site || view.get('hostJobs', contract.id)) return true
-  let size = note.length
-  for (const [id, known] of view.entries('hostJobs')) {
-    if (view.get('hostContracts', id)?.home === contract.home) size += known.note.length
-  }
-  return size <= limits.hostJobCharactersPerHome
 }

@@ -4,7 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
 import { trancheIdOf, type Hash, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
-import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
+import { addRanges, rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
 import { sourceFailureOf } from '../../rules/jobs/data/source-failure.ts'
 import {
   chargeable,
@@ -21,9 +21,11 @@ import { noteFinalUsage } from '../ledger/notices.ts'
 import { retainDocuments } from '../ledger/retained-documents.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import { change, count, setTimer, type Turn } from '../model/turn.ts'
-import { watchClaim } from './clause.ts'
+import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
+import { noteAccountUsed } from './accounts.ts'
+import { unwatchClaim, watchClaim } from './clause.ts'
 import { closeIfOver } from './contracts.ts'
+import { noteDiscarded } from './lost-work.ts'
 import { isLeaseValid, reportOfTask, resultsTaken } from './records.ts'
 import { rentedTime } from './rentals/bookings.ts'
 import { deleteCommands } from './task-control.ts'
@@ -59,7 +61,9 @@ export function claimIfDue(turn: Turn, id: TrancheId): void {
   // [CONTRACT-4] Claim only under a valid lease, or after the home has ended the lease.
   const mayClaim =
     isLeaseValid(turn, tranche) || tranche.directive === 'stop' || tranche.directive === 'lapsed'
-  if (mayClaim) claim(turn, tranche, tranche.hold)
+  // [ADOPT-8] The home may place the tasks again before it can fetch their results.
+  const isEarly = tranche.directive === 'go' && !isUp(turn, tranche.home)
+  if (mayClaim && !(isEarly && !resultsTaken(turn, tranche))) claim(turn, tranche, tranche.hold)
 }
 
 function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
@@ -71,9 +75,8 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
     // The void would overtake the report, and the owner would not learn why the tasks were lost.
     if (tranche.directive === 'go' && hasUnreportedLoss(turn, tranche)) return
     // [RUN-14] It would also end the tranche before the checkpoint of a lost task is fetched.
-    const isUnfetched = tasks.some(
-      ({ task, tree }) => tree !== '' && !rangesHave(tranche.taken, task),
-    )
+    const done = addRanges(tranche.taken, tranche.dropped ?? [])
+    const isUnfetched = tasks.some(({ task, tree }) => tree !== '' && !rangesHave(done, task))
     if (tranche.directive === 'go' && isUnfetched) return reportAgainLater(turn, tranche)
     const why = tasks.some(({ how }) => how === 'refused') ? tranche.detail : ''
     const issued = voidHold(turn, tranche, hold, why || nothingRan)
@@ -164,10 +167,10 @@ function claimFinally(
   return true
 }
 
-/** [CLAIM-2] Returns the reports of the tasks to claim for. */
+/** [CLAIM-2] [ADOPT-6] Returns the reports of the tasks to claim for. */
 function tasksToClaim(turn: Turn, tranche: HostTranche): TaskReport[] {
   const reports: TaskReport[] = []
-  for (const task of rangesValues(tranche.tasks)) {
+  for (const task of rangesValues(subtractRanges(tranche.tasks, tranche.unpaid ?? []))) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
     if (!known) continue
     if (tranche.directive === 'lapsed' && !rangesHave(tranche.taken, task)) continue
@@ -205,15 +208,20 @@ export function finishIfAccepted(turn: Turn, id: TrancheId, isConfirmed = false)
   if (!tranche || tranche.phase !== 'claimed' || tranche.hold === '') return
   const hold = turn.view.get('ledgerHolds', tranche.hold)
   if (hold && hold.endedIndex === 0) return
+  unwatchClaim(turn, tranche.hold)
   const isDone = isConfirmed || tranche.directive === 'lapsed'
   if (isDone || resultsTaken(turn, tranche)) finishTranche(turn, tranche)
 }
 
 /** Checks a peer's tranches, because a dispute statement may have ended their credit holds. */
 export function finishResolvedOf(turn: Turn, peer: SiteName): void {
-  for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
-    if (tranche.home === peer) finishIfAccepted(turn, tranche.id)
+  for (const [, { id }] of turn.view.having('hostTranches', claimedFrom, peer)) {
+    finishIfAccepted(turn, id)
   }
+}
+
+function claimedFrom({ home, phase }: HostTranche): string | undefined {
+  return phase === 'claimed' ? home : undefined
 }
 
 function finishTranche(turn: Turn, tranche: HostTranche): void {
@@ -244,6 +252,7 @@ export function onTrancheRemoved(turn: Turn, id: TrancheId): void {
   deleteCommands(turn, id)
   const contract = view.get('hostContracts', tranche.contract)
   if (!contract) return
+  noteAccountUsed(turn, contract.id)
   change(turn, 'hostContracts', contract.id, {
     tranches: contract.tranches - 1,
     outstanding: contract.outstanding - tranche.open,
@@ -266,6 +275,7 @@ export function onRetentionEnded(turn: Turn, id: TrancheId): void {
   // The scheduler may still start the tasks, so their files must stay for now.
   if (tranche.phase === 'submitting')
     return setTimer(turn, `keep/${id}`, turn.now + retentionRetryMs)
+  if (tranche.directive !== 'lapsed') noteDiscarded(turn, tranche, 'home_silent')
   abandon(turn, tranche, 'the home stopped responding')
 }
 

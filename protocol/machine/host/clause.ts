@@ -19,8 +19,13 @@ export function watchClaim(turn: Turn, hold: Sid, index: number): void {
   const { view } = turn
   const record = view.get('ledgerHolds', hold)
   if (!record || clauseMax(view, record) === 0n) return
-  if ([...view.entries('clauseWatch')].length >= watchedMax) return count(turn, 'clauses_unwatched')
+  if (view.count('clauseWatch') >= watchedMax) return count(turn, 'clauses_unwatched')
   view.put('clauseWatch', hold, { index, first: {}, newest: {} })
+}
+
+/** Must be called when a credit hold has ended, because no cosignature may ever follow. */
+export function unwatchClaim({ view }: Turn, hold: Sid): void {
+  if (view.get('clauseWatch', hold)) view.remove('clauseWatch', hold)
 }
 
 /** Runs at the end of a step and records when newly cosigning witnesses saw the claims. */

@@ -12,7 +12,7 @@ import { isRetired } from '../ledger/credit-limits.ts'
 import { issue } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
-import { openBidKey } from '../model/tables.ts'
+import { openBidKey, type CoreTables } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { authorityHeadroom } from './allocation-limits.ts'
 import { onAuctionClosed } from './bids.ts'
@@ -21,6 +21,7 @@ import { coresLeft, isDraining, memoryLeft } from './capacity.ts'
 import { exposedTo } from './exposure.ts'
 import { whyNoHold } from './guest-capacity.ts'
 import { isPriceOver } from './prices.ts'
+import { queueShareOf } from './queue-share.ts'
 import { noteOutcome, noteTasks } from './recent-calls.ts'
 import { deleteContract, slotsUsedBy } from './records.ts'
 import { isRental, startsLater } from './rentals/bookings.ts'
@@ -29,7 +30,7 @@ import { watchBooking } from './rentals/leases.ts'
 /** A tranche that has not started is abandoned after this time, even if the lease is longer. */
 const unstartedSecondsMax = 600
 
-const everyContract = (): boolean => true
+const contractOf = ({ contract }: CoreTables['holdChecks']): string => contract
 
 /** Agrees if the terms match an open bid. Otherwise, the credit holds that follow are declined. */
 export function onContractOffer(
@@ -41,8 +42,7 @@ export function onContractOffer(
   const mine = turn.view.get('openBids', openBidKey(home, terms.auction))
   const why = disagreement(terms, mine, turn.now)
   const known = turn.view.get('hostContracts', contractIdOf(logged.sid))
-  const full = turn.view.countWhere('hostContracts', everyContract) >= limits.contractsOpenPerHost
-  if (why !== undefined || !mine || known || full) return count(turn, 'contract_not_agreed')
+  if (why !== undefined || !mine || known) return count(turn, 'contract_not_agreed')
   const agreed = issue(turn, {
     kind: 'contract',
     to: home,
@@ -167,6 +167,9 @@ function whyDeclined(
   const limit = tasksCommittedMax(contract)
   const slots = slotsUsedBy(contract, hold.tasks)
   if (slots > limit) return 'no_room'
+  // [BID-13] The first tranche was promised by the bid.
+  const isRefill = contract.tranches > 0 && !fits
+  if (isRefill && queueShareOf(turn, hold.from, contract.queue).isExceeded) return 'no_room'
   // Slots that the contract left unused were released. Using them again requires free capacity.
   const beyond = slots - (limit - contract.slots + contract.kept)
   const over =
@@ -244,7 +247,7 @@ export function onContractClosed(turn: Turn, from: SiteName, id: HostContract['i
  * reserved.
  */
 function awaitsProof({ view }: Turn, id: HostContract['id']): boolean {
-  return [...view.entries('holdChecks')].some(([, { contract }]) => contract === id)
+  return view.countHaving('holdChecks', contractOf, id) > 0
 }
 
 /** Stops accepting new credit holds. A contract without tranches is deleted. */

@@ -37,12 +37,15 @@ export function exposedTo(turn: Turn, home: SiteName): string | undefined {
   return undefined
 }
 
+function heldUnder({ state, contract }: HoldRecord): string | undefined {
+  return state === 'held' ? contract : undefined
+}
+
 function exposedUnder(turn: Turn, sid: Sid): string | undefined {
   const contract = turn.view.get('ledgerContracts', sid)
   if (!contract) return undefined
   let [amount, unaccepted] = [0n, 0n]
-  for (const [, hold] of turn.view.entries('ledgerHolds')) {
-    if (hold.contract !== sid || hold.state !== 'held') continue
+  for (const [, hold] of turn.view.having('ledgerHolds', heldUnder, sid)) {
     amount += hold.amount
     if (isResponseDue(turn, contract, hold)) unaccepted += open(turn, contract, hold)
   }

@@ -47,6 +47,7 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
     coresPerTaskMax: Math.min(state.coresPerTaskMax, rules.cores),
     coresFree: Math.min(state.coresFree, left + state.coresReserved),
     tasksTaken: Math.min(state.tasksTaken ?? limit, limit),
+    tasksBackfilled: undefined,
     tasksBesideBookings: least(
       state.tasksBesideBookings,
       tasksBesideBookings(turn, call, { guestCores: rules.cores }),
@@ -120,12 +121,9 @@ export function submitOrWait(turn: Turn, tranche: HostTranche): void {
  */
 export function submitStaged(turn: Turn): void {
   const { view, self } = turn
-  const tranches = [...view.entries('hostTranches')]
-    .map(([, tranche]) => tranche)
-    .filter(
-      (one) =>
-        one.home !== self.site && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)),
-    )
+  const tranches = view
+    .where('hostTranches', isStagedOrSubmitted)
+    .filter(({ home }) => home !== self.site)
     .sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
   const limit = self.guests?.cores || Infinity
   let used = tranches.filter(isAtScheduler).reduce((sum, one) => sum + coresOf(turn, one), 0)
@@ -140,6 +138,10 @@ export function submitStaged(turn: Turn): void {
     }
     usedByOlder += coresOf(turn, tranche)
   }
+}
+
+function isStagedOrSubmitted(tranche: HostTranche): boolean {
+  return isAtScheduler(tranche) || (tranche.phase === 'staging' && tranche.isStaged === true)
 }
 
 export function isAtScheduler({ phase }: HostTranche): boolean {
@@ -163,12 +165,13 @@ export function taskCoresOf({ view }: Reader, { contract }: HostTranche): number
  * Returns the cores of the unfinished tasks of each guest tranche that the scheduler has accepted.
  */
 export function submittedGuestCores(
-  view: Reader['view'],
+  view: Turn['view'],
   site: SiteName,
 ): readonly (readonly [TrancheId, number])[] {
-  return [...view.entries('hostTranches')]
-    .filter(([, { home, phase }]) => home !== site && phase === 'running')
-    .map(([, tranche]) => [tranche.id, coresOf({ view }, tranche)])
+  return view
+    .where('hostTranches', isStagedOrSubmitted)
+    .filter(({ home, phase }) => home !== site && phase === 'running')
+    .map((tranche) => [tranche.id, coresOf({ view }, tranche)])
 }
 
 function submit(turn: Turn, id: TrancheId): void {

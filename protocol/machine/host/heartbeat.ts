@@ -1,25 +1,35 @@
 // Sends each home one heartbeat (`pulse`) for all of its tranches at this host, which renews their
 // leases together. Individual tranches are reported only when they change.
 
-import type { SiteName } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { leasedDigest } from '../../rules/market/heartbeat.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
-import { heartbeatMs, reportMsMax } from './records.ts'
+import { heartbeatMs, leaseEndOf, reportMsMax } from './records.ts'
 import { proceed } from './tranches.ts'
 
 /**
  * [PULSE-1] Sends a heartbeat every quarter of the lease, and every 15 s until it is acknowledged.
  */
 export function onHeartbeatDue(turn: Turn, home: SiteName): void {
-  const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken }) =>
-    directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [],
+  const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken, dropped }) =>
+    directive === 'go' || directive === 'stop' ? [{ id, directive, taken, dropped }] : [],
   )
   // When the home reconnects, it receives everything immediately.
   if (leased.length === 0 || !isUp(turn, home)) return
-  send(turn, home, { kind: 'pulse', at: turn.now, leased: leasedDigest(leased) })
+  const { untilEpochMs = 0 } = turn.view.get('drained', 'own') ?? {}
+  const downtime = untilEpochMs > turn.now && { down_until_ms: untilEpochMs }
+  send(turn, home, { kind: 'pulse', at: turn.now, leased: leasedDigest(leased), ...downtime })
   setTimer(turn, `pulse/${home}`, turn.now + Math.min(reportMsMax, nextMs(turn, home)))
+}
+
+/** [ADOPT-2] Announces or withdraws a downtime at once. Returns the homes that are unreachable. */
+export function announceDowntime(turn: Turn): SiteName[] {
+  const homes = new Set(turn.view.where('hostTranches', isUnsettled).map(({ home }) => home))
+  const sorted = [...homes].sort(compareBytes)
+  for (const home of sorted) onHeartbeatDue(turn, home)
+  return sorted.filter((home) => !isUp(turn, home))
 }
 
 function nextMs(turn: Turn, home: SiteName): number {
@@ -60,8 +70,11 @@ export function onHeartbeatAck(
 
 /** Sends a reconnected home its unacknowledged reports, and a heartbeat for the other tranches. */
 export function onHomeUp(turn: Turn, home: SiteName): void {
-  for (const { id, phase } of tranchesOf(turn, home)) {
-    if (turn.view.get('timers', `report/${id}`) !== undefined) turn.toReport.add(id)
+  for (const tranche of tranchesOf(turn, home)) {
+    const { id, phase } = tranche
+    // [ADOPT-3] The home may be about to place the tasks of an expired lease again.
+    const isExpired = leaseEndOf(turn, tranche) <= turn.now
+    if (isExpired || turn.view.get('timers', `report/${id}`) !== undefined) turn.toReport.add(id)
     // A transfer that failed with the last link continues without its backoff.
     const isWaiting = phase === 'staging' && turn.view.get('timers', `retry/${id}`) !== undefined
     if (isWaiting) setTimer(turn, `retry/${id}`, turn.now)

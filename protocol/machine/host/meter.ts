@@ -2,13 +2,14 @@
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
-import { rangesValues } from '../../base/ranges.ts'
+import { rangesValues, subtractRanges } from '../../base/ranges.ts'
 import { maxUsage, meterCommitment, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
 import { issue } from '../ledger/delivery.ts'
+import { isWritingSnapshot } from '../links/readiness.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
 import { checkExposure } from './exposure.ts'
 import { isLeaseValid, reportOfTask, retryMsMin } from './records.ts'
 
@@ -32,9 +33,13 @@ export function onMeter(turn: Turn, id: TrancheId): void {
   if (!tranche || tranche.phase === 'settled' || contract === undefined) return
   if (tranche.hold === '' || contract.sid === '') return
   startMeter(turn, tranche)
+  // [DAY-3] This site is ignoring the home's acceptances.
+  if (isWritingSnapshot(turn)) return
   const exposed = checkExposure(turn, contract.sid)
   const runs = tranche.phase === 'submitting' || tranche.phase === 'running'
   if (!runs) return
+  // [EXPOSURE-2] An unreachable home has not refused to pay.
+  if (exposed !== undefined && !isUp(turn, tranche.home)) return
   if (exposed !== undefined) {
     stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
   } else if (isLeaseValid(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
@@ -59,7 +64,7 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
   const open = hold.claims.filter(({ amount }) => amount > hold.accepted)
   if (open.length >= openInterimMax) return count(turn, 'interim_claims_waiting')
   const reports: TaskReport[] = []
-  for (const task of rangesValues(tranche.tasks)) {
+  for (const task of rangesValues(subtractRanges(tranche.tasks, tranche.unpaid ?? []))) {
     const known = view.get('hostTasks', taskKey(tranche.id, task))
     if (!known) continue
     // Meter a running task from when it was first observed running, which never overcharges.

@@ -2,9 +2,15 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { microcredits } from '../../base/units.ts'
-import type { HoldRecord } from '../../rules/ledger/tables.ts'
+import { directionKey, type HoldRecord } from '../../rules/ledger/tables.ts'
 import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputation.ts'
 import type { Turn } from '../model/turn.ts'
+
+/** The score of a longer history than this is reused for `scoreValidMs`. */
+const rescoredHoldsMax = 200
+const scoreValidMs = 60_000
+
+const homeAndHostOf = ({ home, host }: HoldRecord): string => directionKey(home, host)
 
 /**
  * Returns 0 to 1,000, or 500 for an unknown home. Accepted claims raise the score; claims neither
@@ -12,14 +18,18 @@ import type { Turn } from '../model/turn.ts'
  */
 export function payerReputationOf(turn: Turn, home: SiteName): number {
   const { view, self, now } = turn
+  const known = view.get('payerScores', home)
+  if (known && Math.abs(now - known.epochMs) < scoreValidMs) return known.score
+  const holds = view.having('ledgerHolds', homeAndHostOf, directionKey(home, self.site))
   let [kept, failed] = [0n, 0n]
-  for (const [, hold] of view.entries('ledgerHolds')) {
-    if (hold.home !== home || hold.host !== self.site) continue
+  for (const [, hold] of holds) {
     const ageMs = Math.max(0, now - hold.claimedEpochMs)
     if (hold.state === 'done') kept += weighByAge(bounded(hold.accepted), ageMs)
     else if (isOverdue(turn, hold)) failed += weighByAge(bounded(hold.asks - hold.accepted), ageMs)
   }
-  return scoreOf({ kept: microcredits(kept), failed: microcredits(failed) })
+  const score = scoreOf({ kept: microcredits(kept), failed: microcredits(failed) })
+  if (holds.length > rescoredHoldsMax) view.put('payerScores', home, { epochMs: now, score })
+  return score
 }
 
 function isOverdue({ view, now }: Turn, hold: HoldRecord): boolean {

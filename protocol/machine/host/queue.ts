@@ -48,6 +48,11 @@ export function tasksBesideBookings(
   scope: QueueScope = {},
 ): number | undefined {
   if (!bookingsOf(turn).some(filterOf(turn, scope))) return undefined
+  return tasksFittingNow(turn, call, scope)
+}
+
+/** [BID-12] Returns how many tasks of the call can start now without delaying anything. */
+export function tasksFittingNow(turn: Turn, call: Announcement, scope: QueueScope): number {
   const need = { cores: call.cores, memoryMib: call.memory_mib }
   const profile = profileOf(queueBefore(turn, call, scope))
   return tasksFitting(profile, need, { from: 0, until: call.walltime_seconds })

@@ -12,7 +12,7 @@ export const callsRetained = 1_000
 
 /**
  * Records a call, unless it is a repeat. A home whose job no site accepts repeats the same request
- * every round, so consecutive identical refusals share one record.
+ * every round, so identical refusals share one record.
  */
 export function noteCall(
   turn: Turn,
@@ -22,7 +22,6 @@ export function noteCall(
   const { view, now, self } = turn
   const key = openBidKey(call.home, call.auction)
   if (call.home === self.site || view.get('answeredCalls', key)) return
-  const [oldest, last] = endsOf(turn, call.home)
   const next: AnsweredCall = {
     epochMs: now,
     times: 1,
@@ -35,43 +34,23 @@ export function noteCall(
     ...(call.start_ms !== undefined && { startEpochMs: call.start_ms }),
     ...answered,
   }
-  const known = last === undefined ? undefined : view.get('answeredCalls', last)
-  const isSame = last !== undefined && known !== undefined && isRefusedAgain(known, next)
-  const evicted = isSame ? last : oldest
-  if (evicted !== undefined) view.remove('answeredCalls', evicted)
-  view.put('answeredCalls', key, isSame ? { ...next, times: known.times + 1 } : next)
-}
-
-/** Returns the key of the oldest call if the table is full, and that of this home's newest call. */
-function endsOf(
-  { view }: Turn,
-  home: SiteName,
-): readonly [oldest: string | undefined, last: string | undefined] {
-  let [count, oldest, oldestEpochMs] = [0, '', Infinity]
-  let [last, lastEpochMs]: [string | undefined, number] = [undefined, -1]
-  for (const [key, { epochMs, home: of }] of view.entries('answeredCalls')) {
-    count++
-    if (epochMs < oldestEpochMs) [oldest, oldestEpochMs] = [key, epochMs]
-    if (of === home && epochMs >= lastEpochMs) [last, lastEpochMs] = [key, epochMs]
+  const refusal = refusalOf(next)
+  const [same] = refusal === undefined ? [] : view.having('answeredCalls', refusalOf, refusal)
+  if (same) view.remove('answeredCalls', same[0])
+  else if (view.count('answeredCalls') >= callsRetained) {
+    // The table is never loaded from disk, so it is in order of insertion.
+    const [oldest] = view.entries('answeredCalls')
+    view.remove('answeredCalls', oldest![0])
   }
-  return [count >= callsRetained ? oldest : undefined, last]
+  view.put('answeredCalls', key, same ? { ...next, times: same[1].times + 1 } : next)
 }
 
-function isRefusedAgain(known: AnsweredCall, next: AnsweredCall): boolean {
-  const { outcome: before } = known
-  const { outcome: now } = next
-  return (
-    before.kind === 'refused' &&
-    now.kind === 'refused' &&
-    before.reason === now.reason &&
-    known.by === next.by &&
-    known.tasks === next.tasks &&
-    known.cores === next.cores &&
-    known.memoryMib === next.memoryMib &&
-    known.gpus === next.gpus &&
-    isRental(known) === isRental(next) &&
-    known.walltimeSeconds === next.walltimeSeconds
-  )
+/** Returns what identical refusals have in common, or undefined for a bid. */
+function refusalOf(call: AnsweredCall): string | undefined {
+  const { home, outcome, by, tasks, cores, memoryMib, gpus, walltimeSeconds } = call
+  if (outcome.kind !== 'refused') return undefined
+  const size = [tasks, cores, memoryMib, gpus, walltimeSeconds]
+  return [home, outcome.reason, by, isRental(call), ...size].join()
 }
 
 /** Records the outcome of an open bid. Only the first outcome counts. */

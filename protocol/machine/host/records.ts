@@ -10,6 +10,7 @@ import { tasksPerSlot } from '../../rules/market/contract.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
+import { removeJob } from './home-limits.ts'
 
 export const retryMsMin = 2_000
 /** An unacknowledged report is resent at least this often. */
@@ -67,7 +68,8 @@ export function endTask(
 
 /** Returns whether the home has received the outcome and results of every task. */
 export function resultsTaken(turn: Turn, tranche: HostTranche): boolean {
-  for (const task of rangesValues(subtractRanges(tranche.tasks, tranche.taken))) {
+  const expected = subtractRanges(tranche.tasks, tranche.dropped ?? [])
+  for (const task of rangesValues(subtractRanges(expected, tranche.taken))) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
     if (known && (known.tree !== '' || known.revision > tranche.ackedRevision)) return false
   }
@@ -110,8 +112,8 @@ export function noteRanHere(turn: Turn, id: HostContract['id'], ms: number): voi
 }
 
 export function deleteContract(turn: Turn, id: HostContract['id']): void {
+  removeJob(turn, id)
   turn.view.remove('hostContracts', id)
-  turn.view.remove('hostJobs', id)
   setTimer(turn, `idle/${id}`, undefined)
   setTimer(turn, `peers/${id}`, undefined)
 }

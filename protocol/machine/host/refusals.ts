@@ -11,6 +11,7 @@ import { refusalMeaning } from '../../rules/jobs/run.ts'
 import type { SubmitRefusals } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
+import { usesCapacity } from './records.ts'
 
 const timesMax = 3
 const pauseMsMin = 5 * 60_000
@@ -89,6 +90,6 @@ export function tasksLeft(turn: Turn): number {
 
 function tasksHere({ view }: Turn): number {
   let tasks = 0
-  for (const [, contract] of view.entries('hostContracts')) tasks += contract.outstanding
+  for (const contract of view.where('hostContracts', usesCapacity)) tasks += contract.outstanding
   return tasks
 }

@@ -40,7 +40,14 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
         : tranche.phase
   const { id, revision, staged, ackedRevision } = tranche
   const isNew = staged !== undefined && staged.revision > ackedRevision
-  return { tranche: id, revision, phase, tasks, ...(isNew && { staged: staged.progress }) }
+  return {
+    tranche: id,
+    revision,
+    phase,
+    tasks,
+    drops: 1,
+    ...(isNew && { staged: staged.progress }),
+  }
 }
 
 /** Runs at the end of a step and sends each home its reports in batches. */

@@ -18,20 +18,22 @@ import {
 import { readJob, type JobDocument } from '../../rules/jobs/job.ts'
 import { unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
 import { trancheTasks } from '../../rules/market/contract.ts'
+import { parseLossReason } from '../../rules/market/lost-work.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
 import type { Ack, MessageOf } from '../model/messages.ts'
 import { openBidKey, taskKey } from '../model/tables.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { accountOf, isOwners } from './accounts.ts'
+import { accountOf, assignAccount, isOwners } from './accounts.ts'
 import { onAuctionClosed } from './bids.ts'
-import { jobFits } from './capacity.ts'
 import { claimIfDue, finishIfAccepted, requestRemoval } from './claims.ts'
 import { acceptTranche, openContract, rentalTerms, whyNotBooked } from './contracts.ts'
 import { whyDataDeclined } from './data-checks.ts'
 import { whyExcluded } from './excluded-jobs.ts'
 import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
+import { storeJob } from './home-limits.ts'
+import { noteDiscarded, withDropped } from './lost-work.ts'
 import { startMeter } from './meter.ts'
 import {
   changeTranche,
@@ -76,14 +78,9 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     doc === '' ? ownTasks(message) : trancheTasks(message.document, { doc, tasks: size })
   if (!tasks) return count(turn, 'documents_wrong_tranche')
   const { salt, inputs } = message.document
-  // [INHERIT-5] Inputs may be added only if the owner's signed job permits it.
-  if (inputs && job.value.document.inherits !== 1) return count(turn, 'documents_wrong_inputs')
-  if (!jobFits(turn, contract, message.job)) return count(turn, 'documents_too_many')
   // Nothing below can fail.
-  if (!view.get('hostJobs', contract.id)) {
-    const { document, id } = job.value
-    view.put('hostJobs', contract.id, { note: message.job, document, job: id })
-  }
+  const { document, id } = job.value
+  const isStored = storeJob(turn, contract, { note: message.job, document, job: id })
   for (const task of rangesValues(tasks)) {
     const fresh: HostTask = {
       ...unstartedTask,
@@ -95,15 +92,28 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     view.put('hostTasks', taskKey(tranche.id, task), fresh)
   }
   const { restarts } = message
+  // [INHERIT-5] Inputs may be added only if the owner's signed job permits it.
+  const isUnauthorized = inputs !== undefined && job.value.document.inherits !== 1
   changeTranche(turn, tranche.id, {
     tasks,
     salt,
-    ...(inputs && { inputs }),
+    ...(inputs && !isUnauthorized && { inputs }),
     ...(restarts !== undefined && { restarts }),
     ...(message.checkpoint && { checkpoint: message.checkpoint }),
     ...(message.children === 1 && { maySubmit: true }),
   })
   const received = view.get('hostTranches', tranche.id)!
+  if (!isStored) {
+    count(turn, 'documents_too_many')
+    // [RUN-9] With this prefix the tasks keep their attempts.
+    const detail = `full: ${turn.self.site} stores too many scripts and variables for ${from}`
+    return finishUnstarted(turn, received, detail)
+  }
+  if (isUnauthorized) {
+    count(turn, 'documents_wrong_inputs')
+    const detail = 'cannot stage inputs other than the signed ones: the job does not set inherits'
+    return finishUnstarted(turn, received, detail)
+  }
   const ended = whyExcluded(turn, tranche) ?? whyDataDeclined(turn, contract, job.value, received)
   if (ended === undefined) return proceed(turn, tranche.id)
   finishUnstarted(turn, received, ended)
@@ -172,7 +182,9 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
   const tranche = view.get('hostTranches', ack.tranche)
   if (!tranche || tranche.home !== from || tranche.phase === 'settled') return
   const taken = parseRanges(ack.taken, { last: limits.taskNumberMax })
-  if (!taken) return count(turn, 'ack_malformed')
+  const dropped = parseRanges(ack.dropped ?? '', { last: limits.taskNumberMax })
+  if (!taken || !dropped) return count(turn, 'ack_malformed')
+  const loss = parseLossReason(ack.loss)
   // Directives only get stricter: a `go` that arrives after a `stop` has no effect.
   const directive = stricter(tranche.directive, directiveOfAck(turn, tranche, ack))
   // The lease starts at the oldest report that this may acknowledge, so it is never too long.
@@ -190,7 +202,9 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
     ackedRevision,
     sentEpochMs,
     taken: mergeTaken(tranche, taken),
+    ...withDropped(turn, tranche, dropped, loss),
   }
+  if (directive === 'lapsed' && tranche.directive !== 'lapsed') noteDiscarded(turn, updated, loss)
   view.put('hostTranches', tranche.id, updated)
   if (directive !== 'go' && tranche.directive !== directive) stopTranche(turn, updated)
   proceed(turn, tranche.id)
@@ -210,7 +224,9 @@ function stopReporting(turn: Turn, id: TrancheId): void {
     setTimer(turn, `report/${id}`, isLeased ? undefined : next)
   }
   const heartbeat = `pulse/${tranche.home}` as const
-  if (isLeased && turn.view.get('timers', heartbeat) === undefined) setTimer(turn, heartbeat, next)
+  // An earlier contract with this home may have a longer lease.
+  if (isLeased && (turn.view.get('timers', heartbeat) ?? Infinity) > next)
+    setTimer(turn, heartbeat, next)
 }
 
 /** Fetched results stay fetched, because an older acknowledgment may arrive after a newer one. */
@@ -256,6 +272,7 @@ export function proceed(turn: Turn, id: TrancheId): void {
       if (tranche.directive === 'go') requestDocuments(turn, tranche)
       else if (tranche.directive !== 'none') finishUnstarted(turn, tranche)
     } else if (tranche.directive === 'go' && isLeaseValid(turn, tranche)) {
+      assignAccount(turn, tranche.contract)
       changeTranche(turn, tranche.id, { phase: 'staging' })
       turn.effects.push({ kind: 'stageTranche', tranche: id })
     } else if (tranche.directive === 'stop' || tranche.directive === 'lapsed') {

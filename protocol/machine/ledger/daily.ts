@@ -2,34 +2,29 @@
 // local work; monthly, a snapshot. Prunes old entries at an operator's request.
 
 import { sha256Hex, toHex } from '../../base/crypto.ts'
-import { compareBytes, type Hash, type Sid, type SiteName } from '../../base/ids.ts'
+import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
 import { append, emptyFrontier, root } from '../../base/merkle.ts'
-import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import { dayMs, dayOf, digestSalt, formatDigestRecord } from '../../rules/ledger/digest.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
-import { ledgerText, stateOf } from '../../rules/ledger/snapshot.ts'
 import { everybody, headsMax } from '../../rules/ledger/statement.ts'
 import { openHead, pairKey } from '../../rules/ledger/tables.ts'
-import { whyNoPublicStatements } from '../links/readiness.ts'
+import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { dayKey, digestKey, snapshotKey, type IssuedSnapshot } from '../model/log-records.ts'
 import { answer, count, setTimer, type Turn } from '../model/turn.ts'
-import { purgeDocuments } from './retained-documents.ts'
+import { archiveLedger } from './archiving.ts'
+import { takeSnapshot } from './snapshots.ts'
 import { purgeUsage } from './usage-months.ts'
 
 const soonMs = 60_000
 const headStatementsMax = 4
 const snapshotEveryMs = 30 * dayMs
-const snapshotsRetained = 24
-/** Retention period for the records of local work. */
-export const digestRetentionDays = 400
 /**
  * Maximum number of records per day. Further tasks are only counted, not included in the digest.
  */
 const digestRecordsMax = 1_000_000
-const purgeBatchSize = 10_000
 
 export function onStarted(turn: Turn): void {
   const { view, now } = turn
@@ -38,6 +33,7 @@ export function onStarted(turn: Turn): void {
   else if (due < now + soonMs) setTimer(turn, 'day/own', now + soonMs)
   const pruned = view.get('pruned', 'own')
   if (pruned && !pruned.isDone) turn.effects.push({ kind: 'dropEntries', below: pruned.below })
+  archiveLedger(turn)
 }
 
 /** Returns the next midnight UTC plus a site-specific offset of up to 30 minutes. */
@@ -52,18 +48,17 @@ function nextDay({ self, now }: Turn): number {
  */
 export function onDay(turn: Turn): void {
   const { view, now } = turn
-  if (whyNoPublicStatements(turn)) return setTimer(turn, 'day/own', now + soonMs)
+  if (whyNoPublicStatements(turn) || isWritingSnapshot(turn))
+    return setTimer(turn, 'day/own', now + soonMs)
   setTimer(turn, 'day/own', nextDay(turn))
   issueDigests(turn)
   issueHeads(turn)
   const newest = newestSnapshot(turn)
   if (newest ? now - newest.epochMs >= snapshotEveryMs : openHead(view).frontier.size > 256) {
-    const issued = issueSnapshot(turn)
-    if (!issued.ok) count(turn, `snapshot_refused_${issued.refusal.reason}`)
+    takeSnapshot(turn, [])
   }
-  purgeDigests(turn)
-  purgeDocuments(turn)
   purgeUsage(turn)
+  archiveLedger(turn)
 }
 
 /** Adds the record of a finished local task to today's Merkle tree. */
@@ -118,24 +113,6 @@ function issueDigests(turn: Turn): void {
   }
 }
 
-function purgeDigests(turn: Turn): void {
-  const { view, now } = turn
-  let left = purgeBatchSize
-  const keys = [...view.entries('digests')].map(([key]) => key).sort(compareBytes)
-  for (const key of keys) {
-    const known = view.get('digests', key)
-    const day = Number(key)
-    if (!known || day >= dayOf(now) - digestRetentionDays || left <= 0) return
-    const first = Math.max(0, known.count - left)
-    for (let at = known.count - 1; at >= first; at--) {
-      view.remove('digestRecords', digestKey(day, at))
-    }
-    left -= known.count - first
-    if (first === 0) view.remove('digests', key)
-    else view.put('digests', key, { ...known, count: first })
-  }
-}
-
 /**
  * Commits to the stored heads of other logs. If there are too many, the selection rotates daily.
  */
@@ -162,69 +139,10 @@ function issueHeads(turn: Turn): void {
   view.put('daysSaid', 'heads', today)
 }
 
-interface NotIssued {
-  readonly reason: string
-  readonly detail: string
-}
-
-interface Snapshot {
-  readonly sid: Sid
-  readonly size: number
-  readonly state: Hash
-}
-
-/**
- * [LEDGER-15] Issues a snapshot of the state just before this statement. The daemon stores its
- * text.
- */
-function issueSnapshot(turn: Turn): Outcome<Snapshot, NotIssued> {
-  const { view, self, now } = turn
-  if (whyNoPublicStatements(turn)) {
-    const detail =
-      'cannot issue statements yet: no contact with another site since the daemon started'
-    return refuse({ reason: 'not_heard', detail })
-  }
-  const { size } = openHead(view).frontier
-  const text = ledgerText(view)
-  const state = stateOf(text.slice(0, -1).split('\n'))
-  const issued = issueStatement(view, self.signer, {
-    kind: 'snapshot',
-    to: everybody,
-    at: now,
-    size,
-    state,
-  })
-  if (!issued.ok) {
-    return refuse({ reason: issued.refusal.reason, detail: `refused: ${issued.refusal.reason}` })
-  }
-  const { sid, index } = issued.value
-  view.put('snapshots', snapshotKey(size), { sid, index, state, epochMs: now })
-  turn.effects.push({ kind: 'storeSnapshot', size, text })
-  const keys = [...view.entries('snapshots')].map(([key]) => key).sort(compareBytes)
-  for (const key of keys.slice(0, -snapshotsRetained)) view.remove('snapshots', key)
-  return ok({ sid, size, state })
-}
-
 function newestSnapshot({ view }: Turn): IssuedSnapshot | undefined {
   return [...view.entries('snapshots')]
     .map(([, one]) => one)
     .toSorted((a, b) => b.index - a.index)[0]
-}
-
-export function onSnapshotRequested(turn: Turn, { request }: EventOf<'snapshotRequested'>): void {
-  const issued = issueSnapshot(turn)
-  answer(
-    turn,
-    request,
-    issued.ok
-      ? {
-          kind: 'snapshot',
-          sid: issued.value.sid,
-          size: issued.value.size,
-          state: issued.value.state,
-        }
-      : { kind: 'refused', code: issued.refusal.reason, detail: issued.refusal.detail },
-  )
 }
 
 /** The daemon has already checked what only it can see: the mirrors and the age of the entries. */

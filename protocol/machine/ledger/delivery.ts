@@ -18,6 +18,7 @@ import type { PairStatement, StatementInput } from '../../rules/ledger/statement
 import { reach } from '../links/reach.ts'
 import {
   isRecovering,
+  isWritingSnapshot,
   noteCounterReceived,
   whyNoStatementsTo,
   type NotReady,
@@ -41,16 +42,19 @@ type PairInput = Extract<StatementInput, { readonly to: SiteName }>
 /** Omits the timestamp, which is the time of the step. */
 type Unstamped<T> = T extends unknown ? Omit<T, 'at'> : never
 
+/** Why a valid statement cannot be issued now; a retry may succeed. */
+export type NotIssued = NotReady | { readonly reason: 'writing_snapshot' }
+
 /** Issues a statement to one peer: logs it and queues it for delivery [DELIVER-5]. */
 export function issue(
   turn: Turn,
   input: Unstamped<PairInput>,
-): Outcome<Logged, LedgerRefusal | NotReady> {
+): Outcome<Logged, LedgerRefusal | NotIssued> {
   const notReady = whyNoStatementsTo(turn, input.to)
   if (!notReady) return issueUnchecked(turn, input)
   // Once the peer's counter has arrived, the caller's timer or `issueOverdue` retries.
   if (notReady.reason === 'not_heard') reach(turn, input.to)
-  return refuse(notReady)
+  return refuse<NotIssued>(isWritingSnapshot(turn) ? { reason: 'writing_snapshot' } : notReady)
 }
 
 /** Like `issue`, but without waiting for the peer's counter, for callers that know its state. */
@@ -279,7 +283,7 @@ export function grantCredit(
   turn: Turn,
   site: SiteName,
   force?: Microcredits,
-): LedgerRefusal | NotReady | undefined {
+): LedgerRefusal | NotIssued | undefined {
   const { view, self } = turn
   if (site === self.site) return undefined
   const granted = view.get('ledgerCredits', `${self.site}>${site}`)

@@ -10,11 +10,10 @@ import type { Notice } from '../model/notice-records.ts'
 import { count, type Turn } from '../model/turn.ts'
 
 export const noticesMax = 10_000
-const everyNotice = (): boolean => true
 
 export function queueNotice(turn: Turn, key: string, notice: Notice): void {
   const { view } = turn
-  const isFull = view.countWhere('notices', everyNotice) >= noticesMax && !view.get('notices', key)
+  const isFull = view.count('notices') >= noticesMax && !view.get('notices', key)
   if (isFull) return count(turn, 'notices_dropped')
   view.put('notices', key, notice)
   turn.effects.push({ kind: 'giveNotices' })

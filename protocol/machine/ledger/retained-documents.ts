@@ -1,5 +1,5 @@
 // Retains the task reports behind each final claim for a limited time after payment, so that a
-// charge can be explained. Invariant: their number is bounded.
+// charge can be explained. Only the newest of them are listed in memory.
 
 import { formatDocument } from '../../rules/audit/documents.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
@@ -7,10 +7,11 @@ import { dayMs } from '../../rules/ledger/digest.ts'
 import { trancheDocument } from '../../rules/market/contract.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { documentsKey } from '../model/log-records.ts'
-import { count, type Turn } from '../model/turn.ts'
+import type { Turn } from '../model/turn.ts'
+import { archivePage, hasExcess, oldestBatch, takeExpired } from './archive-queues.ts'
 
 export const documentRetentionDays = 90
-const retainedMax = 100_000
+const queue = 'documents'
 
 /** Called for each final claim. */
 export function retainDocuments(
@@ -21,11 +22,8 @@ export function retainDocuments(
   const { view, now } = turn
   const job = view.get('hostJobs', tranche.contract)?.job
   if (job === undefined || tranche.hold === '' || reports.length === 0) return
-  const retained = view.get('documentsCount', 'own') ?? 0
   const key = documentsKey(job, tranche.id)
   if (view.get('documentsKept', key) !== undefined) return
-  if (retained >= retainedMax) return count(turn, 'documents_not_kept')
-  view.put('documentsCount', 'own', retained + 1)
   view.put('documentsKept', key, now)
   const { salt } = tranche
   view.put('documentLines', key, [
@@ -34,13 +32,24 @@ export function retainDocuments(
   ])
 }
 
-export function purgeDocuments({ view, now }: Turn): void {
-  let retained = view.get('documentsCount', 'own') ?? 0
-  for (const [key, epochMs] of Array.from(view.entries('documentsKept'))) {
-    if (now - epochMs < documentRetentionDays * dayMs) continue
+/** Archives or deletes one batch. Returns false if there was nothing to do. */
+export function archiveDocuments(turn: Turn): boolean {
+  const { view, now } = turn
+  if (hasExcess(turn, 'documentsKept')) {
+    const batch = oldestBatch(turn, 'documentsKept', (epochMs) => epochMs)
+    const page = { keys: batch.map(([key]) => key), newest: batch.at(-1)?.[1] ?? 0 }
+    archivePage(view, { table: 'documentsKept', queue }, page)
+    return true
+  }
+  const before = now - documentRetentionDays * dayMs
+  const expired =
+    takeExpired(view, queue, before) ??
+    Array.from(view.entries('documentsKept')).flatMap(([key, epochMs]) =>
+      epochMs <= before ? [key] : [],
+    )
+  for (const key of expired) {
     view.remove('documentsKept', key)
     view.remove('documentLines', key)
-    retained -= 1
   }
-  view.put('documentsCount', 'own', retained)
+  return expired.length > 0
 }

@@ -38,10 +38,17 @@ import type { HostTranche } from '../model/host-records.ts'
 import type { JobUsage, UsageGroup } from '../model/log-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, count, type Turn } from '../model/turn.ts'
-import { addToJob, grown, purgeJobUsage, type CountedJob, type UsageSums } from './job-usage.ts'
+import {
+  addToJob,
+  grown,
+  monthsRetained,
+  putJobUsage,
+  type CountedJob,
+  type UsageSums,
+} from './job-usage.ts'
 import { noteOwnSpent, noteSpent } from './spending.ts'
+import { purgeSpentDays } from './spent-days.ts'
 
-const monthsRetained = 120
 /**
  * Above the first limit, users without allowances are aggregated. Above the second, only usage
  * under allowances gets new records. Above the third, no records are added.
@@ -51,7 +58,7 @@ const recordsMax = 200_000
 const allRecordsMax = 400_000
 /** Maximum number of records aggregated per day once no allowance needs their user names. */
 const aggregatedPerDay = 10_000
-const everyRecord = (): boolean => true
+const jobOf = ({ job }: CoreTables['hostJobs']): string => job
 
 /** The part of a turn needed to count usage. */
 interface UsageWriter {
@@ -147,7 +154,7 @@ export function countRefund(
 ): void {
   const { month, home, site, user, project, queue } = record
   const more = { ...nothing, refunded }
-  turn.view.put('jobUsage', key, { ...record, ...grown(record, more) })
+  putJobUsage(turn.view, key, { ...record, ...grown(record, more) })
   add(turn, { month, home, site, user, project, queue }, more)
 }
 
@@ -178,22 +185,22 @@ export function countGuestTask(
 /** Returns whether the job was counted under another contract, as can happen after a requeue. */
 function isCounted({ view }: Turn, contract: ContractId): boolean {
   const job = view.get('hostJobs', contract)?.job
-  for (const [id, known] of view.entries('hostJobs')) {
-    if (known.job === job && view.get('hostContracts', id)?.counted === 1) return true
-  }
-  return false
+  if (job === undefined) return false
+  return view
+    .having('hostJobs', jobOf, job)
+    .some(([id]) => view.get('hostContracts', id)?.counted === 1)
 }
 
 /** Runs daily. */
 export function purgeUsage(turn: Turn): void {
   const { view, now } = turn
   const oldest = monthAfter(monthOf(now), 1 - monthsRetained)
-  purgeJobUsage(turn, oldest)
+  purgeSpentDays(turn)
   const needed = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [key] of Array.from(view.entries('topups'))) {
     if (key < needed) view.remove('topups', key)
   }
-  let left = view.countWhere('usageMonths', everyRecord) < namedRecordsMax ? 0 : aggregatedPerDay
+  let left = view.count('usageMonths') < namedRecordsMax ? 0 : aggregatedPerDay
   for (const [key, record] of Array.from(view.entries('usageMonths'))) {
     const { month, user, home, site } = record
     const isFolded = left > 0 && month < needed && user !== '' && user !== '*'
@@ -269,7 +276,7 @@ function add(turn: UsageWriter, group: UsageGroup, more: UsageSums, job?: Counte
   let [counted, key] = [group, keyFor(group)]
   if (job !== undefined) addToJob(turn, job, { key, group }, more)
   if (!view.get('usageMonths', key)) {
-    const many = view.countWhere('usageMonths', everyRecord)
+    const many = view.count('usageMonths')
     // Allowances need the user names.
     const isNamed = group.user !== '' && !turn.self.people
     if (many >= namedRecordsMax && isNamed) counted = { ...group, ...anyOwner }

@@ -118,14 +118,13 @@ function openWith(turn: Turn): Set<SiteName> {
   return sites
 }
 
+const isOpenAtHome = ({ state }: CoreTables['homeTranches']): boolean => state.kind !== 'settled'
+const isOpenAtHost = ({ phase }: CoreTables['hostTranches']): boolean => phase !== 'settled'
+
 function workingWith({ view }: Turn): Set<SiteName> {
   const sites = new Set<SiteName>()
-  for (const [, { host, state }] of view.entries('homeTranches')) {
-    if (state.kind !== 'settled') sites.add(host)
-  }
-  for (const [, { home, phase }] of view.entries('hostTranches')) {
-    if (phase !== 'settled') sites.add(home)
-  }
+  for (const { host } of view.where('homeTranches', isOpenAtHome)) sites.add(host)
+  for (const { home } of view.where('hostTranches', isOpenAtHost)) sites.add(home)
   return sites
 }
 

@@ -22,6 +22,11 @@ export function whyNoStatementsTo(turn: Turn, peer: SiteName): NotReady | undefi
   return turn.view.get('heardPeers', peer) ? undefined : { reason: 'not_heard' }
 }
 
+/** [DAY-3] While this is true, no record of the ledger may change or move. */
+export function isWritingSnapshot({ view }: Turn): boolean {
+  return view.get('pendingSnapshot', 'own') !== undefined
+}
+
 /** Longer than the interval between two exchanges with a peer. */
 const settleMs = 20_000
 /** After this time a site continues its work even if all of its peers are unreachable. */
@@ -105,6 +110,7 @@ export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   if (isQuarantined(turn)) return 'this site is in quarantine; run gridnode ledger recover'
   if (peer === self.site) return undefined
   if (view.get('departed', peer)?.kind === 'retired') return `${self.site} has retired ${peer}`
+  if (isWritingSnapshot(turn)) return `${self.site} is writing a snapshot of its ledger`
   if (isRecovering(view, peer)) return "the peer has not yet confirmed this site's new ledger epoch"
   if (awaitsOurClose(view, peer)) return 'the peer is starting a new ledger epoch'
   // An unlinked site reports its counter as soon as it is linked.

@@ -32,7 +32,7 @@ export interface JobControl {
   readonly words: string
   /** Reason code for the parked tasks. Old records have only `words`. */
   readonly wait?: Wait
-  /** [LATE-1] Tasks held at a host in order to be recalled, because they would start too late. */
+  /** [RECALL-4] Tasks that are being held at a host in order to be recalled. */
   readonly recalled?: { readonly tasks: Ranges; readonly sinceEpochMs: number }
   /** [LATE-2] Why no site can meet the job's time limits, and how many tasks that has cancelled. */
   readonly missed?: { readonly words: string; readonly tasks: number }
@@ -102,6 +102,8 @@ export interface Children {
   /** Set if one of them waits for tasks to start, or for individual tasks. */
   readonly eager: boolean
   readonly begunEpochMs: number
+  /** `user/name` of singleton jobs, whose owner may have signed them with several keys. */
+  readonly singleton?: string
 }
 
 export interface ControlTables {

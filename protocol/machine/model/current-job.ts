@@ -4,6 +4,7 @@ import { commonRanges, emptyRanges, subtractRanges, type Ranges } from '../../ba
 import type { View } from '../../base/tables.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
+import { keepingPlatform } from '../../rules/jobs/platform/platform-term.ts'
 import type { JobControl } from './control-records.ts'
 import { effectiveData } from './effective-data.ts'
 import type { CoreTables } from './tables.ts'
@@ -30,7 +31,11 @@ function alteredDocument(
   if (!signed || !changed) return signed
   const { after, ...others } = changed
   const { after: _, ...rest } = signed
-  const merged = { ...rest, ...others }
+  const requirements =
+    others.requirements === undefined
+      ? signed.requirements
+      : keepingPlatform(others.requirements, signed.requirements)
+  const merged = { ...rest, ...others, requirements }
   const waitsFor = after ?? signed.after
   return waitsFor && waitsFor.length > 0 ? { ...merged, after: waitsFor } : merged
 }

@@ -6,6 +6,7 @@ import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
+import type { GuestLoss } from './host-records.ts'
 import type { ReceiptNumber } from './log-records.ts'
 import type { Message } from './messages.ts'
 import type { OperatorResponse } from './operator-requests.ts'
@@ -116,6 +117,9 @@ export type Effect =
   | { readonly kind: 'raiseMark' }
   /** Alert the operator to an urgent problem. */
   | { readonly kind: 'alarm'; readonly detail: string }
+  | { readonly kind: 'logLostWork'; readonly lost: GuestLoss }
+  /** Report the progress of a backlog of finished jobs to archive. */
+  | { readonly kind: 'logArchiving'; readonly left: number }
   /** Read entries of the local log; `entriesRead` returns them. */
   | {
       readonly kind: 'readEntries'
@@ -130,6 +134,8 @@ export type Effect =
     }
   /** Store the text of a ledger snapshot next to the log. */
   | { readonly kind: 'storeSnapshot'; readonly size: number; readonly text: string }
+  /** Write the text of a snapshot that includes archived records; `snapshotWritten` follows. */
+  | { readonly kind: 'writeSnapshot'; readonly size: number }
   /** Prune the entries below this index from the database; `entriesDropped` follows. */
   | { readonly kind: 'dropEntries'; readonly below: number }
   /**
@@ -192,6 +198,7 @@ export type Effect =
     }
   /** Delete the inputs of a job that has ended, or all files of a job that was purged. */
   | { readonly kind: 'releaseInputs'; readonly job: JobId }
+  | { readonly kind: 'releaseResults'; readonly job: JobId }
   | { readonly kind: 'answer'; readonly request: string; readonly answer: MachineResponse }
   /** Notify watchers of this job. */
   | { readonly kind: 'jobChanged'; readonly job: JobId }

@@ -83,6 +83,8 @@ export type Event = { readonly at: number } & (
       readonly kind: 'drainRequested'
       readonly request: string
       readonly drain: boolean
+      /** The end of a downtime to announce. */
+      readonly untilEpochMs?: number
       readonly reason: string
     }
   /** The administrator cancels guest jobs at this site. */
@@ -151,12 +153,24 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly key: string
       readonly proven: Omit<KnownKey, 'sinceEpochMs' | 'state'>
+      /** [LOGIN-5] The key that authorizes this one, if a key does. */
+      readonly approvedBy: string | undefined
     }
   | {
       readonly kind: 'tokenAdded'
       readonly request: string
       readonly key: string
       readonly token: NewToken
+      /** The user's key that requests the token, unless the administrator or a host does. */
+      readonly approvedBy: string | undefined
+    }
+  | {
+      readonly kind: 'tokenBudgetChanged'
+      readonly request: string
+      readonly key: string
+      readonly budget: Microcredits
+      /** As in `tokenAdded`. */
+      readonly approvedBy: string | undefined
     }
   /** The signatures of the notes have been verified. */
   | {
@@ -171,6 +185,8 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly user: string
       readonly key: string
+      /** Set if a browser ends its own login. It can then log in again with the same key. */
+      readonly isLogout?: true
     }
   /** The authority of a project has responded. */
   | { readonly kind: 'projectHeard'; readonly project: string; readonly heard: CachedProject }
@@ -182,6 +198,10 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly user: string
       readonly pseudonym: string
+      /** Some of the user's archived jobs. While others remain, the response has the code `more`. */
+      readonly archived?: readonly string[]
+      /** The number of jobs that the preceding events have deleted. */
+      readonly deleted?: number
     }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
   /**
@@ -201,6 +221,8 @@ export type Event = { readonly at: number } & (
       readonly secretHash: Hash
       readonly expiresEpochMs: number
       readonly note?: string
+      /** The key of the login or browser that requests it. Undefined on the admin socket. */
+      readonly issuer: string | undefined
     }
   | { readonly kind: 'inviteRevoked'; readonly request: string; readonly secretHash: Hash }
   | {
@@ -241,6 +263,8 @@ export type Event = { readonly at: number } & (
       readonly notes: readonly string[]
     }
   | { readonly kind: 'snapshotRequested'; readonly request: string }
+  /** `state` is absent if the text could not be written, and `detail` then states why. */
+  | { readonly kind: 'snapshotWritten'; readonly state?: Hash; readonly detail: string }
   /**
    * An operator requests pruning of the entries below `below`, which are old enough and stored by
    * two mirrors. `snapshot` is the size of a snapshot whose text is stored locally. `sites` are the
@@ -273,6 +297,8 @@ export type Event = { readonly at: number } & (
       readonly tranche: TrancheId
       readonly staged: Staged
     }
+  /** [ACCOUNT-5] Nothing of the earlier holders of a pool account is left. */
+  | { readonly kind: 'accountCleaned'; readonly account: string; readonly assignedEpochMs: number }
   | { readonly kind: 'trancheStaged'; readonly tranche: TrancheId }
   | {
       readonly kind: 'trancheStagingFailed'

@@ -14,6 +14,7 @@ import type { IneligibleReason } from '../../rules/market/announce.ts'
 import type { Transfer } from '../../rules/market/award.ts'
 import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
+import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
 
 export interface Job {
   readonly id: JobId
@@ -21,6 +22,8 @@ export interface Job {
   readonly name: string
   readonly user: string
   readonly submittedEpochMs: number
+  /** Orders the jobs with the same `submittedEpochMs`. Defaults to 0. */
+  readonly sequence?: number
   readonly total: number
   /** Unplaced tasks that are eligible for placement. */
   readonly waiting: Ranges
@@ -48,10 +51,18 @@ export interface Job {
   readonly eligibleEpochMs?: number
   /** Set once the job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
+  /** [ARCHIVE-4] Set once its results have been deleted on request. */
+  readonly isPurged?: true
+  /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */
+  readonly resultsWait?: string
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
   /** [RUN-15] Number of attempts whose checkpoint is missing or incomplete, and the last one. */
   readonly lostCheckpoints?: { readonly count: number; readonly last: LostCheckpoint }
+  /** [ADOPT-3] The tranches that have `adoption`. */
+  readonly adoptable?: readonly TrancheId[]
+  /** [ADOPT-7] The total of the runs that were lost while their host was silent. */
+  readonly lostWork?: LostWork
   /** [PLACE-4] What the finished tasks have uploaded to `out_to`. */
   readonly uploads?: UploadTotals
   readonly rental?: RentalState
@@ -144,6 +155,7 @@ export type AuctionEntry =
     }
 
 export type ExclusionReason =
+  | 'backlog'
   | 'too_late'
   | 'too_dear'
   | 'too_many_sites'
@@ -165,6 +177,8 @@ export interface Auction {
    * round closes without a follow-up round.
    */
   readonly hasMoreSites?: boolean
+  /** [RECALL-1] Set if the round is for tasks that are queued at hosts. It awards nothing. */
+  readonly isRevision?: true
   /** Present in a follow-up round: the sites that the preceding rounds called without an award. */
   readonly passedOver?: readonly SiteName[]
   /**
@@ -232,12 +246,21 @@ export interface HomeTranche {
   readonly restarts?: number
   /** Present if the job is a rental. */
   readonly machine?: Machine
+  /** Absent in old records. */
+  readonly start?: ExpectedStart
   readonly cap: Microcredits
   /** Tasks that have not finished at the host, according to its reports. */
   readonly open: Ranges
   readonly taken: Ranges
-  /** Number of open tasks when the host stopped responding. It is only displayed. */
+  /** Number of open tasks that were not adopted after a lapse. It is only displayed. */
   readonly lost?: number
+  /** Present from a lapse until each unfinished task has been adopted or dropped. */
+  readonly adoption?: Adoption
+  /** [ADOPT-6] The tasks that were not adopted, and why. */
+  readonly dropped?: Ranges
+  readonly lossReason?: LossReason
+  /** [ADOPT-2] The end of the downtime that the host has announced, by the local clock. */
+  readonly downUntilEpochMs?: number
   /** Usage of the finished tasks, by the first report of each: the most that the host may claim. */
   readonly reported: ReportedUsage
   /** Usage accepted while tasks were running. A later claim may include this much again. */
@@ -255,6 +278,23 @@ export interface HomeTranche {
   readonly state: HomeTrancheState
 }
 
+export interface ExpectedStart {
+  readonly awardedEpochMs: number
+  /** When the last task should start. */
+  readonly dueEpochMs: number
+  /** When the bid said that the first task would start. Only for the first tranche of a contract. */
+  readonly promisedEpochMs?: number
+}
+
+export interface Adoption {
+  /** The undecided tasks. Each has a run of this tranche in its `lapsedRuns`. */
+  readonly tasks: Ranges
+  /** [ADOPT-5] When the job could first have been given to this host again. */
+  readonly offeredEpochMs?: number
+  /** When the host reported again, which made the tranche live. */
+  readonly returnedEpochMs?: number
+}
+
 export interface ReportedUsage extends UsageTotal {
   readonly ended: Ranges
 }
@@ -265,7 +305,12 @@ export type HomeTrancheState =
    * deadline.
    */
   | { readonly kind: 'awarded' }
-  | { readonly kind: 'live'; readonly leaseUntilEpochMs: number }
+  | {
+      readonly kind: 'live'
+      readonly leaseUntilEpochMs: number
+      /** [ADOPT-1] When the tranche lapses. Obsolete once a heartbeat has renewed the lease. */
+      readonly waitsUntilEpochMs?: number
+    }
   /** The lease expired or the award timed out. The open tasks were requeued. */
   | { readonly kind: 'lapsed' }
   /** The credit hold has ended, and nothing more is owed. */
@@ -289,6 +334,19 @@ export interface Preempted {
   readonly ranMs: number
 }
 
+/**
+ * `earlier_start`: another site bid a much earlier start. `overdue`: the task did not start when it
+ * was due. `priority`: a job with more points was queued behind it.
+ */
+export type RecallReason = 'earlier_start' | 'overdue' | 'priority'
+
+/** [RECALL-4] How often the home has recalled a queued task, and the latest recall. */
+export interface Recalled {
+  readonly times: number
+  readonly site: SiteName
+  readonly reason: RecallReason
+}
+
 export interface HomeTask {
   readonly job: JobId
   readonly task: number
@@ -303,10 +361,24 @@ export interface HomeTask {
   readonly report?: TaskReport
   readonly checkpoint?: Checkpoint
   readonly preempted?: Preempted
+  readonly recalled?: Recalled
   /** [DATA-6] The host of each placement that failed because of a source of this task. */
   readonly sourceFailedAt?: readonly SiteName[]
   /** When the host first reported the task as running. */
   readonly runsSinceEpochMs?: number
   /** Number of failed attempts to fetch the results. */
   readonly tries: number
+  /** [ADOPT-3] Earlier placements that can still be adopted. Each has used an attempt. */
+  readonly lapsedRuns?: readonly LapsedRun[]
+  /** [ADOPT-4] The latest command by which this placement is recalled in favor of an earlier one. */
+  readonly recall?: 'hold' | 'requeue'
+}
+
+/** The state of a task when its tranche lapsed. */
+export interface LapsedRun extends Pick<
+  HomeTask,
+  'tranche' | 'state' | 'attempts' | 'report' | 'runsSinceEpochMs'
+> {
+  /** Its runtime until the last contact with the host. */
+  readonly ranMs: number
 }

@@ -1,6 +1,6 @@
 // Defines the records of a host: the contracts, tranches and tasks that it runs for homes.
 
-import type { ContractId, Hash, Sid, SiteName, TrancheId } from '../../base/ids.ts'
+import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { Peer } from '../../rules/jobs/peers.ts'
@@ -8,6 +8,7 @@ import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
+import type { LostWork } from '../../rules/market/lost-work.ts'
 
 export interface HostContract {
   readonly id: ContractId
@@ -95,6 +96,9 @@ export interface HostTranche {
   readonly sentEpochMs: number
   readonly sentRevision: number
   readonly taken: Ranges
+  /** [ADOPT-6] The tasks that the home has not adopted, and those of them that are not claimed. */
+  readonly dropped?: Ranges
+  readonly unpaid?: Ranges
   /** Number of unfinished tasks. */
   readonly open: number
   /** Number of failed tasks, for usage records; absent if none. */
@@ -133,6 +137,11 @@ export interface HostTask extends TaskReport {
   readonly seenEpochMs: number
 }
 
+/** [ADOPT-7] Runs of a guest job that this host has discarded. */
+export interface GuestLoss extends LostWork {
+  readonly job: JobId
+}
+
 /** Submissions that the local scheduler has refused since it last accepted one. */
 export interface SubmitRefusals {
   /** Number of consecutive refusals that concern the entire site rather than one job. */
@@ -149,7 +158,7 @@ export interface SubmitRefusals {
 /** A call from another site, with what decided the response and its outcome. */
 export interface AnsweredCall {
   readonly epochMs: number
-  /** Number of consecutive identical calls from this home that were refused. */
+  /** Number of identical calls from this home that were refused. */
   readonly times: number
   readonly home: SiteName
   readonly tasks: number

@@ -70,6 +70,25 @@ export interface JobUsage extends UsageMonth {
   readonly name: string
   /** Run times. Absent in old records, and if the month had only payments. */
   readonly ran?: RunTimes
+  /** Set if it is included in `spentDays`. */
+  readonly summed?: 1
+}
+
+/** The cost of a user's archived `JobUsage` records of one day. */
+export interface SpentDay {
+  readonly user: string
+  readonly day: number
+  readonly amount: Microcredits
+  /** The part of `amount` that failed tasks cost. */
+  readonly lost: Microcredits
+  /** The keys of the records that lost the most, in descending order. */
+  readonly costliest: readonly { readonly key: string; readonly lost: Microcredits }[]
+}
+
+/** The pages of archived `JobUsage` records that may still name an erased user. */
+export interface UsageErasure extends ArchiveQueue {
+  readonly user: string
+  readonly pseudonym: string
 }
 
 /** A daily digest that has been issued. */
@@ -95,7 +114,36 @@ export interface PrunedRecord {
   readonly isDone: boolean
 }
 
+/** A snapshot whose text the daemon is writing. Meanwhile, the ledger is paused. */
+export interface PendingSnapshot {
+  readonly size: number
+  readonly attempts: number
+  /** The API requests that wait for it. */
+  readonly requests: readonly string[]
+  /** The records of `heardPeers` from before the pause. */
+  readonly heard: readonly (readonly [peer: string, heard: { readonly epochMs: number }])[]
+}
+
+/** The keys of records that were archived together. */
+export interface ArchivePage {
+  readonly keys: readonly string[]
+  /** The time or entry index of the newest of them, which determines when they expire. */
+  readonly newest: number
+}
+
+/** The numbers of a queue's pages: from `first` to before `next`. */
+export interface ArchiveQueue {
+  readonly first: number
+  readonly next: number
+}
+
 export interface LogTables {
+  /** By queue; see archive-queues.ts. */
+  archiveQueues: ArchiveQueue
+  /** Always archived. By queue and number. */
+  archivePages: ArchivePage
+  /** Volatile. Key 'own'. */
+  pendingSnapshot: PendingSnapshot
   /** By `receiptKey`: statements whose receipts are missing. */
   receiptsWanted: MissingReceipt
   /** By peer: number of missing receipts. */
@@ -122,13 +170,19 @@ export interface LogTables {
   usageMonths: UsageMonth
   /** By the group's key in `usageMonths` and the job. */
   jobUsage: JobUsage
+  /** Always archived. By job: the keys of its `jobUsage` records that have been archived. */
+  jobUsageKeys: readonly string[]
+  /** By `day/user`. */
+  spentDays: SpentDay
+  /** By pseudonym and last page. */
+  usageErasures: UsageErasure
   /** By `topupKey`: one-time additions to an allowance. */
   topups: Microcredits
   /** By kind of daily statement: the last day for which it was issued. */
   daysSaid: number
   /** By `documentsKey`: when the document lines were stored. */
   documentsKept: number
-  /** Key 'own': number of entries in `documentsKept`. */
+  /** Unused, but the databases of earlier versions have a record. */
   documentsCount: number
   /** Cold. By `documentsKey`: the task reports behind a final claim. */
   documentLines: readonly string[]
@@ -140,7 +194,7 @@ export const coldLogTables = [
   'digestRecords',
   'documentLines',
 ] as const
-export const volatileLogTables = ['receiptsOwed'] as const
+export const volatileLogTables = ['receiptsOwed', 'pendingSnapshot'] as const
 
 /** Returns a key that sorts by peer, epoch and number. */
 export function receiptKey(peer: SiteName, { e, n }: ReceiptNumber): string {

@@ -28,6 +28,7 @@ import { checkpointPatternsShape } from '../../rules/jobs/checkpoint.ts'
 import { rentalMachinesMax } from '../../rules/jobs/constraints.ts'
 import { jobNoteBytesMax } from '../../rules/jobs/job.ts'
 import { peerAddressShape } from '../../rules/jobs/peers.ts'
+import { moduleListFields } from '../../rules/jobs/platform/module-list.ts'
 import { signalNames } from '../../rules/jobs/request.ts'
 import { sentReportShape } from '../../rules/jobs/run.ts'
 import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
@@ -60,6 +61,8 @@ export const reportShape = openRecord({
   tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
   /** Present if the progress has changed since the last acknowledgment. */
   staged: optional(stagedShape),
+  /** [ADOPT-6] 1: the host honors `dropped` in an acknowledgment. */
+  drops: optional(integer({ min: 0, max: 1 })),
 })
 
 export const ackShape = openRecord({
@@ -74,6 +77,10 @@ export const ackShape = openRecord({
   lease_seconds: integer({ min: 0, max: 1_000_000_000 }),
   /** Tasks whose results the home has stored. */
   taken: ranges,
+  /** [ADOPT-6] With `go` or `stop`: tasks that were not adopted after a lapse. */
+  dropped: optional(ranges),
+  /** [ADOPT-7] The reason code for `dropped` or `lapsed`. */
+  loss: optional(text({ bytesMax: 64 })),
 })
 
 /**
@@ -244,9 +251,9 @@ export const messageShape = union('kind', {
   acks: openRecord({ acks: list(ackShape, { max: 256 }) }),
   /**
    * Heartbeat from a host. `leased` is the hash of all tranches that it has for the home; see
-   * market/heartbeat.ts.
+   * market/heartbeat.ts. `down_until_ms` announces a downtime, by the same clock as `at`.
    */
-  pulse: openRecord({ at: count, leased: hash() }),
+  pulse: openRecord({ at: count, leased: hash(), down_until_ms: optional(count) }),
   /**
    * Acknowledges a heartbeat and renews all leases. A `lease_seconds` of 0 means that the two sites
    * disagree, and the host then reports each tranche.
@@ -274,6 +281,10 @@ export const messageShape = union('kind', {
    * idle slots.
    */
   contract_closed: openRecord({ contract: contractId() }),
+  /** Requests the module list. Sent only to a site whose offer has the digest of one. */
+  modules_wanted: openRecord({}),
+  /** Lists the environment modules of the sender. */
+  modules: openRecord(moduleListFields),
   /** Reports the known addresses of a rental's machines at the host, and requests the others. */
   peers_wanted: openRecord({
     contract: contractId(),

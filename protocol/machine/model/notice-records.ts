@@ -8,10 +8,12 @@ import type { Preemptions } from '../../rules/jobs/preemption-text.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { NearlySpent } from '../../rules/jobs/users/allowance.ts'
+import type { LostWork } from '../../rules/market/lost-work.ts'
 
 /** A snapshot of a job at the time of the notification. */
 export interface JobNotice {
-  readonly kind: NoticeKind
+  /** `lost` cannot be requested by itself; it is sent to owners who requested `fail`. */
+  readonly kind: NoticeKind | 'lost'
   readonly epochMs: number
   readonly job: JobId
   readonly name: string
@@ -30,6 +32,8 @@ export interface JobNotice {
   readonly detail: string
   /** [SPARE-3] Absent if no task was preempted. */
   readonly preempted?: Preemptions
+  /** [ADOPT-7] Absent if no work was lost. */
+  readonly lostWork?: LostWork
   /** For `fail`: a rental has fallen through, or one of its machines is not running. */
   readonly rental?: 'fell_through' | 'incomplete'
   /** For `fail` and `end`: the failed task with the lowest number. */

@@ -4,6 +4,7 @@
 // Invariant: every record that waits for something has a timer in `timers`, so no state waits
 // forever.
 
+import type { ArchiveTables } from '../../base/archive.ts'
 import type { FederationId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Signer } from '../../base/note.ts'
 import type { Ranges } from '../../base/ranges.ts'
@@ -12,6 +13,8 @@ import type { InheritedData } from '../../rules/jobs/data/inherited-sources.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Ability, LargestTask, License } from '../../rules/jobs/needs.ts'
+import type { ModuleList } from '../../rules/jobs/platform/module-list.ts'
+import type { OwnPlatform } from '../../rules/jobs/platform/site-platform.ts'
 import type { QueueRules, QueueUse, Used } from '../../rules/jobs/queue.ts'
 import type { AccountRules } from '../../rules/jobs/users/account-map.ts'
 import type { UsersRules } from '../../rules/jobs/users/allowance.ts'
@@ -27,10 +30,13 @@ import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
 import type { DataCapacity, DataRules } from '../../rules/market/site-data.ts'
+import type { AccountTables } from './account-records.ts'
+import type { JobArchiveTables } from './archive-records.ts'
 import type { ControlTables } from './control-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
   AnsweredCall,
+  GuestLoss,
   HostContract,
   HostTask,
   HostTranche,
@@ -40,7 +46,9 @@ import type {
 import type { LocalityTables } from './locality-records.ts'
 import { coldLogTables, volatileLogTables, type LogTables } from './log-records.ts'
 import type { NoticeTables } from './notice-records.ts'
+import { volatileQueueTables, type QueueTables } from './queue-records.ts'
 import type { Quote } from './quote-records.ts'
+import { spoolTables, type SpoolTables } from './spool-records.ts'
 import { volatileTrustTables, type TrustTables } from './trust-records.ts'
 import type { UsersTables } from './user-records.ts'
 
@@ -114,8 +122,12 @@ export interface Self {
   /** The rules for users and projects. If undefined, spending is unlimited. */
   readonly people?: UsersRules | undefined
   readonly jobsOpenMax: number
+  /** Defaults to `limits.finishedJobsResident`. */
+  readonly finishedJobsResident?: number | undefined
   /** Maximum budget of a job that sets none. Defaults to `defaultBudgetMin`. */
   readonly defaultBudgetMax?: Microcredits
+  /** Finished ledger and usage records of each kind that stay in memory. Defaults to 1,000. */
+  readonly ledgerResident?: number
   /** Whether a usage record is exported for the final usage of each guest tranche. */
   readonly usageRecords?: boolean
   readonly billing?: BillingRules
@@ -199,6 +211,7 @@ export interface CapacityRecord {
   readonly more?: CapacityMore
   /** Undefined if the site cannot run jobs that have a data list. */
   readonly data?: DataCapacity
+  readonly platform?: OwnPlatform
   /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueCapacityRecord[]
   /** [RENT-7] Set if the driver can reserve only whole nodes, for all rentals or those with GPUs. */
@@ -209,16 +222,27 @@ export interface CapacityRecord {
 
 export interface CoreTables
   extends
+    AccountTables,
+    SpoolTables,
+    ArchiveTables,
+    JobArchiveTables,
     LedgerTables,
     LogTables,
     NoticeTables,
     ControlTables,
+    QueueTables,
     UsersTables,
     TrustTables,
     LocalityTables {
   federationNote: string
   members: MemberRecord
-  invites: { readonly expiresEpochMs: number; readonly usedBy: string; readonly note?: string }
+  invites: {
+    readonly expiresEpochMs: number
+    readonly usedBy: string
+    readonly note?: string
+    /** The key of the login or browser that created it. The admin socket has none. */
+    readonly issuer?: string
+  }
   /** By peer. */
   delivery: { readonly acked: number }
   /** By `peer/number`: statements that have not been acknowledged yet. */
@@ -257,6 +281,8 @@ export interface CoreTables
   hostTasks: HostTask
   /** By `home/job`: guest jobs that the administrator has cancelled. `words` is the reason. */
   guestsEnded: { readonly words: string }
+  /** Key 'own': the latest losses of guest work, oldest first. */
+  guestLosses: readonly GuestLoss[]
   /** By host: when the leases renewed by its last heartbeat expire [PULSE-1]. */
   pulsesHeard: number
   /** By home: the latest heartbeat that it has acknowledged. */
@@ -300,6 +326,12 @@ export interface CoreTables
   histories: { readonly cursor: string; readonly isRead: boolean; readonly isAhead: boolean }
   /** Volatile. By site. */
   offers: StoredOffer
+  /** Volatile. By site: its module list, and the digest of a list in request [PLATFORM-3]. */
+  moduleLists: {
+    readonly modules?: ModuleList
+    readonly requested?: string
+    readonly requestedEpochMs: number
+  }
   /** Volatile. Key 'own'. */
   capacity: CapacityRecord
   /**
@@ -309,12 +341,21 @@ export interface CoreTables
   ownFigures: LocalCapacity
   /** By `queue/` or `queue/user`. */
   queueUse: QueueUse
-  /** By user: recent usage, for fair share. */
+  /** By user or `project/NAME`: recent usage, for fair share. */
   used: Used
   /** Key 'own': present while an operator has drained the site. */
-  drained: { readonly sinceEpochMs: number; readonly reason: string }
+  drained: {
+    readonly sinceEpochMs: number
+    readonly reason: string
+    /** [ADOPT-2] The end of the announced downtime. */
+    readonly untilEpochMs?: number
+  }
   /** Volatile. Key 'own'. */
   submitRefusals: SubmitRefusals
+  /** Volatile. By home: the total size of its signed jobs in `hostJobs`, once it has been summed. */
+  hostJobCharacters: number
+  /** Volatile. By home: its last payment score, if its history is long. */
+  payerScores: { readonly epochMs: number; readonly score: number }
   /** Volatile. By `home/auction`: recent calls from other sites. */
   answeredCalls: AnsweredCall
   /** Volatile. By `home/auction`: open queries to the pricing program. */
@@ -368,10 +409,16 @@ export interface InheritedInputs {
   readonly tries: number
 }
 
-export const coldTables: ReadonlySet<string> = new Set([...coldLedgerTables, ...coldLogTables])
+export const coldTables: ReadonlySet<string> = new Set([
+  ...coldLedgerTables,
+  ...coldLogTables,
+  'accountHistory',
+  ...spoolTables,
+])
 export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'links',
   'offers',
+  'moduleLists',
   'capacity',
   'offerState',
   'addresses',
@@ -388,6 +435,8 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'callsWaiting',
   'begun',
   'ownFigures',
+  'hostJobCharacters',
+  'payerScores',
   'answeredCalls',
   'openQuestions',
   'offerFactor',
@@ -397,6 +446,7 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'tariffsAsked',
   'stagings',
   ...volatileLogTables,
+  ...volatileQueueTables,
   ...volatileTrustTables,
 ])
 

@@ -4,6 +4,7 @@
 // startup, and `wanted` requests missing receipts.
 
 const timerKinds = [
+  'archive',
   'bid',
   'bidder',
   'booking',
@@ -14,6 +15,7 @@ const timerKinds = [
   'control',
   'day',
   'deliver',
+  'dispatch',
   'evidence',
   'exchange',
   'forget',
@@ -25,6 +27,7 @@ const timerKinds = [
   'key',
   'late',
   'lease',
+  'ledger',
   'meter',
   'offer',
   'order',
@@ -39,8 +42,6 @@ const timerKinds = [
   'report',
   'result',
   'retry',
-  'refill',
-  'round',
   'speak',
   'stop',
   'stuck',

@@ -30,8 +30,6 @@ export interface Turn {
   readonly toReport: Set<TrancheId>
   /** Tranches of this home whose host is due an acknowledgment. */
   readonly toAck: Set<TrancheId>
-  /** Queues of this home that have gained capacity. */
-  readonly freedQueues: Set<string>
   /** Sites proven dishonest in this step. They receive no work, and their bids are dropped. */
   readonly accused: Set<SiteName>
   /** Witnesses whose cosignature on the local head has arrived. */

@@ -61,6 +61,8 @@ export interface KnownToken {
   readonly budget: Microcredits
   /** The job whose tasks use the token. All tokens of a job share the budget [CHILD-2]. */
   readonly parent?: JobId
+  /** [TOKEN-6] For a renewed token: the key with which it was first created. */
+  readonly origin?: string
   /** Set until the token is revoked or expires. */
   readonly active?: 1
   readonly revokedEpochMs?: number
@@ -69,7 +71,12 @@ export interface KnownToken {
 }
 
 export type NewToken = Pick<KnownToken, 'name' | 'scope' | 'budget' | 'parent'> &
-  Pick<KnownKey, 'user' | 'vouches'> & { readonly untilEpochMs: number; readonly about?: string }
+  Pick<KnownKey, 'user' | 'vouches'> & {
+    readonly untilEpochMs: number
+    readonly about?: string
+    /** [TOKEN-6] The latest key of the token that this one renews. */
+    readonly replaces?: string
+  }
 
 export interface TokenUse {
   readonly spent: bigint
@@ -116,6 +123,6 @@ export interface UsersTables {
    * Volatile. By `payer/month`: the amount spent. By `payer/held`: the amount currently reserved.
    */
   spending: Microcredits
-  /** Volatile. By the token's key, or by the job whose tokens share a budget. */
+  /** Volatile. By the token's first key, or by the job whose tokens share a budget. */
   tokenUse: TokenUse
 }

@@ -6,6 +6,7 @@ import { ok, refuse } from '../../base/outcome.ts'
 import { formatCredits, microcredits, zeroMicrocredits } from '../../base/units.ts'
 import { paymentReference } from '../../rules/ledger/allocation-payment.ts'
 import { balanceOf, creditLimit, exposure, isMember } from '../../rules/ledger/ledger.ts'
+import { isOpen } from '../../rules/ledger/retention.ts'
 import { readRuling, sealRuling } from '../../rules/ledger/ruling.ts'
 import { openHead, type HoldRecord } from '../../rules/ledger/tables.ts'
 import { abandonHost } from '../home/reports.ts'
@@ -286,9 +287,9 @@ export function close(
 }
 
 function openHolds(turn: Turn, site: SiteName): HoldRecord[] {
-  return [...turn.view.entries('ledgerHolds')]
-    .map(([, hold]) => hold)
-    .filter(({ home, host, endedIndex }) => endedIndex === 0 && (home === site || host === site))
+  return turn.view
+    .where('ledgerHolds', isOpen)
+    .filter(({ home, host }) => home === site || host === site)
 }
 
 function forgiveAll(turn: Turn, site: SiteName, sids: Sid[]): void {

@@ -6,8 +6,9 @@ import { monthOf } from '../../base/months.ts'
 import { ok } from '../../base/outcome.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
 import { monthsOfPeriod, payerOf } from '../../rules/jobs/users/allowance.ts'
-import { roundsSoon } from '../home/placing.ts'
+import { wakeAll } from '../home/queue/parking.ts'
 import { topupKey } from '../home/users/allowances.ts'
+import { jobUsageOf } from '../ledger/job-usage.ts'
 import { countSpending } from '../ledger/spending.ts'
 import { countRefund } from '../ledger/usage-months.ts'
 import type { JobUsage } from '../model/log-records.ts'
@@ -21,9 +22,7 @@ type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   const { job: prefix, amount: requested } = request
   const { view, self, now } = turn
-  const records = [...view.entries('jobUsage')]
-    .filter(([, { job }]) => job.startsWith(prefix))
-    .toSorted(([a], [b]) => compareBytes(b, a))
+  const records = jobUsageOf(view, prefix).toSorted(([a], [b]) => compareBytes(b, a))
   const newest = records[0]?.[1]
   if (!newest) return notFound(`no job ${prefix} has been charged; run 'gridnode report --by job'`)
   const { job: id, user, project } = newest
@@ -57,7 +56,7 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   const refunded = clampMicrocredits((job?.refunded ?? 0n) + amount)
   if (job) view.put('jobs', id, { ...job, refunded })
   countSpending(turn)
-  roundsSoon(turn)
+  wakeAll(turn)
   const effect = !payer
     ? 'no allowance applies to it'
     : restored === amount
@@ -79,7 +78,7 @@ export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'
   // Nothing below can fail.
   const key = topupKey(payer, monthOf(now))
   view.put('topups', key, clampMicrocredits((view.get('topups', key) ?? 0n) + amount))
-  roundsSoon(turn)
+  wakeAll(turn)
   return done(
     amount,
     `added ${formatCredits(amount)} to the allowance of ${payer.name} until the ` +

@@ -3,7 +3,7 @@
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../../rules/ledger/refusal.ts'
-import type { NotReady } from '../links/readiness.ts'
+import type { NotIssued } from '../ledger/delivery.ts'
 import type { OperatorResponse } from '../model/operator-requests.ts'
 
 export type OperatorResult = Outcome<
@@ -25,7 +25,7 @@ export function notFound(detail: string): OperatorResult {
 
 /** Converts the result of issuing a statement to a response for the operator. */
 export function resultFromLedger(
-  issued: Outcome<{ readonly sid: Sid }, LedgerRefusal | NotReady>,
+  issued: Outcome<{ readonly sid: Sid }, LedgerRefusal | NotIssued>,
   to: SiteName,
   detail: string,
 ): OperatorResult {
@@ -36,6 +36,8 @@ export function resultFromLedger(
       return conflict(
         `no contact with ${to} since the daemon started; try again when it is connected`,
       )
+    case 'writing_snapshot':
+      return conflict('the ledger is paused while a snapshot is written; try again later')
     case 'quarantine':
       return conflict('this site is in quarantine; run gridnode ledger recover')
     case 'wrong_epoch':

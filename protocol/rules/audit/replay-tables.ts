@@ -1,14 +1,20 @@
 // The ledger tables that a replay writes to. The caller chooses where records are stored, so that
 // those of finished credit holds need not stay in memory.
 
-import type { Hash, SiteName } from '../../base/ids.ts'
+import type { Hash, Sid } from '../../base/ids.ts'
 import type { TreeNode } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
-import { ledgerState, type LoadedLedger } from '../ledger/snapshot.ts'
+import { isContractExpired, isHoldPurged, isOpen, pairOf } from '../ledger/retention.ts'
+import {
+  archivedLedgerTables,
+  openBook,
+  openStateHash,
+  type LoadedLedger,
+  type LoadedRecord,
+} from '../ledger/snapshot.ts'
 import {
   coldLedgerTables,
-  pairKey,
-  type ContractRecord,
+  ledgerHead,
   type HoldRecord,
   type LedgerTables,
 } from '../ledger/tables.ts'
@@ -18,10 +24,17 @@ export interface Records {
   get(key: string): unknown
   set(key: string, value: unknown): unknown
   delete(key: string): unknown
+  /** The number of live records. */
+  readonly size: number
   /** Returns the live records. */
   entries(): Iterable<readonly [string, unknown]>
-  /** All records, the dead ones included. */
-  all?(): Iterable<readonly [string, unknown]>
+  /**
+   * Yields the dead records that satisfy `retains`, in byte order of their keys, and undefined for each
+   * other one, which is deleted. Absent if `entries` returns all records.
+   */
+  dead?(
+    retains: (key: string, value: unknown) => boolean,
+  ): Iterable<readonly [string, unknown] | undefined>
 }
 
 export interface TableOptions {
@@ -38,18 +51,12 @@ export interface TableOptions {
 
 export interface ReplayTables {
   readonly view: View<LedgerTables>
-  /**
-   * Purges, after a reconciliation, the pair's credit holds that ended before the entry `before`,
-   * and older contracts that have no remaining hold.
-   */
-  purgeBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: PurgeCutoff): void
   /** Returns the state hash that a snapshot of this ledger would have. */
   state(): Hash
-}
-
-interface PurgeCutoff {
-  readonly index: number
-  readonly contractsEpochMs: number
+  /** Computes the result of `state` in advance, one record per iteration. */
+  hashState(): Iterable<undefined>
+  /** Adds a record of the snapshot that `from` omits. */
+  load(record: LoadedRecord): void
 }
 
 /** Opens ledger tables that store neither the entries nor the Merkle tree. */
@@ -59,25 +66,13 @@ export function openReplayTables({
   from,
 }: TableOptions): ReplayTables {
   const tables = new Map<string, Records>()
-  const cutoffs = new Map<string, PurgeCutoff>()
   const table = (name: string): Records => {
     let records = tables.get(name)
     if (!records) tables.set(name, (records = recordsOf(name, isDeadIn[name])))
     return records
   }
-  // The rules purge records one by one, but cannot see dead ones, so those are filtered here.
-  const isPurged = ({ endedIndex, home, host }: HoldRecord): boolean =>
-    endedIndex > 0 && endedIndex < (cutoffs.get(pairKey(home, host))?.index ?? 0)
   const view: View<LedgerTables> = {
-    get(name, key) {
-      const value = tables.get(name)?.get(key)
-      const isHidden =
-        name === 'ledgerHolds' &&
-        cutoffs.size > 0 &&
-        value !== undefined &&
-        isPurged(value as HoldRecord)
-      return (isHidden ? undefined : value) as never
-    },
+    get: (name, key) => tables.get(name)?.get(key) as never,
     put(name, key, value) {
       if (!coldLedgerTables.has(name)) table(name).set(key, value)
       else if (name === 'ledgerNodes') onNode?.(nodeOf(key, value as Uint8Array))
@@ -85,44 +80,52 @@ export function openReplayTables({
     remove: (name, key) => void tables.get(name)?.delete(key),
     entries: (name) => table(name).entries() as never,
   }
-  const allOf = (name: string): Iterable<readonly [string, unknown]> => {
-    const records = table(name)
-    return records.all?.() ?? records.entries()
+  /** Returns the expired contracts of the dead holds that are not purged yet. */
+  function* usedByDeadHolds(): Generator<undefined, Set<Sid>> {
+    const used = new Set<Sid>()
+    const cutoffOf = (hold: HoldRecord) => view.get('ledgerPurged', pairOf(hold))
+    const retains = (_: string, hold: unknown): boolean =>
+      !isHoldPurged(hold as HoldRecord, cutoffOf(hold as HoldRecord))
+    for (const row of table('ledgerHolds').dead?.(retains) ?? []) {
+      yield
+      const hold = row?.[1] as HoldRecord | undefined
+      const cutoff = hold && cutoffOf(hold)
+      const contract = cutoff && view.get('ledgerContracts', hold.contract)
+      if (contract && isContractExpired(contract, cutoff)) used.add(contract.sid)
+    }
+    return used
   }
-  for (const { table: name, key, value } of from?.records ?? []) table(name).set(key, value)
+  let hashed = { size: -1, state: '' as Hash }
+  function* hashState(): Generator<undefined, undefined> {
+    const size = ledgerHead(view)?.frontier.size ?? 0
+    if (hashed.size === size) return
+    const [book, hash] = [openBook(view, yield* usedByDeadHolds()), openStateHash()]
+    for (const name of archivedLedgerTables) {
+      const recordOf = (key: string, value: unknown) =>
+        ({ table: name, key, value }) as LoadedRecord
+      for (const row of table(name).dead?.((key, value) => book.has(recordOf(key, value))) ?? []) {
+        for (const line of row ? book.add(recordOf(...row)) : []) hash.add(line)
+        yield
+      }
+    }
+    for (const line of book.end()) hash.add(line)
+    hashed = { size, state: hash.state() }
+  }
+  const load = ({ table: name, key, value }: LoadedRecord): void => void table(name).set(key, value)
+  for (const record of from?.records ?? []) load(record)
   return {
     view,
-    purgeBefore({ from: one, to: other }, before) {
-      const key = pairKey(one, other)
-      const last = cutoffs.get(key)
-      cutoffs.set(key, {
-        index: Math.max(before.index, last?.index ?? 0),
-        contractsEpochMs: Math.max(before.contractsEpochMs, last?.contractsEpochMs ?? 0),
-      })
-    },
+    load,
+    hashState,
     state() {
-      const holds = Array.from(allOf('ledgerHolds')) as [string, HoldRecord][]
-      const retained = holds.filter(([, hold]) => !isPurged(hold))
-      const used = new Set(retained.map(([, { contract }]) => contract))
-      const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][]).filter(
-        ([, { sid, home, host, offeredEpochMs }]) =>
-          used.has(sid) ||
-          offeredEpochMs >= (cutoffs.get(pairKey(home, host))?.contractsEpochMs ?? 0),
-      )
-      return ledgerState({
-        entries: (name) =>
-          (name === 'ledgerHolds'
-            ? retained
-            : name === 'ledgerContracts'
-              ? contracts
-              : table(name).entries()) as never,
-      })
+      for (const _ of hashState());
+      return hashed.state
     },
   }
 }
 
 const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
-  ledgerHolds: (value) => isEnded(value as HoldRecord),
+  ledgerHolds: (value) => !isOpen(value as HoldRecord),
   // No statement marks the end of a contract, and only its holds refer to it. A purged contract is
   // too old for a new hold.
   ledgerContracts: () => true,
@@ -131,8 +134,4 @@ const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
 function nodeOf(key: string, hash: Uint8Array): TreeNode {
   const slash = key.indexOf('/')
   return { level: Number(key.slice(0, slash)), index: Number(key.slice(slash + 1)), hash }
-}
-
-export function isEnded({ endedIndex }: HoldRecord): boolean {
-  return endedIndex > 0
 }

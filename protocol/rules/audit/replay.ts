@@ -15,8 +15,8 @@ import {
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
 import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
-import { contractPurgeCutoff } from '../ledger/pairs.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
+import { holdsWhere, isOpen } from '../ledger/retention.ts'
 import {
   everybody,
   parseStatement,
@@ -40,7 +40,7 @@ import {
 } from '../ledger/tables.ts'
 import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
-import { isEnded, openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
+import { openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
 
 /** The invariants of docs/LEDGER.md that an audit verifies. */
 export type Invariant =
@@ -127,11 +127,15 @@ export const recordedHeadsMax = 4_096
 /** A parsed leaf that awaits replay: its statement, or the parse error. */
 export type ReadLeaf = ParsedStatement | LedgerRefusal
 
-export interface Replay {
+export interface Replay extends Pick<ReplayTables, 'load'> {
   /** Replays the next leaf. Returns its findings, the most important first. */
   leaf(bytes: Uint8Array): Finding[]
   /** Like `leaf`, for a leaf that `readLeaf` has already parsed. */
   take(bytes: Uint8Array, read: ReadLeaf): Finding[]
+  /**
+   * Does the long part of `take` for a snapshot in small steps, for a caller that must not block.
+   */
+  prepare(read: ReadLeaf): Iterable<undefined>
   /** Returns the number of leaves so far and their root hash. */
   head(): { readonly size: number; readonly root: Uint8Array }
   /** Returns undefined if the log does not start with its two opening entries. */
@@ -174,7 +178,7 @@ export function openReplay(
         ? [read]
         : index === 0
           ? replayFirst(view, self, read, check)
-          : replayLater(tables, self, read, { check, index })
+          : replayLater(view, self, read, { check, index })
     if ((ledgerHead(view)?.frontier.size ?? 0) === index) refuseLeaf(view, self, bytes)
     if (parsed) seen.entry(parsed.statement, { index, isSound: refusals.length === 0 })
     const findings = refusals.map((refusal): Finding => {
@@ -200,6 +204,9 @@ export function openReplay(
   return {
     leaf: (bytes) => take(bytes, readLeaf(bytes)),
     take,
+    load: (record) => tables.load(record),
+    prepare: (read) =>
+      !('reason' in read) && isSnapshotOf(self, read.statement, view) ? tables.hashState() : [],
     head() {
       const frontier = ledgerHead(view)?.frontier ?? emptyFrontier
       return { size: frontier.size, root: root(frontier) }
@@ -271,7 +278,7 @@ function replayFirst(
 }
 
 function replayLater(
-  { view, purgeBefore }: ReplayTables,
+  view: View<LedgerTables>,
   self: SiteName,
   parsed: ParsedStatement,
   { check, index }: { readonly check: SignatureCheck; readonly index: number },
@@ -282,18 +289,8 @@ function replayLater(
     const detail = `the first genesis of ${self} must be entry 1 and no other`
     return [{ reason: 'misdirected', detail }]
   }
-  const agreed =
-    statement.kind === 'reconcile' && statement.side === 'agree'
-      ? view.get('ledgerProposals', statement.reconcile)
-      : undefined
   const logged = logPlaced(view, parsed, check)
   if (logged.ok) {
-    if (agreed?.kind === 'reconcile') {
-      purgeBefore(agreed, {
-        index: agreed.index,
-        contractsEpochMs: contractPurgeCutoff(agreed.atEpochMs, statement.at),
-      })
-    }
     if (logged.value.kind === 'logged') return []
     const detail = 'this statement, or another with the same number, is already in the log'
     return [{ reason: 'wrong_state', detail }]
@@ -421,10 +418,7 @@ function summarize(
     publics: publics.toSorted((a, b) => compareBytes(a.site, b.site) || a.e - b.e || a.n - b.n),
     accounts: [...view.entries('ledgerAccounts')].map(([, account]) => account),
     limits: new Map([...view.entries('ledgerCredits')].map(([key, { limit }]) => [key, limit])),
-    openHolds: [...view.entries('ledgerHolds')]
-      .map(([, hold]) => hold)
-      .filter((hold) => !isEnded(hold))
-      .toSorted((a, b) => a.index - b.index),
+    openHolds: holdsWhere(view, isOpen).toSorted((a, b) => a.index - b.index),
     grants: [...view.entries('ledgerGrants')].map(([, grant]) => grant),
     ...seen,
   }

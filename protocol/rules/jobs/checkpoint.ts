@@ -9,6 +9,7 @@ import { isLinked } from './file-attributes.ts'
 import { manifestOf, type Manifest, type StageRefusal } from './manifest.ts'
 import { matchOutputs, type OutputPattern } from './output-patterns.ts'
 import { hasSameContent, streamNames } from './results.ts'
+import { ancestorsOf } from './roots.ts'
 import { overflowText, unreturnedLines } from './unreturned-text.ts'
 import type { Unreturned } from './unreturned.ts'
 
@@ -74,7 +75,9 @@ export function checkpointOf(
       const before = files.get(file.path)
       return !streamNames.includes(file.path) && !(before && hasSameContent(before, file))
     }) || (saved.links ?? []).some(({ path, target }) => links.get(path) !== target)
+  const modes = [...(inputs.directoryModes ?? []), ...(saved.directoryModes ?? [])]
   const manifest = manifestOf({
+    directoryModes: [...new Map(modes.map((one) => [one.path, one])).values()],
     files: [...inputs.files.filter(({ path }) => isKept(path)), ...saved.files],
     directories: [...inputs.directories.filter(isKept), ...directories],
     links: [...(inputs.links ?? []).filter(({ path }) => isKept(path)), ...(saved.links ?? [])],
@@ -85,11 +88,6 @@ export function checkpointOf(
 /** Returns the paths of the files and links, without the standard streams. */
 function pathsOf({ files, links = [] }: Manifest): string[] {
   return [...files, ...links].map(({ path }) => path).filter((path) => !streamNames.includes(path))
-}
-
-function ancestorsOf(path: string): string[] {
-  const names = path.split('/')
-  return names.slice(1).map((_, index) => names.slice(0, index + 1).join('/'))
 }
 
 /** @param ended why the attempt ended, which is the cause if the host gave no other */

@@ -1,4 +1,4 @@
-// Stores the modification times and symbolic links of a tree. Released sites reject a manifest with
+// Stores the times, modes and symbolic links of a tree. Released sites reject a manifest with
 // unknown fields, so these attributes are transferred as an extra file in the tree, which newer
 // sites read and remove from the manifest.
 //
@@ -8,7 +8,16 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
-import { hash, integer, list, literal, openRecord, shaped, text } from '../../base/shape.ts'
+import {
+  hash,
+  integer,
+  list,
+  literal,
+  openRecord,
+  optional,
+  shaped,
+  text,
+} from '../../base/shape.ts'
 
 export interface ManifestLink {
   readonly path: string
@@ -16,22 +25,55 @@ export interface ManifestLink {
   readonly target: string
 }
 
-interface TimedFile {
+export interface DirectoryMode {
+  readonly path: string
+  readonly mode: number
+}
+
+/** An attribute is absent if it is unknown. */
+export interface FileAttributes {
+  readonly modifiedEpochUs?: number
+  /** The status change time of a result, which `mv` and `cp -p` do not preserve. */
+  readonly changedEpochUs?: number
+  /** See `fileModeOf`. */
+  readonly mode?: number
+}
+
+interface TimedFile extends FileAttributes {
   readonly path: string
   readonly chunks: readonly string[]
-  readonly modifiedEpochUs?: number
+}
+
+interface Attributes {
+  readonly files: readonly FileAttributes[]
+  readonly links: readonly ManifestLink[]
+  readonly directoryModes: readonly DirectoryMode[]
 }
 
 /** [STAGE-9] */
 export const attributesName = '.gridnode-attributes'
 export const linksMax = 10_000
+export const directoryModesMax = 50_000
 export const attributesBytesMax = 32 * 1024 * 1024
 
 const attributesKind = 'gridnode/v1/attributes'
 /** Spacing between adjusted times, which preserves their order. */
 const stepUs = 1_000
 
+const timesShape = list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), {
+  max: limits.filesPerManifest,
+})
+const modeShape = integer({ min: 0, max: 0o777 })
+
 export const attributesShape = openRecord({
+  /** Like `modified_us`, for the time of the last status change. It orders the results of a task. */
+  changed_us: optional(timesShape),
+  /** The permission bits of directories, in the order of their paths. */
+  directory_modes: optional(
+    list(openRecord({ mode: modeShape, path: text({ bytesMax: limits.pathBytes }) }), {
+      max: directoryModesMax,
+    }),
+  ),
   /** SHA-256 over all other files: path, a zero byte, chunks joined by commas, a newline. */
   files: hash(),
   kind: literal(attributesKind),
@@ -43,25 +85,37 @@ export const attributesShape = openRecord({
     }),
     { max: linksMax },
   ),
+  /** For each other file in order: its permission bits, or 0 if they are unknown. */
+  modes: optional(list(modeShape, { max: limits.filesPerManifest })),
   /** For each other file in order: microseconds since 1970, or 0 if the time is unknown. */
-  modified_us: list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), {
-    max: limits.filesPerManifest,
-  }),
+  modified_us: timesShape,
 })
 
 /** Encodes the attributes file. Returns undefined if there is nothing to store. */
 export function encodeAttributes(
   files: readonly TimedFile[],
   links: readonly ManifestLink[],
+  directoryModes: readonly DirectoryMode[] = [],
 ): Uint8Array | undefined {
-  const modified_us = files.map(({ modifiedEpochUs = 0 }) => modifiedEpochUs)
-  if (links.length === 0 && modified_us.every((time) => time === 0)) return undefined
+  const column = (name: keyof FileAttributes): number[] | undefined =>
+    files.some((file) => file[name]) ? files.map((file) => file[name] ?? 0) : undefined
+  const [modified, changed, modes] = [
+    column('modifiedEpochUs'),
+    column('changedEpochUs'),
+    column('mode'),
+  ]
+  if (links.length + directoryModes.length === 0 && !modified && !modes) return undefined
   return new TextEncoder().encode(
     encode({
+      ...(changed && { changed_us: changed }),
+      ...(directoryModes.length > 0 && {
+        directory_modes: directoryModes.map(({ path, mode }) => ({ mode, path })),
+      }),
       files: hashOfFiles(files),
       kind: attributesKind,
       links: links.map(({ path, target }) => ({ path, target })),
-      modified_us,
+      ...(modes && { modes }),
+      modified_us: modified ?? files.map(() => 0),
     }),
   )
 }
@@ -70,12 +124,37 @@ export function encodeAttributes(
 export function decodeAttributes(
   bytes: Uint8Array,
   files: readonly TimedFile[],
-): { readonly times: readonly number[]; readonly links: readonly ManifestLink[] } | undefined {
+): Attributes | undefined {
   const value = decode(new TextDecoder().decode(bytes), { bytesMax: attributesBytesMax })
   const read = value.ok ? shaped(attributesShape, value.value) : value
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
-  const { modified_us: times, links } = read.value
-  return times.length === files.length ? { times, links } : undefined
+  const { modified_us: times, changed_us: changed, modes, links } = read.value
+  if ([times, changed, modes].some((one) => one && one.length !== files.length)) return undefined
+  return {
+    files: times.map((time, at) => ({
+      ...(time > 0 && { modifiedEpochUs: time }),
+      ...(changed?.[at] ? { changedEpochUs: changed[at] } : {}),
+      ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
+    })),
+    links,
+    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode }) => ({
+      path,
+      mode: directoryModeOf(mode),
+    })),
+  }
+}
+
+/**
+ * Returns the bits of `st_mode` that are transferred: no setuid, setgid or sticky bit. The owner can
+ * always read the file, because it must be hashed at the other site.
+ */
+export function fileModeOf(mode: number): number {
+  return (mode & 0o777) | 0o400
+}
+
+/** Like `fileModeOf`. The owner keeps full access, so that results can be written and removed. */
+export function directoryModeOf(mode: number): number {
+  return (mode & 0o777) | 0o700
 }
 
 function hashOfFiles(files: readonly TimedFile[]): string {

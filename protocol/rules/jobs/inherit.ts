@@ -6,7 +6,7 @@ import { decimalOf } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { isPlaceholder } from './data/inherited-sources.ts'
-import { isNewer, type ManifestLink } from './file-attributes.ts'
+import { isNewer, type DirectoryMode, type ManifestLink } from './file-attributes.ts'
 import { manifestOf, type Manifest, type ManifestFile, type StageRefusal } from './manifest.ts'
 import { matchOutputs, type OutputPattern } from './output-patterns.ts'
 import { hasSameContent } from './results.ts'
@@ -30,11 +30,17 @@ export interface Inherited {
   readonly past: Past
 }
 
+/** [INHERIT-7] A file with the lines that several tasks appended. It replaces their versions. */
+export interface JoinedFile {
+  readonly file: ManifestFile
+  readonly versions: readonly ManifestFile[]
+}
+
 /** Merges files in the order in which their tasks finished. */
 export interface Inheritance {
   add(taskFiles: TaskFiles): void
   /** Applies the changes to `sent`. Returns a refusal, such as too_many, if the tree is invalid. */
-  over(sent: Manifest): Outcome<Inherited, StageRefusal>
+  over(sent: Manifest, joined?: readonly JoinedFile[]): Outcome<Inherited, StageRefusal>
 }
 
 interface Change {
@@ -79,10 +85,14 @@ export function openInheritance(): Inheritance {
     // [INHERIT-2] A deletion is ignored if another task has changed the file.
     else if (change.file) conflicts.push({ path, change })
   }
+  const modes = new Map<string, DirectoryMode>()
   const touched = new Map<string, ManifestFile>()
-  // A stamp file of make(1) changes only its time.
+  // A stamp file of make(1) changes only its time, and chmod(1) only the mode.
   const noteTouched = (file: ManifestFile | undefined, given: Files): void => {
-    if (file && isNewer(file, given.get(file.path)?.file)) touched.set(file.path, file)
+    if (!file) return
+    const before = given.get(file.path)?.file
+    if (isNewer(file, before) || (file.mode && file.mode !== before?.mode))
+      touched.set(file.path, file)
   }
   return {
     add(taskFiles) {
@@ -120,19 +130,37 @@ export function openInheritance(): Inheritance {
       }
       noteDirectories(taskFiles, { created, removed })
       noteLinks(taskFiles, links)
+      for (const one of left.directoryModes ?? []) modes.set(one.path, one)
     },
-    over(sent) {
+    over(sent, joined = []) {
+      const resolved = new Map(changes)
+      for (const { file, versions } of joined) {
+        const known = changes.get(file.path)
+        if (!known) continue
+        // The history is cut at its start, and a later merge compares with the first version.
+        const past = new Set([...known.past, ...versions.toReversed().map(versionOf)])
+        past.delete(versionOf(file))
+        resolved.set(file.path, { job: known.job, file, version: versionOf(file), past })
+      }
+      const isJoined = new Set(joined.map(({ file }) => file.path))
+      const allModes = new Map(sent.directoryModes?.map((one) => [one.path, one]))
+      for (const [path, one] of modes) allModes.set(path, one)
       const directories = new Set([...sent.directories].filter((path) => !removed.has(path)))
       for (const path of created) directories.add(path)
       const files = sent.files.map((file) => {
         const later = touched.get(file.path)
-        return later && hasSameContent(later, file) && isNewer(later, file) ? later : file
+        return later && hasSameContent(later, file) && !isNewer(file, later) ? later : file
       })
       return applyChanges(
-        { ...sent, files, links: changedLinks(sent, links) },
         {
-          changes,
-          beside: conflicts,
+          ...sent,
+          files,
+          links: changedLinks(sent, links),
+          directoryModes: [...allModes.values()],
+        },
+        {
+          changes: resolved,
+          beside: conflicts.filter(({ path }) => !isJoined.has(path)),
           directories,
         },
       )

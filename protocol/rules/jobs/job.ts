@@ -31,6 +31,7 @@ import { formatBytes } from '../../base/units.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
 import { jobDataShape } from './data/job-data.ts'
 import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
+import { rootsError, rootsShape } from './roots.ts'
 import { projectPattern } from './users/account-map.ts'
 import { userSignerName } from './users/login-name.ts'
 
@@ -134,6 +135,8 @@ export const jobDocumentShape = record({
   seen_at: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
   /** Remote inputs, data sets, per-task inputs, the image and the destination of the outputs. */
   data: optional(jobDataShape),
+  /** [ROOT-1] Other directories and files that a task sees at their original paths. */
+  roots: optional(rootsShape),
 })
 
 export type JobDocument = Shaped<typeof jobDocumentShape>
@@ -220,5 +223,6 @@ export function tasksOf(document: JobDocument): Outcome<Ranges, JobRefusal> {
   }
   const problem = chunkMismatch(document)
   if (problem !== undefined) return refuse({ reason: 'bad_chunks', detail: problem })
-  return ok(tasks)
+  const error = rootsError(document)
+  return error === undefined ? ok(tasks) : refuse({ reason: 'malformed', detail: error })
 }

@@ -13,20 +13,21 @@ import {
   attributesBytesMax,
   attributesName,
   decodeAttributes,
+  directoryModesMax,
   encodeAttributes,
   isBelowLink,
   isLinked,
   linksMax,
+  type DirectoryMode,
+  type FileAttributes,
   type ManifestLink,
 } from './file-attributes.ts'
 
-export interface ManifestFile {
+export interface ManifestFile extends FileAttributes {
   readonly path: string
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly chunks: readonly Hash[]
-  /** Modification time. Absent if unknown. */
-  readonly modifiedEpochUs?: number
 }
 
 export interface Manifest {
@@ -35,6 +36,8 @@ export interface Manifest {
   readonly directories: readonly string[]
   /** Files and directories at or below a link are copies of what it points to. */
   readonly links?: readonly ManifestLink[]
+  /** An entry does not imply that the tree has the directory. */
+  readonly directoryModes?: readonly DirectoryMode[]
 }
 
 /** Lists the chunks that contain a manifest's canonical text. */
@@ -142,7 +145,13 @@ export function manifestOf(found: Manifest): Outcome<Manifest, StageRefusal> {
   const directories = found.directories.toSorted(comparePaths)
   const files = found.files.filter(({ path }) => path !== attributesName).toSorted(byPath)
   const links = found.links?.toSorted(byPath) ?? []
-  return checkManifest({ files, directories, ...(links.length > 0 && { links }) })
+  const directoryModes = found.directoryModes?.toSorted(byPath).slice(0, directoryModesMax) ?? []
+  return checkManifest({
+    files,
+    directories,
+    ...(links.length > 0 && { links }),
+    ...(directoryModes.length > 0 && { directoryModes }),
+  })
 }
 
 function byPath(left: { readonly path: string }, right: { readonly path: string }): number {
@@ -155,15 +164,24 @@ export function withoutLinkCopies(manifest: Manifest): Manifest {
   if (links.length === 0) return manifest
   const paths = new Set(links.map(({ path }) => path))
   return {
+    ...manifest,
     files: files.filter(({ path }) => !isLinked(path, paths)),
     directories: directories.filter((path) => !isLinked(path, paths)),
     links: links.filter(({ path }) => !isBelowLink(path, paths)),
   }
 }
 
-/** Returns the tree without times and links, for a site that does not support them. */
+/** Returns the tree without times, modes and links, for a site that does not support them. */
 export function withoutAttributes({ files, directories }: Manifest): Manifest {
-  return { files: files.map(({ modifiedEpochUs: _, ...file }) => file), directories }
+  return {
+    files: files.map(({ path, executable, sizeBytes, chunks }) => ({
+      path,
+      executable,
+      sizeBytes,
+      chunks,
+    })),
+    directories,
+  }
 }
 
 /** Returns the distinct chunks of the files, each with its length in bytes. */
@@ -192,9 +210,10 @@ export function packedSizeOf(manifest: Manifest): number {
 }
 
 /** Encodes the attributes, unless the tree is already at the file limit. */
-function attributesOf({ files, directories, links = [] }: Manifest): Uint8Array | undefined {
+function attributesOf(manifest: Manifest): Uint8Array | undefined {
+  const { files, directories, links = [], directoryModes } = manifest
   const isFull = files.length + directories.length >= limits.filesPerManifest
-  return isFull ? undefined : encodeAttributes(files, links)
+  return isFull ? undefined : encodeAttributes(files, links, directoryModes)
 }
 
 export interface PackedTree {
@@ -263,16 +282,18 @@ export function attributesFileOf({ files }: Manifest): ManifestFile | undefined 
   )
 }
 
-/** Replaces the attributes file with the times and links that it contains, if they are valid. */
+/** Replaces the attributes file with the attributes that it contains, if they are valid. */
 export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manifest {
   const { directories } = unpacked
   const files = unpacked.files.filter(({ path }) => path !== attributesName)
   const attributes = decodeAttributes(content, files)
   if (!attributes || checkLinks(attributes.links)) return { files, directories }
-  const { times, links } = attributes
+  const { links, directoryModes } = attributes
+  const hasModes = directoryModes.length > 0 && !checkOrder(directoryModes.map(({ path }) => path))
   return {
-    files: files.map((file, at) => (times[at] ? { ...file, modifiedEpochUs: times[at] } : file)),
+    files: files.map((file, at) => ({ ...file, ...attributes.files[at] })),
     directories,
+    ...(hasModes && { directoryModes }),
     ...(links.length > 0 && { links }),
   }
 }

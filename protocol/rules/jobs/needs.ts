@@ -11,6 +11,8 @@ import { integer, list, oneOf, optional, record, text, type Shaped } from '../..
 import { formatBytes, formatDuration } from '../../base/units.ts'
 import { dataMismatch, dataNeedsOf, dataNeedsShape, type SiteData } from './data/data-needs.ts'
 import type { JobData } from './data/job-data.ts'
+import { addSizes } from './data/upload-report.ts'
+import type { Roots } from './roots.ts'
 
 /** Capabilities of a scheduler, as configured at a site. */
 export const abilityNames = [
@@ -31,6 +33,8 @@ export const abilityNames = [
   /** [RENT-1] [SPARE-1] Calls may have `start_ms`, or `interruptible`. Never part of `needs`. */
   'rentals',
   'interruptible',
+  /** [ROOT-1] A task can see further directories at their original paths. */
+  'roots',
 ] as const
 export type Ability = (typeof abilityNames)[number]
 
@@ -73,12 +77,14 @@ export interface ResourceRequest {
   readonly licences?: readonly License[]
   readonly seen_at?: string
   readonly data?: JobData
+  readonly roots?: Roots
   readonly may_submit?: bigint
 }
 
 /** Returns undefined for a job that needs only cores, memory and time, as most do. */
 export function needsOf(job: ResourceRequest): Needs | undefined {
-  const { chunks, gpus = 0, licences = [], data } = job
+  const { chunks, gpus = 0, licences = [], data, roots } = job
+  const layerBytes = roots?.layers.reduce((sum, { bytes }) => addSizes(sum, bytes), 0) ?? 0
   const abilities: Ability[] = []
   const several = chunks !== undefined && (chunks.length > 1 || chunks[0]!.nodes > 1)
   if (several) abilities.push('nodes')
@@ -86,7 +92,9 @@ export function needsOf(job: ResourceRequest): Needs | undefined {
   if (gpus > 0) abilities.push('gpus')
   if (licences.length > 0) abilities.push('licences')
   if (job.seen_at !== undefined) abilities.push('seen_at')
-  if (data) abilities.push('data')
+  if (roots) abilities.push('roots')
+  const isCached = data !== undefined || layerBytes > 0
+  if (isCached) abilities.push('data')
   if (data?.image) abilities.push('image')
   if (job.may_submit) abilities.push('children')
   if (abilities.length === 0) return undefined
@@ -95,7 +103,7 @@ export function needsOf(job: ResourceRequest): Needs | undefined {
     ...(several && { chunks }),
     gpus,
     licences,
-    ...(data && { data: dataNeedsOf(data) }),
+    ...(isCached && { data: dataNeedsOf(data, layerBytes) }),
   }
 }
 
@@ -155,6 +163,7 @@ const abilityTexts: Readonly<Record<Ability, string>> = {
   children: 'let tasks submit jobs (--may-submit)',
   rentals: 'rent out machines',
   interruptible: 'run interruptible tasks',
+  roots: "mount software and files from outside a job's directory",
 }
 
 /** Checks whether the site can ever run a task of this size. Returns the first reason why not. */

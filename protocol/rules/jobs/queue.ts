@@ -26,11 +26,14 @@ export interface QueueRule {
   readonly walltimeSeconds: number
   /** Hours during which tasks are placed; empty means always. */
   readonly hours: readonly Span[]
+  /** A job becomes urgent after it has been eligible for this long; never if absent. */
+  readonly urgentAfterSeconds?: number | undefined
 }
 
 export interface QueueRules extends Zone {
   /** The default queue. */
   readonly byDefault: string
+  /** If empty, only the priorities apply, and a job may name any queue. */
   readonly queues: readonly QueueRule[]
   /** Priority points of individual users. */
   readonly owners: ReadonlyMap<string, number>
@@ -66,10 +69,25 @@ export interface QueueRefusal {
   readonly detail: string
 }
 
+const unlimitedQueue: QueueRule = {
+  name: '',
+  access: ['*'],
+  priority: 0,
+  jobs: 0,
+  jobsPerUser: 0,
+  tasks: 0,
+  tasksPerUser: 0,
+  tasksPerJob: 0,
+  coresPerTask: 0,
+  walltimeSeconds: 0,
+  hours: [],
+}
+
 export function queueOf(
   rules: QueueRules,
   { queue }: { readonly queue?: string | undefined },
 ): QueueRule | undefined {
+  if (rules.queues.length === 0) return unlimitedQueue
   const name = queue ?? rules.byDefault
   return rules.queues.find((one) => one.name === name)
 }
@@ -171,14 +189,14 @@ export interface Ranking {
   readonly submittedEpochMs: number
   /** The priority that the owner set, or 1,024. */
   readonly priority: number
-  /** The owner's share of all recent usage, in thousandths. */
+  /** The owner's share of the site's usage, in thousandths; see `fairSharePermille`. */
   readonly usedPermille: number
 }
 
 const hourMs = 3_600_000
 const ageHoursMax = 7 * 24
 
-/** Returns the points of the queue and the owner. Only these can make a job urgent. */
+/** Returns the points of the queue and the owner. They are compared with `urgent`. */
 export function basePoints(rules: QueueRules, queue: QueueRule, user: string): number {
   return queue.priority + (rules.owners.get(user) ?? 0)
 }
@@ -213,6 +231,24 @@ export function pointParts(
 
 export function pointsOf({ queue, owner, waited, priority, used }: PointParts): number {
   return queue + owner + waited + priority - used
+}
+
+/** Decayed core-seconds of finished tasks, and the cores of the tasks that are placed now. */
+export interface Usage {
+  readonly past: number
+  readonly placed: number
+}
+
+/**
+ * [QUEUE-6] Returns the share of the site's usage for which a job is penalized, in thousandths.
+ * Past and present usage count equally. The project's share counts nine times as much as the
+ * user's, which therefore mainly orders the users of one project.
+ */
+export function fairSharePermille(site: Usage, user: Usage, project = user): number {
+  const kinds = (['past', 'placed'] as const).filter((kind) => site[kind] > 0)
+  const shareOf = (usage: Usage): number =>
+    kinds.reduce((sum, kind) => sum + Math.min(1, usage[kind] / site[kind]) / kinds.length, 0)
+  return 900 * shareOf(project) + 100 * shareOf(user)
 }
 
 export interface Used {

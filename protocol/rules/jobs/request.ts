@@ -37,6 +37,7 @@ export const jobActions = [
   'requeue',
   'move',
   'cancel',
+  'purge',
 ] as const
 export const jobQueries = [
   'locate',
@@ -106,7 +107,7 @@ export const execShape = record({
   terminal: integer({ min: 0, max: 1 }),
   rows: integer({ min: 0, max: 10_000 }),
   columns: integer({ min: 0, max: 10_000 }),
-  /** Input bytes in base64, and the number of bytes sent before them. */
+  /** Input bytes in base64, and the number of bytes sent before them; see `requestedVersion`. */
   input: text({ bytesMax: 96 * 1024, pattern: /^[A-Za-z0-9+/]*={0,2}$/ }),
   before: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   /** 1: end of input. */

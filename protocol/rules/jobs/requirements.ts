@@ -15,7 +15,7 @@ import { exceedsBytes } from '../../base/encoding.ts'
 import { nearest } from '../../base/nearest.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
-import { compareVersions } from './version-order.ts'
+import { compareVersions } from './platform/version-order.ts'
 
 /** A string, a number, a list of strings, or a map. */
 export type Attribute =
@@ -64,6 +64,10 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   os_version: { kind: 'text', help: 'OS name and version, such as debian-12' },
   arch: { kind: 'text', help: 'architecture: x86_64, aarch64' },
   cpu_model: { kind: 'text', help: 'CPU model' },
+  cpu_features: { kind: 'list', help: 'instruction sets: "avx2" in cpu_features' },
+  libc: { kind: 'text', help: 'glibc version: libc >= "2.28"' },
+  distribution: { kind: 'text', help: 'distribution and major version, as in rhel-8' },
+  programs: { kind: 'list', help: 'common programs: "Rscript" in programs' },
   interconnect: { kind: 'text', help: 'network between nodes, such as infiniband' },
   software: { kind: 'texts', help: 'versions: software["gcc"] >= "12.2"' },
   datasets: { kind: 'texts', help: 'versions: datasets["genomes"] >= "2026"' },

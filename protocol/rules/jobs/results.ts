@@ -28,6 +28,7 @@ export function ownersResults(
     files: files.filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
     directories: matched.directories,
     links: links.filter(({ path }) => outputs.has(path)),
+    ...(tree.directoryModes && { directoryModes: tree.directoryModes }),
   }
 }
 

@@ -13,13 +13,14 @@ import {
   integer,
   literal,
   openRecord,
+  optional,
   shaped,
   text,
   trancheId,
   union,
   type Shaped,
 } from '../../base/shape.ts'
-import { requestBytesMax } from './request.ts'
+import { requestBytesMax, type Exec } from './request.ts'
 import { vouchesShape } from './users/vouch.ts'
 
 export const sessionBounds = {
@@ -31,9 +32,33 @@ export const sessionBounds = {
   pingMs: 20_000,
   silenceMs: 60_000,
   perTask: 32,
-  perHome: 128,
-  perHost: 256,
+  /** Does not apply to the host's own users. */
+  perHome: 256,
+  perHost: 512,
 } as const
+
+/** [STREAM-3] Version 1 adds `stderr` frames, and the half-close of a forwarded connection. */
+export const sessionVersion = 1
+
+/**
+ * Returns the version that the user of a streamed session supports. Released sites reject a request
+ * with a new field, so the version is in `before`, which they ignore in a streamed session.
+ */
+export function requestedVersion({ before }: Exec): number {
+  return before
+}
+
+/**
+ * [STREAM-2] Returns whether a user who holds `own` of the `used` sessions may open another. The
+ * share shrinks as the limit approaches, so the last sessions go to users who have none.
+ */
+export function isWithinShare(count: {
+  readonly own: number
+  readonly used: number
+  readonly limit: number
+}): boolean {
+  return count.own < count.limit - count.used
+}
 
 const note = text({ bytesMax: requestBytesMax })
 const detail = text({ bytesMax: 4_096 })
@@ -50,7 +75,11 @@ const controlShape = union('kind', {
     task: integer({ min: 0, max: limits.taskNumberMax }),
     vouches: vouchesShape,
   }),
-  started: openRecord({ kind: literal('started') }),
+  /** `version` is the host's; absent means 0. */
+  started: openRecord({
+    kind: literal('started'),
+    version: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
+  }),
   refused: openRecord({
     kind: literal('refused'),
     code: text({ bytesMax: 64, pattern: /^[a-z_]+$/ }),
@@ -73,6 +102,7 @@ const controlShape = union('kind', {
 export type SessionFrame =
   | Shaped<typeof controlShape>
   | { readonly kind: 'data'; readonly bytes: Uint8Array }
+  | { readonly kind: 'stderr'; readonly bytes: Uint8Array }
 
 export interface FrameRefusal {
   readonly reason: 'malformed' | 'bad_signature'
@@ -90,7 +120,7 @@ export interface FramePosition {
 export const frameHeaderBytes = 5
 const signatureBytes = 64
 const bodyBytesMax = sessionBounds.dataBytes + signatureBytes
-const kinds = { control: 1, data: 2 } as const
+const kinds = { control: 1, data: 2, stderr: 3 } as const
 
 export function firstPosition(request: string): FramePosition {
   return { session: sha256Hex(request), offset: 0 }
@@ -100,8 +130,9 @@ export function encodeFrame(
   frame: SessionFrame,
   signing?: FramePosition & { readonly key: KeyPair },
 ): Uint8Array {
-  const kind = frame.kind === 'data' ? kinds.data : kinds.control
-  const body = frame.kind === 'data' ? frame.bytes : new TextEncoder().encode(encode(frame))
+  const isRaw = frame.kind === 'data' || frame.kind === 'stderr'
+  const kind = isRaw ? kinds[frame.kind] : kinds.control
+  const body = isRaw ? frame.bytes : new TextEncoder().encode(encode(frame))
   const start = frameHeaderBytes + (signing ? signatureBytes : 0)
   const bytes = new Uint8Array(start + body.length)
   bytes[0] = kind
@@ -137,6 +168,7 @@ export function parseFrame(
     return refuse({ reason: 'bad_signature', detail })
   }
   if (kind === kinds.data) return ok({ kind: 'data', bytes: body })
+  if (kind === kinds.stderr) return ok({ kind: 'stderr', bytes: body })
   if (kind !== kinds.control) return malformed(`unknown frame kind ${kind}`)
   const value = decode(new TextDecoder().decode(body), { bytesMax: bodyBytesMax })
   const frame = value.ok ? shaped(controlShape, value.value) : value

@@ -18,7 +18,7 @@ export type ObstacleReason =
   /** The job's own options, or the home's export rules, exclude the sites. */
   | 'placement'
   | 'account'
-  /** The job's budget, the home's credit at the host, or the user's or project's allowance. */
+  /** The budget of the job or its token, the home's credit at the host, or an allowance. */
   | 'budget'
   | 'credit'
   | 'allowance'
@@ -62,6 +62,8 @@ export interface Obstacle {
    * seconds.
    */
   readonly most?: number
+  /** The budget is that of a token or of `--may-submit`, and not the job's own. */
+  readonly isShared?: true
 }
 
 export interface Wait {

@@ -17,6 +17,7 @@ import {
 } from './accounts.ts'
 import { clauseMax, converge, holdBetween, largest, mayBeAccepted } from './holds.ts'
 import { erasOf, statementVerifiers } from './keys.ts'
+import { holdOf } from './retention.ts'
 import { readRuling } from './ruling.ts'
 import type { StatementOf } from './statement.ts'
 import { openHead, type HoldRecord, type LedgerTables } from './tables.ts'
@@ -49,7 +50,7 @@ export function resolveHold(
   if (statement.side === 'agree') {
     const proposal = proposalFor(view, statement.resolve, statement)
     if (proposal?.kind !== 'resolve') return unknownReference('proposal', statement.resolve)
-    const hold = view.get('ledgerHolds', proposal.hold)
+    const hold = holdOf(view, proposal.hold)
     // A hold that had ended on both sides before a reconciliation can no longer change.
     if (statement.from === entry.self && (!hold || !mayBeAccepted(hold, true))) {
       return wrongState('the hold has ended')
@@ -58,7 +59,7 @@ export function resolveHold(
     view.remove('ledgerProposals', statement.resolve)
     return done
   }
-  const hold = view.get('ledgerHolds', statement.hold)
+  const hold = holdOf(view, statement.hold)
   const parties =
     hold &&
     (hold.home === statement.from

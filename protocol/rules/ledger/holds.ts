@@ -26,6 +26,7 @@ import {
   type Done,
   type Entry,
 } from './accounts.ts'
+import { endedBelowClaim, holdOf, holdsWhere } from './retention.ts'
 import type { StatementOf } from './statement.ts'
 import {
   account,
@@ -159,8 +160,8 @@ function possibleIncrease(view: View<LedgerTables>, home: SiteName, grant: Sid):
     proposed.set(one.hold, largest(one.amount, proposed.get(one.hold) ?? 0n))
   }
   let sum = 0n
-  for (const [, hold] of view.entries('ledgerHolds')) {
-    if (hold.grant !== grant || hold.state !== 'done') continue
+  for (const hold of holdsWhere(view, endedBelowClaim)) {
+    if (hold.grant !== grant) continue
     const arbiter = view.get('ledgerContracts', hold.contract)?.terms.arbiter ?? ''
     const max = arbiter === '' ? (proposed.get(hold.sid) ?? 0n) : hold.claimed
     if (max > hold.accepted) sum += max - hold.accepted
@@ -366,7 +367,7 @@ export function holdBetween(
   sid: Sid,
   sites: { readonly home: SiteName; readonly host: SiteName },
 ): HoldRecord | undefined {
-  const hold = view.get('ledgerHolds', sid)
+  const hold = holdOf(view, sid)
   return hold?.home === sites.home && hold.host === sites.host ? hold : undefined
 }
 

@@ -18,6 +18,7 @@ import {
   type Entry,
 } from './accounts.ts'
 import { contractLifeMs } from './holds.ts'
+import { holdOf, holdsWhere, isContractExpired, isHoldPurged, isOpen, pairOf } from './retention.ts'
 import type { StatementOf } from './statement.ts'
 import {
   account,
@@ -78,12 +79,8 @@ export function pairState(
 }
 
 function openHolds(view: View<LedgerTables>, one: SiteName, two: SiteName) {
-  return [...view.entries('ledgerHolds')]
-    .map(([, hold]) => hold)
-    .filter(
-      ({ home, host, endedIndex }) =>
-        endedIndex === 0 && ((home === one && host === two) || (home === two && host === one)),
-    )
+  return holdsWhere(view, isOpen)
+    .filter(({ home, host }) => (home === one && host === two) || (home === two && host === one))
     .toSorted((a, b) => compareBytes(a.sid, b.sid))
 }
 
@@ -180,33 +177,31 @@ function purge(
   proposal: Extract<Proposal, { kind: 'reconcile' }>,
   at: number,
 ): void {
-  const { from, to, index, atEpochMs } = proposal
-  const used = new Set<Sid>()
-  const isOurs = ({ home, host }: { readonly home: SiteName; readonly host: SiteName }): boolean =>
-    (home === from && host === to) || (home === to && host === from)
-  for (const [sid, one] of Array.from(view.entries('ledgerProposals'))) {
-    const hold = one.kind === 'resolve' ? view.get('ledgerHolds', one.hold) : undefined
-    if (!hold || !isOurs(hold)) continue
-    if (hold.endedIndex > 0 && hold.endedIndex < index) view.remove('ledgerProposals', sid)
+  const pair = pairKey(proposal.from, proposal.to)
+  const last = view.get('ledgerPurged', pair)
+  // By the timestamps that both sites have agreed on, an older contract can get no new holds.
+  const contractsEpochMs = Math.min(proposal.atEpochMs, at) - contractLifeMs
+  const cutoff = {
+    index: Math.max(proposal.index, last?.index ?? 0),
+    contractsEpochMs: Math.max(contractsEpochMs, last?.contractsEpochMs ?? 0),
   }
+  for (const [sid, one] of Array.from(view.entries('ledgerProposals'))) {
+    const hold = one.kind === 'resolve' ? holdOf(view, one.hold) : undefined
+    if (hold && pairOf(hold) === pair && isHoldPurged(hold, cutoff)) {
+      view.remove('ledgerProposals', sid)
+    }
+  }
+  view.put('ledgerPurged', pair, cutoff)
+  const used = new Set<Sid>()
   for (const [sid, hold] of Array.from(view.entries('ledgerHolds'))) {
-    if (!isOurs(hold)) continue
-    if (hold.endedIndex > 0 && hold.endedIndex < index) view.remove('ledgerHolds', sid)
+    if (pairOf(hold) !== pair) continue
+    if (isHoldPurged(hold, cutoff)) view.remove('ledgerHolds', sid)
     else used.add(hold.contract)
   }
-  const earliest = contractPurgeCutoff(atEpochMs, at)
   for (const [sid, contract] of Array.from(view.entries('ledgerContracts'))) {
-    if (!isOurs(contract) || used.has(contract.sid) || contract.offeredEpochMs >= earliest) continue
-    view.remove('ledgerContracts', sid)
+    const isUnused = isContractExpired(contract, cutoff) && !used.has(contract.sid)
+    if (isUnused && pairOf(contract) === pair) view.remove('ledgerContracts', sid)
   }
-}
-
-/**
- * Returns the purge cutoff for contracts. By the timestamps that both sites have agreed on, a
- * contract offered before it can get no new holds.
- */
-export function contractPurgeCutoff(offeredEpochMs: number, agreedEpochMs: number): number {
-  return Math.min(offeredEpochMs, agreedEpochMs) - contractLifeMs
 }
 
 /** [LEDGER-13] Closes the addressee's old sequence, so that it restarts at 1 in its new epoch. */

@@ -9,346 +9,85 @@
 // the same records yield the same text. `loadLedger` accepts only that text, and its records
 // round-trip.
 
-import { assert } from '../../base/assert.ts'
-import { fromHex, toHex } from '../../base/crypto.ts'
-import { decode, encode, malformed, type Malformed, type Value } from '../../base/encoding.ts'
-import {
-  compareBytes,
-  type FederationId,
-  type Hash,
-  type Sid,
-  type SiteName,
-} from '../../base/ids.ts'
+import { toHex } from '../../base/crypto.ts'
+import { decode, encode, malformed, type Malformed } from '../../base/encoding.ts'
+import { compareBytes, type Hash, type Sid } from '../../base/ids.ts'
 import { append, emptyFrontier, root } from '../../base/merkle.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
-import {
-  amount,
-  hash,
-  hex,
-  integer,
-  list,
-  literal,
-  oneOf,
-  record,
-  shaped,
-  siteName,
-  text,
-  union,
-  unshape,
-  type Shape,
-} from '../../base/shape.ts'
+import { list, shaped, type Shape } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
-import { listedSitesMax } from './statement.ts'
-import type { LedgerTables } from './tables.ts'
-
-type Cold = 'ledgerEntries' | 'ledgerNodes' | 'ledgerNumbers'
-export type SnapshotTable = Exclude<keyof LedgerTables, Cold | 'ledgerAllocationsPaid'>
-
-/** The structure of a schema, for the format reference. */
-interface Described {
-  readonly fields?: object
-  /** The variants by kind. */
-  readonly variants?: object
-}
-
-interface Codec<T> {
-  /** The schema of the value in a line. */
-  readonly shape: Shape<T> & Described
-  readonly write: (value: T) => Value
-}
+import { isContractExpired, isHoldPurged, pairOf } from './retention.ts'
+import { codecs, nameOf, snapshotTables, type SnapshotTable } from './snapshot-records.ts'
+import type { ContractRecord, HoldRecord, LedgerTables } from './tables.ts'
 
 const header = 'gridnode/v1/book'
 const lineBytesMax = 1024 * 1024
-const claimsMax = 1_024
-const retiredMax = 4_096
+const byName = new Map(snapshotTables.map((table) => [nameOf(table), table]))
 
-function plain<T>(shape: Shape<T>): Codec<T> {
-  return { shape, write: unshape }
+/** The tables that may have records outside of memory, in the order of the text. */
+export const archivedLedgerTables = ['ledgerContracts', 'ledgerHolds'] as const
+
+/** Merges the records in memory with those on disk into lines without newlines. */
+export interface Book {
+  /** Returns false for a record that is purged but not yet deleted. */
+  has(record: LoadedRecord): boolean
+  /** Yields the lines up to a record from disk. Such records must be added in the text's order. */
+  add(record: LoadedRecord): Iterable<string>
+  /** Yields the remaining lines. */
+  end(): Iterable<string>
 }
 
-function listOf<T>(codec: Codec<T>, max: number): Codec<readonly T[]> {
-  return { shape: list(codec.shape, { max }), write: (values) => values.map(codec.write) }
-}
-
-const hex32 = hex({ bytes: 32 })
-const bytes32: Codec<Uint8Array> = {
-  shape: {
-    ...hex32,
-    decode: (value, path) => fromHex(hex32.decode(value, path)) ?? new Uint8Array(),
-  },
-  write: toHex,
-}
-
-type Fields<T> = { readonly [K in keyof T]: Codec<T[K]> }
-
-/** Converts a field name to snake case: `askedEpochMs` is written as `asked_epoch_ms`. */
-function wireName(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
-}
-
-function recordOf<T>(fields: Fields<T>): Codec<T> {
-  const all = Object.entries(fields) as [keyof T & string, Codec<unknown>][]
-  const wire = record(Object.fromEntries(all.map(([name, { shape }]) => [wireName(name), shape])))
-  return {
-    shape: {
-      fields: wire.fields,
-      decode(value, path) {
-        const read = wire.decode(value, path) as { readonly [name: string]: unknown }
-        return Object.fromEntries(all.map(([name]) => [name, read[wireName(name)]])) as T
-      },
-    },
-    write: (value) =>
-      Object.fromEntries(all.map(([name, { write }]) => [wireName(name), write(value[name])])),
+/**
+ * Captures the records in memory. `usedOnDisk` has the contracts that are retained only for a hold
+ * on disk, unless their `archivedHoldIndex` shows that.
+ */
+export function openBook(
+  view: Pick<View<LedgerTables>, 'entries'>,
+  usedOnDisk: Iterable<Sid> = [],
+): Book {
+  const cutoffs = new Map(view.entries('ledgerPurged'))
+  const used = new Set<string>(usedOnDisk)
+  const has = ({ table, key, value }: LoadedRecord): boolean => {
+    if (table !== 'ledgerHolds' && table !== 'ledgerContracts') return true
+    const cutoff = cutoffs.get(pairOf(value as HoldRecord | ContractRecord))
+    return table === 'ledgerHolds'
+      ? !isHoldPurged(value as HoldRecord, cutoff)
+      : used.has(key) || !isContractExpired(value as ContractRecord, cutoff)
   }
-}
-
-type Kinds<T extends { readonly kind: string }> = {
-  readonly [K in T['kind']]: Codec<Extract<T, { readonly kind: K }>>
-}
-
-function kindsOf<T extends { readonly kind: string }>(kinds: Kinds<T>): Codec<T> {
-  const codecOf = (kind: unknown): Codec<T> | undefined =>
-    Object.hasOwn(kinds, String(kind))
-      ? (kinds[kind as T['kind']] as unknown as Codec<T>)
-      : undefined
-  const nothing = record({})
-  const any = union('kind', Object.fromEntries(Object.keys(kinds).map((kind) => [kind, nothing])))
-  const all = Object.entries(kinds) as [string, Codec<unknown>][]
-  return {
-    shape: {
-      variants: Object.fromEntries(all.map(([kind, { shape }]) => [kind, shape])),
-      decode(value, path) {
-        const kind =
-          typeof value === 'object' && value !== null && 'kind' in value ? value.kind : undefined
-        const codec = codecOf(kind)
-        return codec ? codec.shape.decode(value, path) : (any.decode(value, path) as never)
-      },
-    },
-    write(value) {
-      const codec = codecOf(value.kind)
-      assert(codec, `unknown record kind in snapshot: ${value.kind}`)
-      return codec.write(value)
-    },
-  }
-}
-
-const number = plain(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }))
-const flag = plain(integer({ min: 0, max: 1 }) as Shape<0 | 1>)
-const money = plain(amount())
-const site = plain(siteName())
-const siteOrEmpty = plain(text({ bytesMax: 63 }) as Shape<SiteName | ''>)
-const sid = plain(hash() as Shape<Sid>)
-const sidOrEmpty = plain(text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>)
-const hashed = plain(hash() as Shape<Hash>)
-const key = plain(hex({ bytes: 32 }))
-const shortText = plain(text({ bytesMax: 4_096 }))
-
-const usage = { tasks: number, core_s: number, gib_s: number }
-const siteKeys = recordOf<LedgerTables['ledgerMembers']['keys']>({
-  log: key,
-  statement: key,
-  witness: key,
-  network: key,
-})
-const tariff = {
-  task: money,
-  core_hour: money,
-  gib_hour: money,
-  speed_permille: number,
-  factor_permille_max: number,
-  rounding: plain(literal('down')),
-}
-const sums = { posted: money, asked: money, held: money, claimed: money, settled: money }
-
-type ProposalOf<K> = Extract<LedgerTables['ledgerProposals'], { readonly kind: K }>
-
-const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
-  ledgerHead: recordOf<LedgerTables['ledgerHead']>({
-    site,
-    epoch: number,
-    federation: plain(hash() as Shape<FederationId>),
-    federationName: shortText,
-    founder: site,
-    founderRoot: key,
-    frontier: recordOf({ size: number, peaks: listOf(bytes32, 53) }),
-  }),
-  ledgerDirections: recordOf<LedgerTables['ledgerDirections']>({
-    e: number,
-    n: number,
-    sid: sidOrEmpty,
-    at: number,
-  }),
-  ledgerPublics: recordOf<LedgerTables['ledgerPublics']>({ sid, prev: sidOrEmpty }),
-  ledgerMembers: recordOf<LedgerTables['ledgerMembers']>({
-    genesis: sid,
-    epoch: number,
-    root: key,
-    keys: siteKeys,
-    retired: listOf(
-      recordOf({
-        epoch: number,
-        keys: siteKeys,
-        endedBy: number,
-        last: listOf(recordOf({ site, n: number }), listedSitesMax),
-      }),
-      retiredMax,
+  const resident = snapshotTables.flatMap((table) =>
+    Array.from(view.entries(table), ([key, value]): LoadedRecord => ({ table, key, value })).sort(
+      (a, b) => compareBytes(a.key, b.key),
     ),
-  }),
-  ledgerAdmissions: recordOf<LedgerTables['ledgerAdmissions']>({
-    site,
-    root: key,
-    genesis: sidOrEmpty,
-    sponsor: site,
-    policy: sidOrEmpty,
-  }),
-  ledgerTariffs: recordOf<LedgerTables['ledgerTariffs']>({ site, sid, index: number, ...tariff }),
-  ledgerCredits: recordOf<LedgerTables['ledgerCredits']>({ limit: money }),
-  ledgerAccounts: recordOf<LedgerTables['ledgerAccounts']>({
-    creditor: site,
-    debtor: site,
-    ...sums,
-  }),
-  ledgerContracts: recordOf<LedgerTables['ledgerContracts']>({
-    sid,
-    home: site,
-    host: site,
-    terms: recordOf({
-      side: plain(literal('offer')),
-      job: hashed,
-      auction: shortText,
-      bid: hashed,
-      tariff: sid,
-      factor_permille: number,
-      cores: number,
-      memory_mib: number,
-      walltime_s: number,
-      lease_s: number,
-      accept_s: number,
-      tasks_max: number,
-      interim_s: number,
-      exposure_permille: number,
-      auto_permille: number,
-      arbiter: siteOrEmpty,
-    }),
-    agreed: sidOrEmpty,
-    offeredEpochMs: number,
-    index: number,
-  }),
-  ledgerHolds: recordOf<LedgerTables['ledgerHolds']>({
-    sid,
-    contract: sid,
-    home: site,
-    host: site,
-    amount: money,
-    tasks: number,
-    askedEpochMs: number,
-    validUntilEpochMs: number,
-    state: plain(oneOf('asked', 'held', 'done', 'declined', 'void')),
-    index: number,
-    endedIndex: number,
-    used: recordOf(usage),
-    claimed: money,
-    claimedFinal: flag,
-    claimedEpochMs: number,
-    accepted: money,
-    claims: listOf(recordOf({ sid, n: number, amount: money, final: flag }), claimsMax),
-    grant: sidOrEmpty,
-    asks: money,
-    disputed: shortText,
-    clause: money,
-  }),
-  ledgerProposals: kindsOf<LedgerTables['ledgerProposals']>({
-    resolve: recordOf<ProposalOf<'resolve'>>({
-      kind: plain(literal('resolve')),
-      n: number,
-      from: site,
-      to: site,
-      hold: sid,
-      amount: money,
-      atEpochMs: number,
-    }),
-    settle: recordOf<ProposalOf<'settle'>>({
-      kind: plain(literal('settle')),
-      n: number,
-      from: site,
-      to: site,
-      creditor: site,
-      debtor: site,
-      amount: money,
-      reference: shortText,
-      atEpochMs: number,
-    }),
-    reconcile: recordOf<ProposalOf<'reconcile'>>({
-      kind: plain(literal('reconcile')),
-      n: number,
-      from: site,
-      to: site,
-      e: number,
-      prev: sidOrEmpty,
-      state: hashed,
-      index: number,
-      atEpochMs: number,
-    }),
-  }),
-  ledgerGrants: recordOf<LedgerTables['ledgerGrants']>({
-    sid,
-    authority: site,
-    grantee: site,
-    name: shortText,
-    amount: money,
-    startsEpochMs: number,
-    untilEpochMs: number,
-    held: money,
-    spent: money,
-  }),
-  ledgerPolicy: recordOf<LedgerTables['ledgerPolicy']>({
-    sid,
-    version: number,
-    witnesses: listOf(site, 64),
-    quorum: number,
-    authorities: listOf(site, 64),
-  }),
-  ledgerReconciled: recordOf<LedgerTables['ledgerReconciled']>({
-    sid,
-    index: number,
-    state: hashed,
-    atEpochMs: number,
-  }),
-  ledgerFrozen: recordOf<LedgerTables['ledgerFrozen']>({ epoch: number, sid }),
-}
-
-/** Returns the name of a table in the snapshot, such as `accounts`. */
-function nameOf(table: SnapshotTable): string {
-  return table.slice('ledger'.length).toLowerCase()
-}
-
-const tables = (Object.keys(codecs) as SnapshotTable[]).toSorted((a, b) =>
-  compareBytes(nameOf(a), nameOf(b)),
-)
-const byName = new Map(tables.map((table) => [nameOf(table), table]))
-
-/** The schema of each table's records, by the table's name in the snapshot. */
-export const snapshotShapes: ReadonlyMap<string, Described> = new Map(
-  tables.map((table) => [nameOf(table), codecs[table].shape]),
-)
-
-/** Yields the lines of the snapshot text, without newlines. */
-export function* ledgerLines(
-  view: Pick<View<LedgerTables>, 'entries'>,
-): Generator<string, undefined> {
-  yield header
-  for (const table of tables) yield* linesOf(view, table)
-}
-
-function* linesOf<T extends SnapshotTable>(
-  view: Pick<View<LedgerTables>, 'entries'>,
-  table: T,
-): Generator<string, undefined> {
-  const { write } = codecs[table]
-  const records = Array.from(view.entries(table)).sort(([a], [b]) => compareBytes(a, b))
-  for (const [name, value] of records) {
-    yield encode([nameOf(table), name, write(value)])
+  )
+  for (const one of resident) {
+    if (one.table === 'ledgerHolds' && has(one)) used.add((one.value as HoldRecord).contract)
   }
+  let next = -1
+  function* linesBefore(end?: LoadedRecord): Generator<string, undefined> {
+    for (; next < resident.length; next++) {
+      const one = resident[next]
+      if (!one) yield header
+      else if (end && !isBefore(one, end)) return
+      else if (has(one)) yield lineOf(one)
+    }
+  }
+  return {
+    has,
+    *add(record) {
+      yield* linesBefore(record)
+      if (has(record)) yield lineOf(record)
+    },
+    end: () => linesBefore(),
+  }
+}
+
+function lineOf({ table, key, value }: LoadedRecord): string {
+  return encode([nameOf(table), key, codecs[table].write(value as never)])
+}
+
+/** Yields the lines of the snapshot text of a ledger that is entirely in memory. */
+export function ledgerLines(view: Pick<View<LedgerTables>, 'entries'>): Iterable<string> {
+  return openBook(view).end()
 }
 
 export function ledgerText(view: Pick<View<LedgerTables>, 'entries'>): string {
@@ -364,9 +103,18 @@ export function ledgerState(view: Pick<View<LedgerTables>, 'entries'>): Hash {
 
 /** Computes the state hash of snapshot lines. */
 export function stateOf(lines: Iterable<string>): Hash {
+  const hash = openStateHash()
+  for (const line of lines) hash.add(line)
+  return hash.state()
+}
+
+/** Computes a state hash one line at a time. */
+export function openStateHash(): { add(line: string): void; state(): Hash } {
   let frontier = emptyFrontier
-  for (const line of lines) frontier = append(frontier, Buffer.from(line)).frontier
-  return toHex(root(frontier)) as Hash
+  return {
+    add: (line) => void (frontier = append(frontier, Buffer.from(line)).frontier),
+    state: () => toHex(root(frontier)) as Hash,
+  }
 }
 
 export interface LoadedRecord {
@@ -382,24 +130,55 @@ export interface LoadedLedger {
 
 /** Parses the output of `ledgerText`. Rejects any other text, reporting the line number. */
 export function loadLedger(content: string): Outcome<LoadedLedger, Malformed> {
-  if (!content.endsWith('\n')) return malformed('the text does not end in a newline')
-  const lines = content.slice(0, -1).split('\n')
-  if (lines[0] !== header) return malformed(`the first line is not ${header}`)
-  const records: LoadedRecord[] = []
+  const reader = openLedgerReader()
+  const records = reader.take(content)
+  const state = reader.end()
+  return state.ok ? ok({ state: state.value, records }) : state
+}
+
+/** Like `loadLedger`, for a text that arrives in pieces. */
+export interface LedgerReader {
+  /** Returns the records that the piece completes, or none after an error. */
+  take(piece: string): LoadedRecord[]
+  /** Returns the state hash, or the first error. */
+  end(): Outcome<Hash, Malformed>
+}
+
+export function openLedgerReader(): LedgerReader {
+  const hash = openStateHash()
+  let [rest, error, lines, heads] = ['', '', 0, 0]
   let before: LoadedRecord | undefined
-  for (const [at, line] of lines.entries()) {
-    if (at === 0) continue
-    const read = readLine(line)
-    if (!read.ok) return malformed(`line ${at + 1}: ${read.refusal.detail}`)
-    if (before && !isBefore(before, read.value)) {
-      return malformed(`line ${at + 1} is a duplicate or out of order`)
+  const recordOf = (line: string): LoadedRecord[] => {
+    if (error !== '') return []
+    hash.add(line)
+    if (++lines === 1) {
+      if (line !== header) error = `the first line is not ${header}`
+      return []
     }
-    records.push(read.value)
-    before = read.value
+    const read = readLine(line)
+    if (!read.ok) error = `line ${lines}: ${read.refusal.detail}`
+    else if (before && !isBefore(before, read.value)) {
+      error = `line ${lines} is a duplicate or out of order`
+    } else {
+      before = read.value
+      if (before.table === 'ledgerHead') heads++
+      return [before]
+    }
+    return []
   }
-  const heads = records.filter(({ table }) => table === 'ledgerHead')
-  if (heads.length !== 1) return malformed(`expected one head, got ${heads.length}`)
-  return ok({ state: stateOf(lines), records })
+  return {
+    take(piece) {
+      const complete = `${rest}${piece}`.split('\n')
+      // A line that is cut here is still too long for `readLine`.
+      rest = (complete.pop() ?? '').slice(0, lineBytesMax + 1)
+      return complete.flatMap(recordOf)
+    },
+    end() {
+      if (rest !== '' || lines === 0) return malformed('the text does not end in a newline')
+      if (error !== '') return malformed(error)
+      return heads === 1 ? ok(hash.state()) : malformed(`expected one head, got ${heads}`)
+    },
+  }
 }
 
 const lineShape: Shape<readonly unknown[]> = list(
@@ -423,6 +202,6 @@ function readLine(line: string): Outcome<LoadedRecord, Malformed> {
 }
 
 function isBefore(one: LoadedRecord, other: LoadedRecord): boolean {
-  const order = compareBytes(nameOf(one.table), nameOf(other.table))
-  return order < 0 || (order === 0 && compareBytes(one.key, other.key) < 0)
+  if (one.table === other.table) return compareBytes(one.key, other.key) < 0
+  return snapshotTables.indexOf(one.table) < snapshotTables.indexOf(other.table)
 }

@@ -95,6 +95,8 @@ export interface ContractRecord {
   readonly offeredEpochMs: number
   /** The index of the offer in this log. */
   readonly index: number
+  /** The highest `endedIndex` of its archived credit holds; not in snapshots. */
+  readonly archivedHoldIndex?: number
 }
 
 /** A usage claim that the home has not yet accepted. */
@@ -198,6 +200,14 @@ export interface Reconciled {
   readonly atEpochMs: number
 }
 
+/** What the reconciliations of a pair have purged; see retention.ts. */
+export interface PurgeCutoff {
+  /** Credit holds that ended before this entry. */
+  readonly index: number
+  /** Contracts offered before this time that have no remaining credit hold. */
+  readonly contractsEpochMs: number
+}
+
 /** The federation-wide policy. */
 export interface PolicyRecord {
   readonly sid: Sid
@@ -252,6 +262,8 @@ export interface LedgerTables {
   ledgerPolicy: PolicyRecord
   /** Key: `pairKey`. */
   ledgerReconciled: Reconciled
+  /** Key: `pairKey`. Not in snapshots. */
+  ledgerPurged: PurgeCutoff
   /** Key: site. Sites proven to have misbehaved that have not been granted credit since. */
   ledgerFrozen: { readonly epoch: number; readonly sid: Sid }
   /** Key: authority. Total that it has paid this site for its allocations; not in snapshots. */

@@ -34,6 +34,8 @@ import {
   needsShape,
   type ResourceRefusal,
 } from '../jobs/needs.ts'
+import { withoutPlatform } from '../jobs/platform/platform-term.ts'
+import type { PlatformMismatch } from '../jobs/platform/site-platform.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
 import { isBuyerOnly, offerResources, type ClusterOffer } from './offer.ts'
 import { bytesPerTaskOf, zoneOf, type PricedTask } from './prices.ts'
@@ -150,6 +152,8 @@ export interface Candidate {
   readonly taskCap: Microcredits
   /** The attributes that expressions can read. */
   readonly attributes: Attributes
+  /** [PLATFORM-5] Why the job cannot run on the site's platform. */
+  readonly mismatch?: PlatformMismatch | undefined
   /** The value of the job's `rank` expression, where higher is better; 0 if it has none. */
   readonly rank: bigint
   /** [ACCOUNT-2] Whether the local export rules allow the owner's jobs to run at the site. */
@@ -213,10 +217,12 @@ export function ineligibilityOf(
     if (program !== undefined) {
       return { reason: 'requirements', detail: `tasks at the site cannot run ${program}` }
     }
-    const values = valuesNamed(job.requirements, candidate.attributes)
+    const stated = withoutPlatform(job.requirements)
+    const values = valuesNamed(stated, candidate.attributes)
     const here = values === '' ? '' : `; ${values}`
-    return { reason: 'requirements', detail: `requirement not met: ${job.requirements}${here}` }
+    return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
+  if (candidate.mismatch) return { reason: 'requirements', detail: candidate.mismatch.detail }
   return unaffordable(budgetLeft, candidate)
 }
 

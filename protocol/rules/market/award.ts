@@ -73,6 +73,25 @@ export function withoutQueueSlots(ranked: RankedBid): RankedBid {
   return { ...ranked, bid: { ...ranked.bid, queue_slots: 0 } }
 }
 
+/** Queue waits are upper bounds, so only a difference of this much and of half is clear. */
+export const clearGainSeconds = 600
+
+/**
+ * [AWARD-11] Removes the queue slots of bids that would start a task much later than another bid of
+ * equal rank. Otherwise the home, which costs nothing, would win whatever the length of its queue.
+ */
+export function withoutLongQueues(bids: readonly RankedBid[]): RankedBid[] {
+  return bids.map((one) => {
+    const isMuchLater = (other: RankedBid): boolean =>
+      other.rank >= one.rank &&
+      other.affordable > 0 &&
+      startSeconds(one) > 2 * startSeconds(other) + clearGainSeconds
+    const isLong =
+      one.bid.slots === 0 && bids.some((other) => other.bid.slots === 0 && isMuchLater(other))
+    return isLong ? withoutQueueSlots(one) : one
+  })
+}
+
 export interface Allotment {
   readonly host: SiteName
   readonly tasks: number

@@ -149,6 +149,18 @@ export interface HostState extends SiteResources {
   readonly secondsUntilStart: number
   /** [RENT-3] Tasks whose whole walltime passes beside the bookings; absent without bookings. */
   readonly tasksBesideBookings?: number | undefined
+  /** [BID-12] Tasks that can run now without delaying a queued one. Defaults to one. */
+  readonly tasksBackfilled?: number | undefined
+  /** If absent, the calling home is the only one. */
+  readonly share?: QueueShare
+}
+
+/** [BID-13] The part of the host's queue that the calling home uses. */
+export interface QueueShare {
+  readonly coresWaiting: number
+  /** Number of homes with waiting tasks, including the caller. */
+  readonly homes: number
+  readonly isExceeded: boolean
 }
 
 export interface BidCapacity {
@@ -208,7 +220,7 @@ export function checkCall(call: Announcement, host: HostState): Outcome<undefine
   const full =
     host.bidsOpen >= limits.bidsOpenPerHost || host.bidsOpenToHome >= limits.bidsOpenPerHome
   if (full) return no('too_many_bids', `too many open bids (${host.bidsOpen}); try again later`)
-  // Even a job without inputs needs space for its script and output.
+  if (host.spoolBytesFree === 0) return no('spool', 'the site has no disk space for jobs')
   if (call.inputs_bytes >= host.spoolBytesFree) {
     const [requested, left] = [call.inputs_bytes, host.spoolBytesFree].map(formatBytes)
     return no('spool', `the inputs require ${requested}, but the spool has ${left} available`)
@@ -220,14 +232,15 @@ export function checkCall(call: Announcement, host: HostState): Outcome<undefine
 }
 
 /**
- * [BID-9] Checks whether a task may be queued here. Every task must be able to queue somewhere, or
- * smaller tasks would starve it. An array task of any width is queued only if no others are
- * waiting; a single task may queue behind others.
+ * [BID-9] Checks whether a task may be queued beyond the host's queue slots. Every task must be able
+ * to queue somewhere, or smaller tasks would starve it, and every home, or other homes would.
  */
-function mayWait({ tasks }: Announcement, host: HostState): boolean {
+function mayWait(host: HostState, { coresWaiting, homes }: QueueShare): boolean {
   const waiting = host.coresReserved - host.coresFree
-  const max = tasks === 1 ? backlogFactorMax * host.coresTotal : 0
-  return host.queueCores > 0 && waiting <= max
+  const max = backlogFactorMax * host.coresTotal
+  return (
+    host.queueCores > 0 && (coresWaiting <= 0 || (waiting <= max && coresWaiting * homes <= max))
+  )
 }
 
 function capacityFor(call: Announcement, host: HostState): BidCapacity {
@@ -241,12 +254,19 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
   const byGpus = gpus === 0 ? tasks : Math.floor(host.gpusLeft / gpus)
   const beside = host.tasksBesideBookings ?? tasks
   // [BID-12] A task that delays no waiting task may be backfilled.
-  const backfill = host.secondsUntilStart === 0 && gpus === 0 ? 1 : 0
-  const slots = Math.max(backfill, Math.min(byCores, byMemory, byGpus, tasks, beside))
+  const backfill = host.secondsUntilStart === 0 && gpus === 0 ? (host.tasksBackfilled ?? 1) : 0
+  const slots = Math.max(
+    Math.min(backfill, tasks),
+    Math.min(byCores, byMemory, byGpus, tasks, beside),
+  )
   // Reservations beyond the free cores are already waiting and use queue capacity.
-  const queueLeft = host.queueCores + Math.min(0, coresLeft)
-  const first = slots === 0 && mayWait(call, host) ? 1 : 0
-  const queued = Math.max(first, Math.floor(queueLeft / call.cores))
+  const { share = { coresWaiting: Math.max(0, -coresLeft), homes: 1, isExceeded: false } } = host
+  const queueLeft = Math.max(
+    host.queueCores + Math.min(0, coresLeft),
+    host.queueCores / share.homes - share.coresWaiting,
+  )
+  const first = slots === 0 && mayWait(host, share) ? 1 : 0
+  const queued = share.isExceeded ? 0 : Math.max(first, Math.floor(queueLeft / call.cores))
   const inTime = startingInTime(call, host)
   const queueSlots = Math.max(0, Math.min(queued, tasks - slots, inTime))
   return { slots, queueSlots, queueSeconds: host.secondsUntilStart }

@@ -12,12 +12,15 @@ export interface Leased {
   readonly directive: 'go' | 'stop'
   /** Tasks whose results the home has fetched. */
   readonly taken: Ranges
+  /** Tasks that were not adopted after a lapse. */
+  readonly dropped?: Ranges | undefined
 }
 
 /** Hashes the tranches, independently of their order. */
 export function leasedDigest(tranches: readonly Leased[]): Hash {
-  const lines = tranches.map(
-    ({ id, directive, taken }) => `${id} ${directive} ${formatRanges(taken)}\n`,
-  )
+  const lines = tranches.map(({ id, directive, taken, dropped = [] }) => {
+    const more = dropped.length > 0 ? ` ${formatRanges(dropped)}` : ''
+    return `${id} ${directive} ${formatRanges(taken)}${more}\n`
+  })
   return sha256Hex('gridnode/v1/leased\n', lines.sort(compareBytes).join(''))
 }

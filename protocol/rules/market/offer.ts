@@ -35,6 +35,7 @@ import {
   licenseShape,
   type SiteResources,
 } from '../jobs/needs.ts'
+import { offeredPlatformShape } from '../jobs/platform/site-platform.ts'
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import {
@@ -74,6 +75,12 @@ export const offerShape = openRecord({
   scheduler: text({ bytesMax: 32 }),
   cores_total: count(),
   cores_free: count(),
+  /**
+   * Cores that run no task, even if they are reserved or a queued task waits for them, and cores
+   * that other workloads than gridnode's use. Both are absent at released sites.
+   */
+  cores_idle: optional(count()),
+  cores_other: optional(count()),
   memory_mib_total: count(),
   memory_mib_free: count(),
   tasks_queued: count(),
@@ -135,6 +142,8 @@ export const offerShape = openRecord({
   data: optional(offeredDataShape),
   /** [DATA-12] Every input that was used after this time is still in the cache or the spool. */
   kept_since_ms: optional(count()),
+  /** [PLATFORM-2] Absent at released sites. */
+  platform: optional(offeredPlatformShape),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
@@ -268,8 +277,13 @@ function readOffer(sealed: Sealed): Outcome<ClusterOffer, OfferRefusal> {
 export function offerAttributes(offer: ClusterOffer): Attributes {
   const attributes: Record<string, string | number> = {}
   for (const { name, value } of offer.attributes) attributes[name] = value
+  const { libc, distribution, cpu_features, programs } = offer.platform ?? {}
   return {
     ...attributes,
+    ...(libc !== undefined && { libc }),
+    ...(distribution !== undefined && { distribution }),
+    ...(cpu_features && { cpu_features }),
+    ...(programs && { programs }),
     site: offer.site,
     scheduler: offer.scheduler,
     cores_total: offer.cores_total,

@@ -39,3 +39,14 @@ export function scoreOf({ kept, failed }: Weights, challenged = false): number {
   const score = mulDivDown(1_000n, kept + priorMicrocredits, kept + failed + 2n * priorMicrocredits)
   return Number(challenged ? score / 2n : score)
 }
+
+/**
+ * [RECALL-5] Reduces a score by up to half, in proportion to the promised starts that the site
+ * missed. The numbers are in thousandths. Ten kept starts are assumed, so one miss costs little.
+ */
+export function withMissedStarts(
+  score: number,
+  { kept, missed }: { readonly kept: number; readonly missed: number },
+): number {
+  return score - Math.floor((score * missed) / (2 * (kept + missed + 10_000)))
+}

@@ -14,6 +14,7 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   budget: both('costs', 'cost', 'more than the remaining budget'),
   credit: both('gives', 'give', 'too little credit'),
   busy: both('is', 'are', 'busy'),
+  backlog: both('has', 'have', 'no free slot'),
   too_many_bids: both('is', 'are', 'in too many auctions'),
   spool: both('has', 'have', 'no space for the inputs'),
   draining: both('accepts', 'accept', 'no new tasks'),

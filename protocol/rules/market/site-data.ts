@@ -46,6 +46,8 @@ export interface DataCapacity {
   readonly images: 'none' | 'cpu' | 'gpu'
   /** [IMAGE-6] The nodes pull images themselves. */
   readonly pullsImages?: true
+  /** [ROOT-1] Tasks can have roots. */
+  readonly hasRoots?: true
   /** Configured data sets whose directories are missing. They are not offered. */
   readonly missingDatasets: readonly string[]
   /** The container programs that tasks can run themselves, with their versions. */
@@ -70,5 +72,6 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
 
 export function dataAbilities(capacity: DataCapacity | undefined): readonly Ability[] {
   if (!capacity) return []
-  return capacity.images === 'none' ? ['data'] : ['data', 'image']
+  const abilities: Ability[] = capacity.images === 'none' ? ['data'] : ['data', 'image']
+  return capacity.hasRoots ? [...abilities, 'roots'] : abilities
 }

@@ -14,6 +14,7 @@ import {
   note,
   noteQueues,
   rejectLocal,
+  selectNodes,
   unsupported,
   type ParsedOption,
   type Reading,
@@ -209,11 +210,20 @@ function takePriority(reading: Reading, option: ParsedOption): void {
   applyValue(reading, option, readPriority(option.value))
 }
 
+/** Handles `QUEUE@HOST,…`. Only the hosts are selected: the site determines the queues of its jobs. */
+function takeQueueInstances(reading: Reading, option: ParsedOption, first: string): void {
+  const hosts = option.value.split(',').map((one) => /^[^@]*@(.+)$/.exec(one)?.[1])
+  if (hosts.includes(undefined)) return rejectLocal(reading, option, first)
+  selectNodes(reading, option, { kind: 'complex', value: `hostname=${hosts.join('|')}` }, first)
+  const [queue = ''] = first.split('@')
+  if (!/^\*?$/.test(queue)) note(reading, option.line, `the queue ${queue} is not requested`)
+}
+
 /** Uses the first queue in the list, since any of them is acceptable. */
 function takeQueue(reading: Reading, option: ParsedOption): void {
   const [first = ''] = option.value.split(',')
   if (/^\*(@\*)?$/.test(first)) return applyOption(reading, option, {})
-  if (/[@*?[|&!]/.test(first)) return rejectLocal(reading, option, first)
+  if (/[@*?[|&!]/.test(first)) return takeQueueInstances(reading, option, first)
   noteQueues(reading, option)
   applyValue(reading, option, readQueue(first))
 }

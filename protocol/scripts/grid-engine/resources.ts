@@ -3,6 +3,7 @@
 // distributed; because none is defined here, all slots are placed on one node.
 
 import { ok } from '../../base/outcome.ts'
+import { takeCpuResource } from '../options/cpu-options.ts'
 import { badValue, coresMax, integerIn, readArray } from '../options/job-options.ts'
 import {
   addError,
@@ -14,7 +15,7 @@ import {
   lastWins,
   note,
   recordSource,
-  rejectLocal,
+  selectNodes,
   unsupported,
   type ParsedOption,
   type Reading,
@@ -212,8 +213,9 @@ function takeResource(
     else applyOption(reading, option, gpus === 0 ? {} : { gpus: gpus * slots })
     return undefined
   }
+  const selector = { kind: 'complex', value: `${name}=${value}` } as const
   if (/^gpu_?type$/.test(name)) {
-    if (/[*?|&!()[\]]/.test(value)) rejectLocal(reading, option)
+    if (/[*?|&!()[\]]/.test(value)) selectNodes(reading, option, selector)
     else applyOption(reading, option, { gpuModel: value })
     return undefined
   }
@@ -233,9 +235,10 @@ function takeResource(
     unsupported(reading, option, rejection)
     return undefined
   }
+  if (takeCpuResource(reading, option, `${name}=${value}`)) return undefined
   const count = countIn(value, coresMax)
   if (hostNames.has(name) || count === undefined) {
-    rejectLocal(reading, option)
+    selectNodes(reading, option, selector)
     return undefined
   }
   applyOption(reading, option, {})

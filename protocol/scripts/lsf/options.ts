@@ -21,6 +21,7 @@ import {
   noteQueues,
   recordSource,
   rejectLocal,
+  selectNodes,
   unsupported,
   type ParsedOption,
   type Reading,
@@ -171,6 +172,7 @@ export function treatLsfOption(reading: Reading, option: ParsedOption): void {
   }
   const why = entry(ignoredOptions, name)
   if (why !== undefined) ignore(reading, option, why)
+  else if (name === 'm') selectNodes(reading, option, { kind: 'hosts', value: value.trim() })
   else if (localOptions.test(name)) rejectLocal(reading, option)
   else unsupported(reading, option, entry(unsupportedOptions, name) ?? notSupported)
 }

@@ -5,6 +5,7 @@
 // advisory and are ignored. Cluster-specific attributes are rejected.
 
 import { divUp } from '../../base/units.ts'
+import { takeCpuResource } from '../options/cpu-options.ts'
 import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import { fillNodes, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
 import {
@@ -15,6 +16,7 @@ import {
   note,
   recordSource,
   rejectLocal,
+  selectNodes,
   unsupported,
   wholeChunk,
   type ParsedOption,
@@ -346,8 +348,10 @@ function readSelect(
       if (part !== '') ignore(reading, option, why)
     } else if (/^n?gpus?(_[a-z]+)?\s*>=?\s*[0-9]+$/.test(part)) {
       ignore(reading, option, `${part}: request GPUs with -gpu or rusage`)
-    } else {
-      rejectLocal(reading, option, part)
+    } else if (!takeCpuResource(reading, option, part)) {
+      // The parts of a compound requirement select different nodes.
+      if (option.value.includes('{')) rejectLocal(reading, option, part)
+      else selectNodes(reading, option, { kind: 'select', value: text.trim() }, part)
     }
   }
   return demands

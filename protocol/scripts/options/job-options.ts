@@ -22,12 +22,14 @@ import {
   type Ceilings,
   type NoticeKind,
 } from '../../rules/jobs/constraints.ts'
+import type { PlatformOptions } from '../../rules/jobs/platform/platform-term.ts'
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
 import { projectKey } from '../../rules/jobs/users/project-name.ts'
 import { grantNamePattern } from '../../rules/ledger/statement.ts'
 import { readArrayPart } from './array-part.ts'
 import * as data from './data-options.ts'
 import { readNotify } from './notify-option.ts'
+import { readShare, type ShareOptions } from './share-option.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
@@ -49,7 +51,7 @@ export interface EnvironmentOption {
   readonly value?: string
 }
 
-export interface JobOptions {
+export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly name?: string
   readonly cores?: number
   readonly memoryMib?: number
@@ -185,6 +187,10 @@ const readers = {
   walltime: (text) => readSeconds(text, (walltimeSeconds) => ({ walltimeSeconds })),
   array: readArray,
   in: readInput,
+  share: (text) =>
+    readShare(text).length > 0
+      ? ok({ share: readShare(text) })
+      : bad('PATH or PATH,readonly', text),
   each: (text) => dataOption(text, data.readEach, (each) => ({ each })),
   image: (text) => dataOption(text, data.readImage, (image) => ({ image })),
   'out-to': (text) => dataOption(text, data.readOutTo, (outTo) => ({ outTo })),
@@ -248,29 +254,21 @@ export function readJobOption(name: JobOptionName, text: string): Read {
 /** Merges the options of one source in order. Lists accumulate; otherwise the last value wins. */
 export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
   let joined: JobOptions = {}
-  const lists = {
-    inputs: all.flatMap(listOf('inputs')),
-    outputs: all.flatMap(listOf('outputs')),
-    checkpoint: all.flatMap(listOf('checkpoint')),
-    environment: all.flatMap(listOf('environment')),
-  }
+  const lists = (['inputs', 'outputs', 'checkpoint', 'environment', 'share'] as const)
+    .map((key) => [key, all.flatMap((one): readonly unknown[] => one[key] ?? [])] as const)
+    .filter(([, values]) => values.length > 0)
   const notify = all.flatMap((one) => (one.notify ? [one.notify] : []))
-  for (const { inputs: _in, outputs: _out, environment: _env, ...rest } of all) {
-    joined = { ...withoutConflicts(joined, rest), ...rest }
-  }
+  for (const one of all) joined = { ...withoutConflicts(joined, one), ...one }
   return {
     ...joined,
-    ...(lists.inputs.length > 0 && { inputs: lists.inputs }),
-    ...(lists.outputs.length > 0 && { outputs: lists.outputs }),
-    ...(lists.checkpoint.length > 0 && { checkpoint: lists.checkpoint }),
-    ...(lists.environment.length > 0 && { environment: lists.environment }),
+    ...Object.fromEntries(lists),
     ...(notify.length > 0 && { notify: [...new Set(notify.flat())] }),
   }
 }
 
 /**
  * Overrides options, including lists, with those of a higher-precedence source. Variables are
- * overridden by name.
+ * overridden by name, and shared paths accumulate.
  */
 export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): JobOptions {
   const set = new Set(stronger.environment?.map((variable) => variable.name))
@@ -280,6 +278,7 @@ export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): Jo
     ...withoutConflicts(weaker, stronger),
     ...stronger,
     ...(environment.length === 0 ? {} : { environment }),
+    ...(weaker.share && stronger.share && { share: [...weaker.share, ...stronger.share] }),
   }
 }
 
@@ -305,12 +304,6 @@ function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobOptions 
     retained = rest
   }
   return retained
-}
-
-function listOf<K extends 'inputs' | 'outputs' | 'checkpoint' | 'environment'>(
-  key: K,
-): (options: JobOptions) => NonNullable<JobOptions[K]> | readonly never[] {
-  return (options) => options[key] ?? []
 }
 
 /** [SCRIPT-5] Explains why a request for an entire node cannot be translated. */

@@ -20,14 +20,19 @@ const others: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadV
   deadline: (text) => readAs('deadline', readSlurmBegin(text)),
   'start-by': (text) => readAs('startBy', readSlurmBegin(text)),
   licences: readLicenses,
-  interruptible: (text) =>
+  interruptible: flag('interruptible'),
+  'no-share': flag('noShare'),
+}
+
+function flag(key: 'interruptible' | 'noShare'): (typeof others)[string] {
+  return (text) =>
     text === 'true' || text === 'false'
-      ? ok({ interruptible: text === 'true' })
-      : badValue('no value, true or false', text),
+      ? ok({ [key]: text === 'true' })
+      : badValue('no value, true or false', text)
 }
 
 /** Options that need no value, which means `true`. */
-export const ownFlagNames: readonly string[] = ['interruptible']
+export const ownFlagNames: readonly string[] = ['interruptible', 'no-share']
 
 export const ownOptionNames: readonly string[] = [...jobOptionNames, ...Object.keys(others)]
 

@@ -5,6 +5,13 @@
 import { nearest } from '../../base/nearest.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import {
+  isValidSelector,
+  selectorsLengthMax,
+  selectorWord,
+  type NodeSelector,
+} from '../../rules/jobs/platform/node-selectors.ts'
+import type { SelectionOption } from '../../rules/jobs/platform/platform-term.ts'
+import {
   wholeNodeUnknown,
   type BadValue,
   type ChunkOption,
@@ -108,6 +115,7 @@ export interface Reading {
   readonly settings: Setting[]
   readonly faults: DirectiveError[]
   readonly open: OverridableError[]
+  readonly selection: SelectionOption[]
   readonly ignored: IgnoredDirective[]
   switches: SubmitSwitches
   /** The rest of the command line: a script and its arguments, or a command. */
@@ -134,6 +142,7 @@ export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
     settings: [],
     faults: [],
     open: [],
+    selection: [],
     ignored: [],
     switches: {},
     operands: [],
@@ -196,12 +205,35 @@ export function unsupported(reading: Reading, option: ParsedOption, why: string)
 
 /** Rejects a cluster-specific option, unless the user states the job's actual requirements. */
 export function rejectLocal(reading: Reading, option: ParsedOption, what = 'it'): void {
+  reading.open.push(clusterSpecificError({ line: option.line, option: option.written, what }))
+}
+
+export function clusterSpecificError({
+  line,
+  option,
+  what,
+}: Pick<SelectionOption, 'line' | 'option' | 'what'>): OverridableError {
   const detail =
     `${what} is cluster-specific, and the job may run elsewhere; override it by stating the ` +
     "job's requirements with --require (--require true for none)"
-  const error = { reason: 'unsupported', detail } as const
-  addOverridableError(reading, option, { ...error, unless: ['requirements', 'sites'] })
+  return { reason: 'unsupported', detail, unless: ['requirements', 'sites'], line, option }
 }
+
+/** [PLATFORM-6] Records a selection of nodes, or rejects one that no scheduler may receive. */
+export function selectNodes(
+  reading: Reading,
+  option: ParsedOption,
+  selector: NodeSelector,
+  what = 'it',
+): void {
+  const words = [...reading.selection, selector].map(selectorWord)
+  if (isValidSelector(selector) && words.join(' nodes=').length <= selectorsLengthMax) {
+    reading.selection.push({ ...selector, line: option.line, option: option.written, what })
+  } else if (selector.kind === 'exclude') ignore(reading, option, exclusionIgnored)
+  else rejectLocal(reading, option, what)
+}
+
+export const exclusionIgnored = 'node names are cluster-specific'
 
 /**
  * [SCRIPT-5] Handles a request for exclusive use of a node. If the script specifies a core count,

@@ -1,5 +1,6 @@
 // Parses the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
 
+import { umaskVariable } from '../../rules/jobs/process-settings.ts'
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
 import {
@@ -203,7 +204,6 @@ const ignoredAttributes: Readonly<Record<string, string>> = {
   run_count: 'the home site counts attempts, so this has no effect',
   sandbox: 'every task has its own directory',
   tolerate_node_failures: 'a task fails if it loses a node',
-  umask: 'your own umask applies when you fetch the results',
   Keep_Files: 'output is stored with the results',
   keep_files: 'output is stored with the results',
   Mail_Users: 'use -M',
@@ -231,6 +231,13 @@ function takeAttribute(reading: Reading, option: ParsedOption, name: string): vo
   switch (name) {
     case 'depend':
       return applyValue(reading, option, readPbsDependency(value))
+    case 'umask': {
+      const [, digits] = /^0?([0-7]{1,3})$/.exec(value) ?? []
+      if (digits === undefined)
+        return addError(reading, option, 'bad_value', `expected an octal mask, got '${value}'`)
+      const environment = [{ name: umaskVariable, value: digits.padStart(3, '0') }]
+      return applyOption(reading, option, { environment })
+    }
     case 'block':
       if (/^true$/i.test(value)) reading.switches = { ...reading.switches, wait: true }
       return

@@ -3,6 +3,7 @@
 // and `pmem` is per process. With select, only job-wide resources are allowed outside the chunks.
 
 import { divUp } from '../../base/units.ts'
+import { takeCpuResource } from '../options/cpu-options.ts'
 import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
 import { fillNodes, layoutError, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
 import {
@@ -17,6 +18,7 @@ import {
   note,
   recordSource,
   rejectLocal,
+  selectNodes,
   unsupported,
   wholeChunk,
   type NodeSize,
@@ -156,7 +158,8 @@ export function resolvePbsResources(
       if (why !== undefined) ignore(reading, item, why)
       else if (rejection !== undefined) unsupported(reading, item, rejection)
       else if (gpuKind.test(item.name)) takeGpuKind(reading, item, item.value)
-      else rejectLocal(reading, item)
+      else if (!takeCpuResource(reading, item, `${item.name}=${item.value}`))
+        selectNodes(reading, item, { kind: 'resource', value: `${item.name}=${item.value}` })
     }
   }
   const [first] = nodes.values()
@@ -286,6 +289,12 @@ function selectChunks(reading: Reading, item: ParsedOption): ChunkOption[] {
   return chunks
 }
 
+/** A selection applies to the whole job, so a job with several chunks cannot have one. */
+const selectInChunk: typeof selectNodes = (reading, item, selector, what) =>
+  item.value.includes('+')
+    ? rejectLocal(reading, item, what)
+    : selectNodes(reading, item, selector, what)
+
 function chunkPart(reading: Reading, item: ParsedOption, part: string): Partial<ChunkOption> {
   const match = /^([A-Za-z_][A-Za-z0-9_]*)=(.+)$/.exec(part)
   const [, name = '', value = ''] = match ?? []
@@ -309,8 +318,9 @@ function chunkPart(reading: Reading, item: ParsedOption, part: string): Partial<
       ignore(reading, own, 'the memory of a chunk is set by mem')
       return {}
   }
+  if (match && takeCpuResource(reading, own, part)) return {}
   if (match && gpuKind.test(name)) takeGpuKind(reading, own, value)
-  else if (match) rejectLocal(reading, own)
+  else if (match) selectInChunk(reading, own, { kind: 'chunk', value: part })
   else addError(reading, item, 'bad_value', `expected name=value in the chunk, got '${part}'`)
   return {}
 }
@@ -444,8 +454,9 @@ function nodesChunks(reading: Reading, item: ParsedOption): ChunkOption[] {
       else if (name === 'mpiprocs') numberOf(reading, own, value)
       else if (/^(shared|exclusive(_(thread|process))?|default|reseterr)$/.test(name)) {
         ignore(reading, own, 'the host sets the GPU mode')
-      } else {
-        rejectLocal(reading, own, name === '' ? 'this' : name)
+      } else if (!takeCpuResource(reading, own, part)) {
+        const kind = text.split(':', 1)[0] === part ? 'node' : 'property'
+        selectInChunk(reading, own, { kind, value: part }, name || 'this')
       }
     }
     return { ...chunk, cores: processes * coresOfEach }

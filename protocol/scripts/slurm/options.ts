@@ -3,6 +3,7 @@
 // that they request in combination.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
+import { limitNames, propagateVariable } from '../../rules/jobs/process-settings.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
 import { readPyxisImage } from '../options/data-options.ts'
 import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
@@ -153,7 +154,6 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'cpu-freq': 'the host sets the CPU frequency',
   'delay-boot': placement,
   distribution: placement,
-  exclude: 'node names are cluster-specific',
   'get-user-env':
     "a task gets the host's environment plus the variables from #GRID --env or --export",
   'gpu-bind': placement,
@@ -178,7 +178,6 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   prefer: 'it is only a preference; state requirements with #GRID --require',
   priority: 'only an operator may set it',
   profile: 'the host configures profiling',
-  propagate: 'the host sets resource limits',
   qos: 'each site sets its own priorities and limits',
   quiet: command,
   reservation: 'reservations are cluster-specific; the job is queued normally',
@@ -216,7 +215,7 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
   'container-writable': "the image is read-only; write to the job's directory or to /tmp",
 }
 
-const localOptions = /^(cluster-constraint|constraint|nodefile|nodelist)$/
+const localOptions = /^(cluster-constraint|constraint|exclude|nodefile|nodelist)$/
 
 const layoutOptions = new Set([
   'cores-per-socket',
@@ -268,9 +267,18 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   'open-mode': readOpenMode,
   output: (text) => readPath(noneIsNull(text), (stdoutPath) => ({ stdoutPath })),
   partition: readFirstQueue,
+  propagate: readPropagate,
   requeue: () => ok({ rerun: true }),
   signal: readSignal,
   time: readSlurmTime,
+}
+
+function readPropagate(text: string): Outcome<JobOptions, BadValue> {
+  const value = text.toUpperCase() || 'ALL'
+  const known: readonly string[] = ['ALL', 'NONE', ...limitNames]
+  return value.split(',').every((name) => known.includes(name))
+    ? ok({ environment: [{ name: propagateVariable, value }] })
+    : badValue(`a list of ${known.join(', ')}`, text)
 }
 
 /** sbatch reads only the first letter. */
@@ -305,6 +313,7 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   if (layoutOptions.has(name)) return ok({ kind: 'layout' })
   if (switchOptions.has(name)) return ok({ kind: 'switch' })
   if (text === '' && mayBeEmpty.has(name)) return ok({ kind: 'honoured', options: {} })
+  if (text === '' && name === 'exclude') return ok({ kind: 'honoured', options: {} })
   if (localOptions.test(name)) return ok({ kind: 'local' })
   const mail =
     name === 'mail-type'

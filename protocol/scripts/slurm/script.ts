@@ -5,6 +5,7 @@
 // A heterogeneous job (`#SBATCH hetjob`) has one component per node type. Options that are not
 // about nodes are taken from the first component.
 
+import { readCpuFeatures } from '../options/cpu-options.ts'
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutError } from '../options/node-layout.ts'
 import {
@@ -13,6 +14,7 @@ import {
   applyOption,
   describeLine,
   exclusiveNode,
+  exclusionIgnored,
   ignore,
   lastWins,
   newReading,
@@ -21,6 +23,7 @@ import {
   overridden,
   refuseValue,
   rejectLocal,
+  selectNodes,
   unknownOption,
   unsupported,
   writtenAs,
@@ -214,6 +217,15 @@ function shortOption(
   return undefined
 }
 
+/** A selection applies to the whole job, so only the first component can have one. */
+function takeLocal(reading: Reading, item: ParsedOption, isFirst: boolean): void {
+  const { name: kind, value } = item
+  if (isFirst && (kind === 'constraint' || kind === 'nodelist' || kind === 'exclude')) {
+    selectNodes(reading, item, { kind, value })
+  } else if (kind === 'exclude') ignore(reading, item, exclusionIgnored)
+  else rejectLocal(reading, item)
+}
+
 /** Handles one option. Returns true if it is a layout option, which the caller must apply. */
 function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): boolean {
   const treated = treatSbatchOption(item.name, item.value)
@@ -244,9 +256,12 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
       else unsupported(reading, item, why)
       return false
     }
-    case 'local':
-      rejectLocal(reading, item)
+    case 'local': {
+      const cpu = item.name === 'constraint' ? readCpuFeatures(item.value) : undefined
+      if (cpu?.features.length) applyOption(reading, item, { cpuFeatures: cpu.features })
+      if (!cpu?.isComplete) takeLocal(reading, item, isFirst)
       return false
+    }
     case 'switch':
       takeSwitch(reading, item)
       return false

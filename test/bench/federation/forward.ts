@@ -15,7 +15,6 @@ import type { Site } from '../../e2e/site.ts'
 import type { Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { slurmMissing, startSlurmCluster } from '../../real/slurm-cluster.ts'
-import { currentProgram } from '../programs.ts'
 import { median, paired, rateFigure, seconds, type Figure } from '../results.ts'
 import { command, openSites, type SitePlan } from './sites.ts'
 
@@ -24,8 +23,6 @@ const echoes = 200
 const mebibyte = 2 ** 20
 
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
-  // Released versions have no `forward`.
-  if (program !== currentProgram) return []
   const shared = ['--set', 'accounts.shared=true']
   const plans: SitePlan[] = [{ name: 'home' }, { name: 'embedded', options: shared }]
   if (slurmMissing().length > 0) console.log('forward: Slurm is not installed')

@@ -55,7 +55,9 @@ export async function openSites(
   const members = await concurrently(plans.slice(1), (plan) => open(plan, founder))
   await concurrently(members, (site) => site.start())
   const sites = [founder, ...members]
-  await everybodyMeets({ sites })
+  // A site without a scheduler publishes no offer.
+  const hosts = sites.filter((_, at) => !plans[at]!.options?.includes('none'))
+  await everybodyMeets({ sites: hosts })
   return sites
 }
 
@@ -80,9 +82,14 @@ async function concurrently<Item, Result>(
 }
 
 /** Runs a user's command at a site, in `folder`, and returns its output. It must succeed. */
-export function command(site: Site, folder: string, args: readonly string[]): Promise<string> {
+export function command(
+  site: Site,
+  folder: string,
+  args: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+): Promise<string> {
   const env = { GRIDNODE_DIR: site.directory, GRIDNODE_USER_KEY: join(site.directory, '../key') }
-  return succeed([site.program], args, { env, cwd: folder })
+  return succeed([site.program], args, { env: { ...env, ...variables }, cwd: folder })
 }
 
 /** The CPU time of all threads of a daemon so far, without its child processes. */

@@ -4,17 +4,16 @@
 // "End to end" is the run time of the commands. "Transfer alone" is the part of it from the first
 // to the last data on the line, according to the packet counters of the receiving end.
 
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { appendFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { appendFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { run } from '../../e2e/command.ts'
 import type { Site } from '../../e2e/site.ts'
-import { assert, eventually, exitOf, type Context } from '../../harness.ts'
+import { assert, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { openLine, probeLine, receivedBytes, type Line } from '../../wan/line.ts'
 import { median, seconds, timeFigure, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'
+import { openSsh } from './ssh.ts'
 
 const mebibytes = Number(process.env['GRIDNODE_BENCH_MIB'] ?? 512)
 const rounds = Number(process.env['GRIDNODE_BENCH_ROUNDS'] ?? 1)
@@ -142,52 +141,11 @@ function peakMebibytes(site: Site): number {
   return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024)
 }
 
-/** Copies the input to an sshd with its own keys at the other end of the line. */
-async function scpSeconds(ctx: Context, { ends }: Line, folder: string): Promise<number> {
-  const key = join(folder, 'key')
-  execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
-  mkdirSync('/run/sshd', { recursive: true })
-  const options = (...all: string[]): string[] => all.flatMap((one) => ['-o', one])
-  const sshd = spawn(ends[1].within[0]!, [
-    ...ends[1].within.slice(1),
-    '/usr/sbin/sshd',
-    '-D',
-    '-e',
-    '-f',
-    '/dev/null',
-    '-h',
-    key,
-    ...options(`ListenAddress=${ends[1].address}`, `AuthorizedKeysFile=${key}.pub`, 'PidFile=none'),
-    ...options('StrictModes=no', 'PasswordAuthentication=no', 'Subsystem=sftp internal-sftp'),
-  ])
-  const exited = once(sshd, 'exit')
-  ctx.after(async () => {
-    sshd.kill()
-    await exited
-  })
-  let log = ''
-  sshd.stderr.on('data', (text) => (log += text))
-  await eventually(() => log.includes('listening'), { what: 'sshd listens', unless: exitOf(sshd) })
+async function scpSeconds(ctx: Context, line: Line, folder: string): Promise<number> {
+  const ssh = await openSsh(ctx, line)
   const times: number[] = []
   for (let round = 0; round < rounds; round++) {
-    const args = [
-      ...ends[0].within.slice(1),
-      'scp',
-      '-q',
-      '-B',
-      '-F',
-      '/dev/null',
-      '-i',
-      key,
-      ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null', 'IdentitiesOnly=yes'),
-      join(folder, 'input'),
-      `${ends[1].address}:${join(folder, 'copy')}`,
-    ]
-    const copy = async (): Promise<void> => {
-      const { code, err } = await run(ends[0].within[0]!, args)
-      assert.equal(code, 0, `${err}${log}`)
-    }
-    times.push(await seconds(copy))
+    times.push(await seconds(() => ssh.copy(join(folder, 'input'), join(folder, 'copy'))))
   }
   return median(times)
 }

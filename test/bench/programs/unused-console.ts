@@ -31,7 +31,7 @@ const other = await startServer({
   endpoints,
   node,
   logger,
-  gate: socketGate({ isAdmin: true }),
+  gate: socketGate({ isAdmin: true, watch: () => undefined }),
 })
 
 const look = (): readonly [number, number] => {

@@ -65,7 +65,7 @@ t('two firewalled sites trade in both directions, with logs -f and exec', async 
   assert.match(campus.site('hub').log(), `/ip4/${proxy}/tcp/0/ws`)
 })
 
-t('the site behind the proxy trades with a released site', async () => {
+t('the site behind the proxy trades with a version that has no relays', async () => {
   await Promise.all([trade('proxied', 'released'), trade('released', 'proxied')])
 })
 

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import type { Star } from '../../e2e/namespaces.ts'
 import type { Context } from '../../harness.ts'
 import { readableTree } from '../../readable-tree.ts'
-import { allReleased, programOf } from '../../released/versions.ts'
+import { lastBefore, programOf } from '../../released/versions.ts'
 import { bootMachine, type Account } from '../machine.ts'
 import { layouts, type CampusSite, type SiteId, type SitePlan } from '../site.ts'
 import {
@@ -120,7 +120,7 @@ function createSharedDirectory(ctx: Context): string {
 
 /** Replaces the program. From /opt/gridnode, its node_modules link leads to /node_modules. */
 function releaseMounts(ctx: Context, mounts: SitePlan['mounts']): SitePlan['mounts'] {
-  const release = dirname(dirname(programOf(ctx, allReleased.at(-1)!)))
+  const release = dirname(dirname(programOf(ctx, lastBefore('3'))))
   const { '/opt/gridnode/node_modules': _, ...others } = mounts
   return {
     ...others,

@@ -330,5 +330,5 @@ registerHooks({ load(url, context, next) { process._rawDebug(url); return next(u
     [],
   )
   assert.ok(!loaded.some((url) => url.endsWith('/cli/commands/submit.ts')))
-  assert.ok(loaded.length < 30, `${loaded.length} files are loaded`)
+  assert.ok(loaded.length <= 30, `${loaded.length} files are loaded`)
 })

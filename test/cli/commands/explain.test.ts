@@ -23,10 +23,10 @@ explain('names each value with its line, and defaults as such', async (ctx) => {
 })
 
 explain('shows what was understood of a script that is refused, without defaults', async (ctx) => {
-  const lines = '#SBATCH -C knl -N 2\n#SBATCH --ntasks-per-node=4 --bb=x'
+  const lines = '#SBATCH --nodefile=f -N 2\n#SBATCH --ntasks-per-node=4 --bb=x'
   const { code, out } = await explained(ctx, lines)
   assert.equal(code, 1)
-  assert.match(out, /cannot be submitted\n +line 2: #SBATCH -C: .*\n.*--bb/)
+  assert.match(out, /cannot be submitted\n +line 2: #SBATCH --nodefile: .*\n.*--bb/)
   assert.match(out, /valid directives[^]*cores +8 +line 2/)
   assert.equal(/default/.test(out), false)
   const json = JSON.parse((await explained(ctx, lines, '--json')).out) as {
@@ -38,7 +38,7 @@ explain('shows what was understood of a script that is refused, without defaults
     [
       8,
       [
-        [2, '#SBATCH -C'],
+        [2, '#SBATCH --nodefile'],
         [3, '#SBATCH --bb'],
       ],
     ],

@@ -2,6 +2,7 @@
 // printed for people and scripts.
 
 import type { Context as Command } from '../../../cli/base/command.ts'
+import { failure } from '../../../cli/base/failure.ts'
 import { allJobs } from '../../../cli/jobs/job-filter.ts'
 import { parseSealed } from '../../../protocol/base/envelope.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -130,13 +131,19 @@ t("alter says what is altered; filters choose one's own open jobs", async (ctx) 
   assert.match(nothing.ran.err, 'no changes specified')
 })
 
-t('all jobs that match are asked for, also where one answer cannot hold them', async () => {
+t('all matching jobs are listed in pages, also by a daemon of an earlier version', async () => {
   const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
-  const get = (_: string, { skip = 0, limit = 100 }: Record<string, number>) =>
-    Promise.resolve(all.slice(skip, skip + limit))
-  const found = await allJobs({ client: () => ({ get }) } as unknown as Command, { name: 'x' })
-  assert.equal(
-    found.map(({ job }) => job),
-    all.map(({ job }) => job),
-  )
+  for (const knowsCursor of [true, false]) {
+    const get = async (_: string, query: { skip?: number; before?: string; limit: number }) => {
+      const { skip = 0, before, limit } = query
+      if (before && !knowsCursor) throw failure('malformed', 'unknown parameter before')
+      const first = before ? Number(before.split('-')[1]) + 1 : skip
+      return all.slice(first, first + limit)
+    }
+    const found = await allJobs({ client: () => ({ get }) } as unknown as Command, { name: 'x' })
+    assert.equal(
+      found.map(({ job }) => job),
+      all.map(({ job }) => job),
+    )
+  }
 })

@@ -105,9 +105,9 @@ to submit: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
   // Neither files nor signatures travel.
   assert.equal(
     asked.map(({ method, path }) => `${method} ${path}`),
-    ['POST /v1/preflight', 'POST /v1/quotes'],
+    ['POST /v1/preflight/share', 'POST /v1/preflight', 'POST /v1/quotes'],
   )
-  const { job } = JSON.parse(asked[0]!.text) as { job: Record<string, unknown> }
+  const { job } = JSON.parse(asked[1]!.text) as { job: Record<string, unknown> }
   assert.equal(
     [job['tasks'], job['budget'], job['inputs'], job['inputs_bytes']],
     ['1-8', '200000000', '', 1_000],

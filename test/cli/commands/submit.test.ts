@@ -143,12 +143,19 @@ submit('says when an option has gone to the script', async (ctx) => {
   assert.equal((await at.submit('job.sh', '--its-own', '-w')).err, '')
 })
 
-submit('tells who has a script of a scheduler that its files stay here', async (ctx) => {
+submit('sends the files that a scheduler script names, and returns all results', async (ctx) => {
   const at = await bench(ctx)
   script(at, 'job.sh', '#SBATCH -c 2', 'wc data >counts')
-  assert.match((await at.submit('job.sh')).err, /^note: no input files are sent/)
+  writeFileSync(join(at.cwd, 'data'), 'abc')
+  writeFileSync(join(at.cwd, 'unrelated'), 'x')
+  const { out, err } = await at.submit('job.sh')
+  assert.match(out, '1 input file, 3 B')
+  assert.equal(err, 'note: sending 3 B: data (3 B)\n')
   assert.equal(at.document().outputs, ['**/**'])
-  for (const options of [['--out', 'counts'], ['--in', 'job.sh'], ['--quiet']]) {
+  for (const options of [
+    ['--in', 'data'],
+    ['--in', '.'],
+  ]) {
     assert.equal((await at.submit(...options, 'job.sh')).err, '')
   }
 })
@@ -250,6 +257,22 @@ submit(
   },
 )
 
+submit('uploads the inputs again if the daemon has lost them in a crash', async (ctx) => {
+  let posts = 0
+  const node = await fixtureNode(ctx, {
+    'POST /v1/jobs': (asked) => {
+      if (posts++ === 0) node.chunks.clear()
+      if (node.chunks.size === 0) return refused(409, 'conflict', 'input chunks are missing')
+      return { json: { job: assert.accepted(readJob(asked.text)).id, already: false } }
+    },
+  })
+  const cwd = ctx.tmp()
+  writeFileSync(join(cwd, 'a'), 'a')
+  const args = ['submit', '--dir', node.directory, '--in', 'a', '--', 'true']
+  const { code, err } = await run(ctx, args, { cwd })
+  assert.equal([code, posts], [0, 2], err)
+})
+
 submit('means inputs of a directive from the script, others from here', async (ctx) => {
   const at = await bench(ctx)
   mkdirSync(join(at.cwd, 'project/texts'), { recursive: true })
@@ -292,12 +315,12 @@ submit('refuses inputs that are absent, no files, twice the same, or lead outsid
   assert.equal(at.node.asked, [])
 })
 
-submit('does not leave the program here that is to run elsewhere', async (ctx) => {
+submit('sends the program that the command runs', async (ctx) => {
   const at = await bench(ctx)
   writeFileSync(join(at.cwd, 'program'), '#!/bin/sh\n', { mode: 0o755 })
-  const left = await at.submit('--', './program')
-  assert.equal([left.code, left.out], [2, ''])
-  assert.match(left.err, /\.\/program is not among the inputs.* --in program -- \.\/program/)
+  const { code, out } = await at.submit('--', './program')
+  assert.equal(code, 0)
+  assert.match(out, '1 input file, 10 B')
   for (const args of [
     ['--in', 'program'],
     ['--in', '.'],
@@ -364,7 +387,7 @@ override it by stating the job's requirements with --require (--require true for
     assert.match(ran.err, words)
   }
   assert.equal(
-    at.node.asked.filter(({ path }) => path !== '/v1/preflight'),
+    at.node.asked.filter(({ path }) => !path.startsWith('/v1/preflight')),
     [],
   )
 })
@@ -376,7 +399,10 @@ submit('shows what it would submit, and does and makes nothing', async (ctx) => 
   script(at, 'job.sh', '#GRID --cores 3', 'true')
   const ran = await at.submit('--dry-run', 'job.sh')
   const paths = at.node.asked.map(({ path }) => path)
-  assert.equal([ran.code, paths, existsSync(key)], [0, ['/v1/preflight'], false])
+  assert.equal(
+    [ran.code, paths, existsSync(key)],
+    [0, ['/v1/preflight/share', '/v1/preflight'], false],
+  )
   const shown = JSON.parse(ran.out) as Record<string, unknown>
   assert.equal([shown['cores'], shown['budget'], shown['name']], [3, '100000000', 'job.sh'])
 })

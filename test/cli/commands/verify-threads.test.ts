@@ -7,8 +7,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { openSignaturePool } from '../../../cli/verify/signature-pool.ts'
-import { openSpill } from '../../../cli/verify/spilled-records.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { openSpill } from '../../../node/ledger/spilled-records.ts'
 import { openKnownNotes } from '../../../protocol/accounting/verify/signature-cache.ts'
 import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { keyPairFromSeed, sha256, sha256Hex, sign } from '../../../protocol/base/crypto.ts'
@@ -122,7 +122,8 @@ t('records on the disk are those of a map, whatever the order', () => {
   const random = (below: number): number =>
     ((state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0) >>> 8) % below
   for (let round = 0; round < 20_000; round++) {
-    const key = sha256Hex(`key ${random(300)}`)
+    const number = random(300)
+    const key = ['', '0', '0:', '0g', 'ffffz'][number] ?? sha256Hex(`key ${number}`)
     const known = model.get(key)
     assert.equal(records.get(key), known)
     if (random(3) === 0) continue
@@ -138,6 +139,11 @@ t('records on the disk are those of a map, whatever the order', () => {
   assert.ok([...model.values()].some(({ dead }) => dead))
   const live = [...model].filter(([, { dead }]) => !dead)
   assert.equal(new Map(records.entries()), new Map(live))
+  const dead = [...model].filter(([, one]) => one.dead).sort(([a], [b]) => (a < b ? -1 : 1))
+  const isEven = (_: string, one: unknown): boolean => (one as { value: bigint }).value % 2n === 0n
+  const retained = dead.filter(([key, one]) => isEven(key, one))
+  assert.equal([...records.dead!(isEven)].filter(Boolean), retained)
+  assert.equal([...records.dead!(() => true)], retained)
   for (const [key] of live) records.delete(key)
   assert.equal([...records.entries()], [])
   spill.close()

@@ -216,7 +216,7 @@ watch('leaves the job running on Ctrl-C, says so, and ends with 130', async (ctx
   assert.ok(!site.asked.some((one) => one.path.endsWith('/cancel')), 'nothing was cancelled')
 })
 
-watch('waits for a node that restarts, and goes on', async (ctx) => {
+watch('continues after a broken stream of events', async (ctx) => {
   let asked = 0
   const { directory } = await node(ctx, () => {
     asked += 1
@@ -229,7 +229,6 @@ watch('waits for a node that restarts, and goes on', async (ctx) => {
   })
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
   assert.equal([ran.code, asked], [0, 3])
-  assert.match(ran.err, /lost the connection to the daemon; retrying \(the job is not affected\)/)
 })
 
 watch('brings the results with --fetch', async (ctx) => {

@@ -80,7 +80,7 @@ t('what cannot be meant is wrong usage, and nothing is handed in', async (ctx) =
   )
   await says(/--late requires --deadline or --start-by/, '--late', 'end')
   assert.equal(
-    node.asked.filter(({ method }) => method === 'POST'),
+    node.asked.filter(({ method, path }) => method === 'POST' && path !== '/v1/preflight/share'),
     [],
   )
 })

@@ -3,7 +3,6 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathWarnings } from '../../../cli/submit/path-warnings.ts'
 import { resolveDraftData } from '../../../node/api/draft-data.ts'
 import { sourceLookups } from '../../../node/data/lookups.ts'
 import { dataOptionsOf } from '../../../node/views/jobs/job-draft.ts'
@@ -164,7 +163,14 @@ local('sbatch assigns files to tasks, and deletes none that a task did not get',
 })
 
 local('the web console rejects the options that it cannot resolve', async () => {
-  const user = { user: 'ada', key: '98'.repeat(32), site: {}, node: undefined, ownJobs: () => [] }
+  const user = {
+    user: 'ada',
+    key: '98'.repeat(32),
+    site: {},
+    home: { site: 'a.example', scheduler: 'slurm' },
+    node: undefined,
+    ownJobs: () => [],
+  }
   const lookups = sourceLookups(() => ({ from: [], never: [] }))('ada')
   const lines = [
     ...['--in p-{task}', '--in x,readonly', '--each *', '--image x.sif', '--out-to s3://b/'].map(
@@ -177,20 +183,4 @@ local('the web console rejects the options that it cannot resolve', async () => 
     const data = await resolveDraftData(lookups, options, undefined)
     assert.match(data.ok ? '' : data.refusal.text, "submit this job with 'gridnode submit'", line)
   }
-})
-
-local('warnings name images and remote data, unless the job has an image', (ctx) => {
-  const root = ctx.tmp()
-  writeFiles(root, { 'env/conda-meta/x': '', 'env/bin/python': '', 'db/ref.fa': '' })
-  const warningsOf = (hasImage: boolean) =>
-    pathWarnings({
-      script: `conda activate lab\n${root}/env/bin/python\ncat ${root}/db/ref.fa\nsrun --container-image=x true`,
-      directory: ctx.tmp(),
-      env: {},
-      staysHome: false,
-      hasImage,
-      isSent: () => false,
-    }).map((text) => /--image|--in URL.*data:NAME/.exec(text)?.[0].slice(0, 8))
-  assert.equal(warningsOf(false), ['--image', '--image', '--in URL', '--image'])
-  assert.equal(warningsOf(true), ['--in URL', '--image'])
 })

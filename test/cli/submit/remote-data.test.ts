@@ -189,7 +189,7 @@ remote('lists S3 directories and patterns, and checks the output bucket', async 
     'undefined x.txt',
   ])
   assert.equal([document.tasks, document.array, document.data?.origins], ['0-3', 1, [s3.origin]])
-  assert.equal(document.data?.out_to, { url: `${s3.origin}/lab/aligned/`, secret: 'secret-0' })
+  assert.equal(document.data?.out_to, { url: `${s3.origin}/lab/aligned/`, secret: 's3-secret-0' })
   assert.equal(
     secrets.map(({ kind }) => kind),
     ['s3'],

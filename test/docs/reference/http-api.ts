@@ -3,7 +3,7 @@
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import { openApiDocument, type OpenApiOperation } from '../../../node/http/openapi/document.ts'
-import { supportedOptions, unsupportedOptions } from '../../../node/views/jobs/script-job.ts'
+import { supportedOptions, unsupportedOptions } from '../../../node/http/openapi/script-options.ts'
 import { componentName, type ResponseSchema } from '../../node/http/openapi/conformance.ts'
 import { read } from '../pages.ts'
 import { code, page, table } from './markdown.ts'
@@ -89,7 +89,8 @@ function fieldRows(schema: ResponseSchema, path: string): string[][] {
     ...Object.entries(properties).flatMap(([key, field]) => {
       const name = path === '' ? key : `${path}.${key}`
       const row = [code(required.includes(key) ? name : `${name}?`), typeText(field), field.description ?? '']
-      return [row, ...fieldRows(field, name)]
+      // The section on job options lists them.
+      return name === 'options' ? [row] : [row, ...fieldRows(field, name)]
     }),
     ...(items ? fieldRows(items, `${path}[]`) : []),
     ...anyOf.flatMap((variant) => fieldRows(variant, path)),

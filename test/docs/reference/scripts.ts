@@ -20,6 +20,8 @@ and 128 GiB. \`npm run docs\` generates this page from the source code.
 The following applies to all schedulers:
 
 - Short and abbreviated option names work as they do in the scheduler.
+- A \`node selection\` keeps the job at its home, unless you state the job's requirements. The home's
+  scheduler receives it if the script was written for that scheduler.
 - A directive that is rejected as cluster-specific is accepted once you state the job's requirements,
   either in a \`#GRID\` line, which schedulers treat as a comment, or on the command line:
   \`gridnode submit --require 'arch == "x86_64"' job.sh\`. Use \`--require true\` if the job has no

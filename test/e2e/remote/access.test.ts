@@ -69,7 +69,8 @@ const listed = {
     POST /v1/chunks/missing, PUT /v1/chunks, PUT /v1/chunks/:hash, POST /v1/trees,
     POST /v1/view/tree, POST /v1/preflight, POST /v1/preflight/mail, POST /v1/quotes,
     GET /v1/quotes/:hash, POST /v1/jobs, POST /v1/jobs/:id/cancel, POST /v1/jobs/:id/hold,
-    POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental`,
+    POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental,
+    POST /v1/preflight/share`,
   local: `
     POST /v1/backup, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
     POST /v1/people/nonce`,
@@ -79,7 +80,7 @@ const listed = {
 const withoutJob = `
   POST /v1/gateway/challenge, POST /v1/gateway/proof, GET /v1/view/template, PUT /v1/chunks,
   PUT /v1/chunks/:hash, POST /v1/preflight, POST /v1/quotes, GET /v1/ledger/receipt,
-  GET /v1/sites/:site/log, POST /v1/quotes/rental`
+  GET /v1/sites/:site/log, POST /v1/quotes/rental, POST /v1/preflight/share`
 
 const routesIn = (text: string): string[] => text.trim().split(/,\s+/).toSorted()
 const routeOf = ({ method, path }: { method: string; path: string }): string => `${method} ${path}`
@@ -441,6 +442,9 @@ t('[GATE-3] hashes and dependencies give no access to the files of a job', async
       assert.equal((await post(from, '/v1/jobs', await jobNote(from, change))).code, 'conflict')
       const altered = await ask({ verb: 'alter', change })
       assert.match(altered.text, 'input chunks are missing')
+      const note = requestNote(from, { job, verb: 'alter', change })
+      const located = await post(from, '/v1/ask', { site: '', note, args: {} })
+      assert.equal([altered.status, located.status], [409, 409])
     }
     assert.equal((await ask({ verb: 'release' })).code, '')
     assert.equal((await ended(site, job)).state, 'failed')

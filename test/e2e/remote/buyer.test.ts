@@ -34,7 +34,11 @@ t.before(async (ctx) => {
   await shop.start()
   federation = { ...founded, sites: [hub, shop] }
   for (const { client } of federation.sites) {
-    await eventually(async () => (await client.get<PeerRow[]>('/v1/peers'))[0]?.version)
+    // A round lists only the sites whose offers have arrived.
+    await eventually(async () => {
+      const [peer] = await client.get<PeerRow[]>('/v1/peers')
+      return peer?.version !== undefined && peer.offerAgeSeconds !== undefined
+    })
   }
 })
 

@@ -1,7 +1,7 @@
 // Runs commands against a site from other accounts and over unreliable connections: a laptop, a
 // login node, ssh, and a web server behind a proxy.
 // whole check only
-// takes 30 s
+// takes 45 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,6 +19,7 @@ import { siteClient } from '../../../cli/base/client.ts'
 import { hasCode } from '../../../cli/base/failure.ts'
 import { selectSite } from '../../../cli/base/site-selection.ts'
 import { processTerminal } from '../../../cli/base/terminal.ts'
+import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import { formatRemoteSite } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { decodeToken, encodeToken, type Token } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
@@ -28,6 +29,7 @@ import { startFileServer } from '../../real/data/file-server.ts'
 import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { randomBytes } from '../../seed.ts'
+import { follow, place } from '../batch-place.ts'
 import { gridnodeAs, type Ran } from '../command.ts'
 import { openFederation } from '../federation.ts'
 import { program, type Site } from '../site.ts'
@@ -217,7 +219,7 @@ t('logs -f and --wait continue across a restart without repeating output', async
   const logs = run('logs', '-f', job)
   await eventually(() => logs.seen.out.endsWith('\n1000\n'), { what: 'the first lines' })
   await site.kill()
-  await eventually(() => logs.seen.err.includes('waiting up to 2 minutes for a.example'), {
+  await eventually(() => logs.seen.err.includes('waiting up to 30 minutes for a.example'), {
     what: 'the notice',
   })
   Object.assign(line, { bytesMax: 800_000, cutsLeft: 2 })
@@ -227,6 +229,48 @@ t('logs -f and --wait continue across a restart without repeating output', async
   assert.ok(output(await logs) === expected, 'every line is printed once')
   assert.equal(line.cutsLeft, 0)
   assert.equal(output(await waiting).match(/"kind":"award"/g)?.length, 1)
+})
+
+t('every command that waits for a job survives a restart on the local socket', async (ctx) => {
+  // The batch commands need bubblewrap. Their jobs wait for the only core until the gate opens.
+  const sites = [{ name: 'b.example', cores: 1, set: { 'scheduler.sandbox': '"bubblewrap"' } }]
+  const local = (await openFederation(ctx, { sites })).sites[0]!
+  const folder = ctx.tmp()
+  const waiting: Promise<{ readonly code: number | null }>[] = []
+  const start = (flavour: string, words: readonly string[]) => {
+    const user = place(folder, `user-${waiting.length}`, { node: local.directory, flavour })
+    writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nexit 7\n', { mode: 0o755 })
+    const script = `"$@" >../out-${waiting.length} 2>../err-${waiting.length}`
+    waiting.push(follow(user, ['sh', '-c', script, 'sh', ...words]))
+  }
+  const gridnode = (command: string, ...words: string[]) =>
+    start('slurm', [program, command, '--dir', local.directory, ...words])
+  const printed = (name: string): string =>
+    existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : ''
+  const gated = 'echo first; until [ -e gate ]; do sleep 0.1; done; echo last; exit 7'
+  gridnode('submit', '--wait', '--', 'sh', '-c', gated)
+  const { job } = await eventually(
+    async () =>
+      (await local.client.get<JobSummary[]>('/v1/jobs')).find(({ tasks }) => tasks.running),
+    { what: 'the first job runs' },
+  )
+  gridnode('logs', '-f', job)
+  start('slurm', ['sbatch', '-W', 'job.sh'])
+  start('grid_engine', ['qsub', '-sync', 'y', '-cwd', 'job.sh'])
+  start('posix', ['qsub', '-W', 'block=true', 'job.sh'])
+  start('lsf', ['bsub', '-K', './job.sh'])
+  await eventually(() => waiting.every((_, at) => printed(`out-${at}`) !== ''), {
+    what: 'all jobs are accepted',
+  })
+  await local.stop()
+  await eventually(
+    () => waiting.every((_, at) => printed(`err-${at}`).includes('waiting up to 30 minutes')),
+    { what: 'every command reports the outage' },
+  )
+  await local.start()
+  gridnode('exec', job, '--', 'touch', 'gate')
+  const codes = (await Promise.all(waiting)).map(({ code }) => code).slice(0, -1)
+  assert.equal([codes, printed('out-1')], [[7, 0, 7, 7, 7, 7], 'first\nlast\n'])
 })
 
 t('only harmless requests are repeated, and retries end after two minutes', async (ctx) => {
@@ -255,6 +299,9 @@ t('only harmless requests are repeated, and retries end after two minutes', asyn
   assert.ok(firstMs > 60_000 && firstMs <= 122_000, `slept for ${firstMs} ms of simulated time`)
   assert.ok(await client.get('/v1/info').catch(isUnreachable))
   assert.equal(sleptMs, firstMs, 'a second request does not wait again')
+  client.awaitJob()
+  await assert.rejects(client.get('/v1/info'), /The job is not affected/)
+  assert.ok(sleptMs > 25 * 60_000 && sleptMs <= 1_802_000, `a job is awaited for ${sleptMs} ms`)
 })
 
 t.slow('a command leaves a daemon that freezes for one that responds', async (ctx) => {

@@ -163,7 +163,12 @@ t('API-2: every stable endpoint responds as the document states', async () => {
   await call(token, `PUT /v1/chunks/${hash}`, tool)
   const files = [{ path: 'tool', sizeBytes: tool.length, chunks: [hash], executable: true }]
   const { treeHash: tree } = await call<{ treeHash: string }>(token, 'POST /v1/trees', { files })
-  const options = { deadline: 'now+1day', 'max-price': 'core-hour=5', 'notify-to': 'ada@a.example' }
+  const options = {
+    deadline: 'now+1day',
+    'max-price': 'core-hour=5',
+    'notify-to': 'ada@a.example',
+    notify: 'end',
+  }
   const request = { script, files: { tree }, options: { ...options, hold: true } }
   const { job, notes = [] } = await call<SubmitResponse>(token, 'POST /v1/jobs', request)
   assert.equal(
@@ -193,6 +198,32 @@ t('API-2: every stable endpoint responds as the document states', async () => {
   assert.equal([...called].toSorted(), Object.keys(operations).toSorted())
 })
 
+t(
+  'API-2: a generated client finds its servers and options, and can wait without a stream',
+  async () => {
+    assert.equal(
+      document.servers.map(({ url }) => url),
+      [proxied.SITE, direct.SITE, '..'],
+    )
+    const body = JSON.stringify(operationAt(document, 'POST', '/v1/jobs')!.requestBody)
+    assert.match(body, /"cores":\{"anyOf".*"hold":\{"type":"boolean".*"max-price":/)
+    const token = await addToken('generated', '--may', 'submit')
+    const { job } = await call<SubmitResponse>(token, 'POST /v1/jobs', held)
+    const waiting = call<JobDetail>(token, `GET /v1/jobs/${job}?wait=300`)
+    assert.equal((await call<JobDetail>(token, `GET /v1/jobs/${job}?wait=1`)).state, 'held')
+    await call(token, `POST /v1/jobs/${job}/cancel`, {})
+    assert.equal([(await waiting).state, (await waiting).token], ['cancelled', 'generated'])
+    const status = await gridnodeAs(site, ['status', job], { user: 'ada', folder })
+    assert.match(status.out, /^ +token +generated$/m)
+    const { error } = await call(token, 'GET /v1/jobs/000000000000')
+    assert.match(error.message, /not found at this site; GET \/v1\/jobs/)
+    assert.match(
+      (await curl('', ['-i', `${direct.SITE}/v1/jobs`])).out,
+      /^www-authenticate: Bearer/m,
+    )
+  },
+)
+
 t('API-1: the job is the one that gridnode submit creates', async (ctx) => {
   const token = await addToken('same-job', '--may', 'submit')
   const defaults = join(site.directory, 'job-defaults')
@@ -208,7 +239,7 @@ t('API-1: the job is the one that gridnode submit creates', async (ctx) => {
     submittedEpochMs: 0,
   })
   const detail = await detailOf(posted.job)
-  assert.equal(detail, await detailOf(typed.out.trim()))
+  assert.equal(detail, { ...(await detailOf(typed.out.trim())), token: 'same-job' })
   assert.equal([detail.memoryMib, detail.cores, detail.walltimeSeconds], [64, 1, 60])
   writeFileSync(defaults, '--cores many\n')
   assert.match(

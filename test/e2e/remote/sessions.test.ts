@@ -23,6 +23,7 @@ import {
   type Forwarding,
 } from './forwarding.ts'
 import { openNotebook, settingsBehindNginx } from './notebook.ts'
+import { checkCopies, checkHalfClose } from './transparency.ts'
 
 const t = suite('sessions')
 let federation: Federation
@@ -147,6 +148,22 @@ except ConnectionError: print("reset")`
   await eventually(() => forwarding.err().includes('it came from another account'))
   forwarding.interrupt()
   assert.equal(await forwarding.ended, 130)
+  await gridnode('cancel', job)
+})
+
+t('STREAM-3 tar, rsync and half-closed connections pass through a relay', async (ctx) => {
+  const [first, second] = [await freePort(), await freePort()]
+  // The second server has neither the task's variables nor the usual address.
+  const script = `#!/bin/sh
+cat >server <<'END'
+${serverScript}END
+env -i PATH="$PATH" sh server ${second} 127.0.0.2 &
+sh server ${first}
+`
+  const job = await submit(script, ['--sites', 'plain'])
+  const ports = [first, second].map((port) => forward(ctx, job, `0:${port}`).port())
+  for (const port of await Promise.all(ports)) await checkHalfClose(port)
+  await checkCopies(ctx, job, userEnvironment())
   await gridnode('cancel', job)
 })
 

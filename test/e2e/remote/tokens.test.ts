@@ -60,8 +60,8 @@ async function refusal(env: Env, ...args: string[]): Promise<string> {
   return err
 }
 
-async function startJob(env: Env): Promise<string> {
-  const options = ['-q', '--sites', 'b.example', '-t', '5m', '--mem', '64M']
+async function startJob(env: Env, site = 'b.example'): Promise<string> {
+  const options = ['-q', '--sites', site, '-t', '5m', '--mem', '64M']
   const job = await output(env, 'submit', ...options, '--', 'sleep', '300')
   await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
   return job
@@ -130,35 +130,86 @@ t(
     await eventually(() => session.child.exitCode !== null)
     assert.match(await refusal(portal, 'status'), 'the token portal was revoked on')
     assert.equal((await jobOf(home, job)).state, 'active')
+    assert.equal(await output(head, 'exec', job, '--', 'echo', 'inside'), 'inside')
     assert.ok(!home.log().includes(portal['GRIDNODE_TOKEN']!.slice(5, 40)))
   },
 )
 
-t('[LOGIN-1] [LOGIN-4] connected keys enter the tasks of each other until logout', async (ctx) => {
-  const laptop = machine('laptop')
-  const elsewhere = encodeLoginKey(keyPairFromSeed(new Uint8Array(32).fill(1)), {
-    machine: 'laptop',
-    siteKey: '00'.repeat(32),
+t('[TOKEN-6] a renewed token has a new secret and the same jobs', async () => {
+  const renew = async (...args: string[]): Promise<Env> => ({
+    ...machine('program'),
+    GRIDNODE_TOKEN: await output(head, 'token', 'renew', ...args),
   })
-  assert.match(
-    await refusal(head, 'account', 'keys', 'add', elsewhere),
-    'not created for a.example',
-  )
-  const approve = (word: string) => output(head, 'account', 'keys', 'add', word)
-  assert.equal(await logIn(ctx, laptop, approve), 'You are ada')
-  const job = await startJob(laptop)
-  const all = await addToken('all', '--may', 'all')
-  for (const [env, target] of [
-    [laptop, headJob],
-    [head, job],
-    [all, job],
-  ] as const) {
-    assert.equal(await output(env, 'exec', target, '--', 'echo', 'inside'), 'inside')
-  }
-  assert.match(await refusal(laptop, 'token', 'add', 'x', '--user', 'bob'), 'admin.sock')
-  await output(laptop, 'logout')
-  assert.match(await refusal(head, 'exec', job, '--', 'true'), 'has ended or has not vouched')
-  await output(all, 'cancel', job)
+  const old = await addToken('p', '--may', 'submit', '--for', '2d')
+  const job = await startJob(old, 'a.example')
+  assert.match(await refusal(old, 'token', 'renew', 'p'), 'token p')
+  assert.match(await output(head, 'token', 'alter', 'p', '--budget', '300'), 'budget 300.00 cr')
+  await output(old, 'status', job)
+  const renewed = await renew('p')
+  assert.match(await refusal(old, 'status'), 'was revoked')
+  assert.equal(await output(renewed, 'exec', job, '--', 'echo', 'inside'), 'inside')
+  await output(head, 'token', 'remove', 'p')
+  const restored = await renew('p')
+  const rows = JSON.parse(await output(head, 'token', '--json')) as TokenRow[]
+  const { scope, budget, openJobs, sinceEpochMs, untilEpochMs } = rows.find(
+    ({ name }) => name === 'p',
+  )!
+  const days = Math.round((untilEpochMs - sinceEpochMs) / 86_400_000)
+  assert.equal([scope, budget, openJobs, days], ['submit', '300000000', 1, 2])
+  await output(restored, 'cancel', job)
+
+  await addToken('wide', '--may', 'all')
+  const wide = await renew('wide', '--for', '1h', '--budget', '5')
+  assert.equal(await output(wide, 'exec', headJob, '--', 'echo', 'inside'), 'inside')
+})
+
+t(
+  '[LOGIN-1] [LOGIN-4] connected keys enter the tasks of each other, also after logout',
+  async (ctx) => {
+    const laptop = machine('laptop')
+    const elsewhere = encodeLoginKey(keyPairFromSeed(new Uint8Array(32).fill(1)), {
+      machine: 'laptop',
+      siteKey: '00'.repeat(32),
+    })
+    assert.match(
+      await refusal(head, 'account', 'keys', 'add', elsewhere),
+      'not created for a.example',
+    )
+    const approve = (word: string) => output(head, 'account', 'keys', 'add', word)
+    assert.equal(await logIn(ctx, laptop, approve), 'You are ada')
+    const job = await startJob(laptop)
+    const all = await addToken('all', '--may', 'all')
+    for (const [env, target] of [
+      [laptop, headJob],
+      [head, job],
+      [all, job],
+    ] as const) {
+      assert.equal(await output(env, 'exec', target, '--', 'echo', 'inside'), 'inside')
+    }
+    assert.match(await refusal(laptop, 'token', 'add', 'x', '--user', 'bob'), 'admin.sock')
+    await output(laptop, 'logout')
+    assert.equal(await output(head, 'exec', job, '--', 'echo', 'inside'), 'inside')
+    await output(all, 'cancel', job)
+  },
+)
+
+t('[LOGIN-4] an owner enters the jobs of a token that the administrator created', async () => {
+  const issued = await addToken('issued', '--user', 'ada', '--may', 'all', '--budget', '1000')
+  const enter = (env: Env, job: string) => gridnode(env, 'exec', job, '--', 'true')
+  const [atHome, atHost] = await Promise.all([startJob(issued, 'a.example'), startJob(issued)])
+  assert.equal((await enter(head, atHome)).code, 0)
+  assert.match((await enter(head, atHost)).err, 'has not vouched for this key')
+  // The home has the token's key only while it serves a request of the HTTP API.
+  const socket = ['--unix-socket', join(home.directory, 'console.sock')]
+  const bearer = ['-H', `Authorization: Bearer ${issued['GRIDNODE_TOKEN']}`]
+  const body = JSON.stringify({ script: '#!/bin/sh\n#SBATCH -t 1\n' })
+  const url = 'http://localhost/v1/jobs'
+  assert.match((await run('curl', ['-s', ...socket, ...bearer, '--json', body, url])).out, '"job"')
+  assert.equal((await enter(head, atHost)).code, 0)
+  await Promise.all([atHome, atHost].map((job) => output(head, 'cancel', job)))
+  const own = await startJob(head, 'a.example')
+  assert.match((await enter(issued, own)).err, 'has not vouched for this key')
+  await output(head, 'cancel', own)
 })
 
 t('the administrator logs in a user without an account, and removes the user', async (ctx) => {

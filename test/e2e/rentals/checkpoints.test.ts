@@ -59,7 +59,7 @@ t('[RUN-14] each task keeps its checkpoint through three interruptions', async (
     join(folder, 'steps.sh'),
     `#!/bin/bash
 #GRID --interruptible --array 0-1 --memory 64MiB --walltime 10m --budget 9000 --rank cores_total
-#GRID --in in-{task} --checkpoint state/ --out result
+#GRID --no-share --in in-{task} --checkpoint state/ --out result
 task=$GRIDNODE_TASK_ID run=\${GRIDNODE_RESTART_COUNT:-0}
 seen="run $run: $(echo $(find * -type f | sort)): $(echo $(cat in-$task state/* 2>/dev/null))"
 echo "$GRIDNODE_SITE"
@@ -113,7 +113,7 @@ t('[RUN-15] a checkpoint that is too large is reported', async () => {
   const options = ['--checkpoint', 'big', '--rank', 'cores_total', '--mem', '64M', '-t', '10m']
   const waiting = gridnodeAs(
     a,
-    ['submit', '--wait', ...options, '--budget', '9000', '--', 'sh', '-c', script],
+    ['submit', '--wait', '--no-share', ...options, '--budget', '9000', '--', 'sh', '-c', script],
     { user: 'ada', folder },
   )
   const job = await written('large')

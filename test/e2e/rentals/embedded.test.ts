@@ -10,7 +10,7 @@ import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { RentalQuoteResponse } from '../../../node/http/api/quotes.ts'
 import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { allReleased, programOf } from '../../released/versions.ts'
+import { lastBefore, programOf } from '../../released/versions.ts'
 import { gridnodeAs, run, type As } from '../command.ts'
 import {
   ended,
@@ -204,8 +204,8 @@ t('[RENT-8] two sites start together while their home is down beyond its lease',
   assert.equal(sites, ['b.example\n', 'c.example\n'])
 })
 
-t('the released verifier accepts the ledgers', async (ctx) => {
-  const released = programOf(ctx, allReleased.at(-1)!)
+t('the verifier of the last version without rentals accepts the ledgers', async (ctx) => {
+  const released = programOf(ctx, lastBefore('3'))
   await settled(federation)
   assert.ok((await ledgerOf(home)).pairs.some(({ balance }) => balance !== '0'))
   const report = await untilExportsHold(federation, async (directory) => {

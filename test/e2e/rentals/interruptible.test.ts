@@ -65,7 +65,7 @@ async function runAt(host: string): Promise<string> {
     `${marker}.sh`,
     `#!/bin/bash
 #GRID --interruptible --cores 2 --memory 64MiB --walltime 10m --budget 5000
-#GRID --sites a.example,${host} --rank cores_total
+#GRID --sites a.example,${host} --rank cores_total --no-share
 [ "$GRIDNODE_SITE" != a.example ] || { echo finished; exit; }
 trap 'echo TERM >>${marker}.signals' TERM
 touch ${marker}.started

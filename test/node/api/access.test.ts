@@ -82,6 +82,7 @@ sweoA ---- -  GET /v1/batch
 -w-oA ---- -  GET /v1/jobs/:id/tree/file
 sweoA ---- -  POST /v1/preflight
 sweoA ---- -  POST /v1/preflight/mail
+sweoA ---- -  POST /v1/preflight/share
 sweoA -u-a -  POST /v1/quotes
 sweoA -u-a -  POST /v1/quotes/rental
 sweoA ---- -  GET /v1/quotes/:hash
@@ -206,6 +207,7 @@ function daemonWith(others: Others): Services {
     tables,
     logins: { others, viewerOf },
     metrics: { addListener: () => {} },
+    users: { watchKey: () => () => {}, checkNotRevoked: () => undefined },
     requests: { isOperator: (key: string) => key === keyOf('olga') },
   } as unknown as Services
 }

@@ -7,7 +7,14 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { startRange, startScriptedServer } from '../data/scripted-server.ts'
 
 const t = suite('data of console drafts')
-const context = { user: 'ada', key: '98'.repeat(32), site: {}, node: undefined, ownJobs: () => [] }
+const context = {
+  user: 'ada',
+  key: '98'.repeat(32),
+  site: {},
+  home: { site: 'a.example', scheduler: 'slurm' },
+  node: undefined,
+  ownJobs: () => [],
+}
 
 function optionsOf(directives: string, ...inputs: readonly string[]) {
   const options = inputs.map((value) => ({ name: 'in', value }))
@@ -44,7 +51,7 @@ t(
       origin: server.origin,
       query: 'key=k',
     })
-    const url = `${server.origin}/a%20b.csv`
+    const url = `${server.origin}/.gridnode-${secret!.name.slice(-32)}/../a%20b.csv`
     assert.equal(data.value.list.entries, [
       { kind: 'dataset', path: 'hg38', name: 'genomes', subpath: 'hg38' },
       { kind: 'source', path: 'a b.csv', url, size_bytes: 7, etag: '"1"', secret: secret!.name },
@@ -110,4 +117,13 @@ t('a resubmission keeps the earlier inputs, and pins a changed file again', asyn
   })
   assert.equal([image, origins], [earlier.image, earlier.origins])
   assert.match(notes.join(), '/a has changed since the earlier job')
+})
+
+t("one user's slow lookups leave capacity for others", async (ctx) => {
+  const { server, lookups } = await openSite(ctx)
+  const pin = (user: string, name: number) => lookups(user).pin({ url: `${server.origin}/${name}` })
+  const greedy = Array.from({ length: 120 }, (_, name) => pin('eve', name))
+  const others = Array.from({ length: 32 }, (_, name) => pin('ada', name))
+  const found = async (all: typeof greedy) => (await Promise.all(all)).filter(({ ok }) => ok).length
+  assert.equal([await found(greedy), await found(others)], [64, 32])
 })

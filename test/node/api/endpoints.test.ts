@@ -28,6 +28,7 @@ t('read parameters, with defaults for those that are absent', () => {
     queue: undefined,
     project: undefined,
     is: undefined,
+    before: undefined,
   }
   assert.equal(read('GET /v1/jobs'), { ...none, state: 'open', limit: 100, skip: 0 })
   assert.equal(read('GET /v1/jobs?state=all&user=me&limit=7&is=held&name=x'), {
@@ -45,6 +46,7 @@ t('read parameters, with defaults for those that are absent', () => {
       [3, 5],
       [9, 9],
     ],
+    wait: 0,
   })
   assert.equal(read('GET /v1/jobs/:id/log?task=3&stream=stderr&follow=1', 'abcd'), {
     id: 'abcd',
@@ -57,6 +59,8 @@ t('read parameters, with defaults for those that are absent', () => {
     path: 'out/a b',
   })
   assert.equal(read('GET /v1/batch?jobs=abcdef012345,abcdef012346'), {
+    before: undefined,
+    since: undefined,
     jobs: ['abcdef012345', 'abcdef012346'],
     state: 'open',
     user: undefined,

@@ -36,7 +36,14 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
           options: [],
           now: { year: 2030, month: 1, day: 1, hour: 0, minute: 0, second: 0 },
         },
-        { user: 'ada', key: '00'.repeat(32), site: {}, node: undefined, ownJobs: () => [] },
+        {
+          user: 'ada',
+          key: '00'.repeat(32),
+          site: {},
+          home: { site: 'a.example', scheduler: 'slurm' },
+          node: undefined,
+          ownJobs: () => [],
+        },
       ),
     )
     const row = rows.find(({ what }) => what === 'budget')
@@ -59,7 +66,7 @@ t('every address that will get no mail is named', () => {
     notesOf(mailing, { notify, notify_to: 'a@x.example,b@uni.example,c@y.example' }),
     /^no mail is sent to a@x\.example, c@y\.example: /,
   )
-  assert.match(notesOf(mailing, { notify_to: 'a@uni.example' }), 'no event is selected')
+  assert.equal(notesOf(mailing, { notify_to: 'a@uni.example' }), '')
   assert.match(notesOf(silent, { notify, notify_to: 'a@uni.example' }), 'this site sends no mail')
   assert.match(notesOf(silent, { notify }), 'this site sends no notifications')
   assert.equal(notesOf(siteWith([], true), { notify, notify_to: 'a@uni.example' }), '')

@@ -66,20 +66,23 @@ t('a quote is found again by what was asked for, whatever its moment and data', 
     inputs_bytes: 1,
     environment: [],
   }
-  assert.refused(await node.cached(quoteKey(other, {})), 'not_found')
+  assert.refused(await node.cached(quoteKey(other, {}), undefined), 'not_found')
   const answer = await node.request(document, {})
-  assert.equal(await node.cached(quoteKey(other, {})), answer)
-  assert.refused(await node.cached(quoteKey({ ...document, cores: 2 }, {})), 'not_found')
-  assert.refused(await node.cached(quoteKey(document, { sites_max: 1 })), 'not_found')
+  assert.equal(await node.cached(quoteKey(other, {}), undefined), answer)
+  assert.refused(await node.cached(quoteKey({ ...document, cores: 2 }, {}), undefined), 'not_found')
+  assert.refused(await node.cached(quoteKey(document, { sites_max: 1 }), undefined), 'not_found')
 })
 
 t('plans that keep other times are another quote', async () => {
   const node = quotes()
   const [until6, until7] = [{ deadline_ms: 6 }, { deadline_ms: 7 }]
   const answer = await node.request(document, until6, 'in 2h')
-  assert.equal(await node.cached(quoteKey(document, until7, 'in 2h')), answer)
-  assert.refused(await node.cached(quoteKey(document, until6, 'the next 18:00:00')), 'not_found')
-  assert.refused(await node.cached(quoteKey(document, {})), 'not_found')
+  assert.equal(await node.cached(quoteKey(document, until7, 'in 2h'), undefined), answer)
+  assert.refused(
+    await node.cached(quoteKey(document, until6, 'the next 18:00:00'), undefined),
+    'not_found',
+  )
+  assert.refused(await node.cached(quoteKey(document, {}), undefined), 'not_found')
 })
 
 t('[QUOTE-4] a user has 60 a minute, whatever others ask', async () => {

@@ -1,12 +1,13 @@
 // Tests that a key can use only the chunks that it uploaded, and the limit on unused chunks.
 
 import { openUploads } from '../../../node/api/uploads.ts'
-import { graceMsDefault, openChunkStore } from '../../../node/staging/chunk-store.ts'
+import { graceMsDefault } from '../../../node/staging/chunk-store.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { applyWrites, type Tables } from '../../../protocol/base/tables.ts'
 import { manifestOf, packTree } from '../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../harness.ts'
+import { openSpool } from '../staging/sites.ts'
 
 const t = suite('uploads')
 const ada = { user: 'ada', key: 'a1' }
@@ -15,15 +16,12 @@ const eve = { user: 'eve', key: 'e1' }
 const spoolBytes = 100_000
 
 async function open(ctx: Context) {
-  const chunks = await openChunkStore({ directory: ctx.tmp(), bytesMax: spoolBytes })
+  const chunks = await openSpool(ctx, { bytesMax: spoolBytes })
   const time = { ms: 0 }
-  const jobs = new Map<string, unknown>()
   const keys = new Map([ada, adaLaptop, eve].map(({ user, key }) => [key, { user, state: 'good' }]))
-  const tables = new Map<string, unknown>([
-    ['keys', keys],
-    ['jobs', jobs],
-    ['jobNotes', jobs],
-  ]) as Tables
+  const tables = new Map<string, unknown>([['keys', keys]]) as Tables
+  const addJob = (document: object): void =>
+    applyWrites(tables, [{ table: 'jobNotes', key: 'job', value: { document } }], new Set())
   const uploads = openUploads({ tables, chunks, now: () => time.ms })
   const put = async (viewer: typeof ada, bytes: Uint8Array): Promise<Hash> => {
     await uploads.put(viewer, sha256Hex(bytes), bytes)
@@ -37,11 +35,11 @@ async function open(ctx: Context) {
     for (const { bytes } of packed.chunks) await put(viewer, bytes)
     return packed.treeHash
   }
-  return { uploads, time, jobs, put, putTree }
+  return { uploads, time, addJob, put, putTree }
 }
 
 t("[GATE-3] a hash gives no access to another key's chunk or tree", async (ctx) => {
-  const { uploads, jobs, put, putTree } = await open(ctx)
+  const { uploads, addJob, put, putTree } = await open(ctx)
   const file = Buffer.from('private')
   const [hash, tree] = [await put(ada, file), await putTree(ada, file)]
   assert.equal(await uploads.missing(ada, [hash, tree]), [])
@@ -57,7 +55,7 @@ t("[GATE-3] a hash gives no access to another key's chunk or tree", async (ctx) 
   assert.equal(await uploads.checkInputs(eve, await putTree(eve, file)), absent)
 
   assert.equal(await uploads.checkInputs(adaLaptop, tree), absent)
-  jobs.set('job', { document: { key: ada.key, inputs: tree } })
+  addJob({ key: ada.key, inputs: tree })
   assert.equal(await uploads.checkInputs(adaLaptop, tree), undefined, "inputs of the user's job")
   assert.equal(await uploads.checkInputs(eve, tree), absent)
 

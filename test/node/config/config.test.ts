@@ -58,7 +58,17 @@ t('the file that init writes says every key, with the value it has by default', 
     .flatMap((kind) => schedulerKeys(kind, machine))
     .filter((key) => !own.has(key))
   const examples = ['arch', 'ada', 'file_max', 'gets', 'over', 'cache_max', 'bandwidth']
-  examples.push('relay_rate', 'via')
+  examples.push(
+    'relay_rate',
+    'via',
+    'libc',
+    'distribution',
+    'cpu_features',
+    'programs',
+    'modules_file',
+    'reserved',
+    'exclusive',
+  )
   const forOthers = new RegExp(`^(${[...others, ...examples].join('|')}) = `)
   const uncommented = text.replace(/^#(?=("?[a-z_.-]+"?|[a-z_]+) = )/gm, '')
   const lines = uncommented.split('\n').filter((line) => !forOthers.test(line))
@@ -73,8 +83,9 @@ t('the file that init writes says every key, with the value it has by default', 
   ]
   assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
+  assert.equal([written.queues?.fairPoints, defaults.queues], [10_000, undefined])
   const unset = text
-    .replace(/^(default_limit|default_budget|walltime_max|from) = .*\n/gm, '')
+    .replace(/^(default_limit|default_budget|walltime_max|from|fair_share) = .*\n/gm, '')
     .replace('\nshared = false\n', '\n')
     .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)

@@ -17,6 +17,7 @@ import {
   decodeToken,
   siteKeyHash,
 } from '../../../protocol/rules/jobs/users/token.ts'
+import { signVouch } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
@@ -30,8 +31,8 @@ t('a browser takes keys back, and lets none in', async () => {
   const node = {
     self: { site },
     requests: {
-      request: async (question: unknown, isAdmin: boolean) => {
-        asked.push([question, isAdmin])
+      requestFrom: async (viewer: unknown, question: unknown) => {
+        asked.push([viewer, question])
         return ok({ kind: 'value', value: 'the keys left' })
       },
     },
@@ -136,12 +137,29 @@ t('[TOKEN-5] a browser creates only its own short-lived tokens', async () => {
   const limits = { scope: 'all', budget: microcredits(1n), seconds: 30 * 86_400 } as const
   const add = { kind: 'add_token', login_key, name: 'portal', notes: [], ...limits } as const
   assert.equal(await send(add), 'reached the state machine')
+  const other = keyPairFromSeed(new Uint8Array(32).fill(9))
+  const vouchFrom = (signer: typeof pair): string => {
+    const [from, to] = (signer === pair ? [pair, other] : [other, pair]).map(({ publicKey }) =>
+      toHex(publicKey),
+    )
+    const vouch = { user: 'ada', home: address.site, from: from!, to: to!, until_ms: 1 }
+    return signVouch(vouch, { name: userSignerName('ada'), key: signer })
+  }
+  assert.equal(await send({ kind: 'vouch', notes: [vouchFrom(pair)] }), 'reached the state machine')
+  const renew = { kind: 'renew_token', login_key, name: 'portal', notes: [] } as const
+  const alter = { kind: 'alter_token', name: 'portal', budget: limits.budget } as const
+  assert.equal(
+    [await send({ ...renew, seconds: 1 }), await send(alter)],
+    ['not_found', 'not_found'],
+  )
   for (const action of [
     { ...add, seconds: add.seconds + 1 },
     { ...add, owner: 'eve' },
     { ...add, notes: ['a vouch note'] },
+    renew,
+    { ...alter, owner: 'eve' },
     { kind: 'add_login', login_key },
-    { kind: 'vouch', notes: [] },
+    { kind: 'vouch', notes: [vouchFrom(other)] },
   ] as const) {
     assert.equal(await send(action), 'not_allowed')
   }

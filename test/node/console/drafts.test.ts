@@ -34,6 +34,7 @@ const around = {
   user: 'ada',
   key: '98'.repeat(32),
   site: { queue: 'normal' },
+  home: { site: 'a.example', scheduler: 'slurm' },
   node: undefined,
   ownJobs: () => earlier,
 }
@@ -74,7 +75,10 @@ t('the script, then the options beside it', () => {
 })
 
 t('faults are named by their line or their field, and nothing can be handed in', () => {
-  const script = '#!/bin/sh\n#SBATCH --constraint=skylake\n'
+  const selecting = read('#!/bin/sh\n#SBATCH --constraint=skylake\n')
+  assert.equal(selecting.job?.document['place'], 'home')
+  assert.match(selecting.notes[0]!.words, 'the job runs at this site')
+  const script = '#!/bin/sh\n#SBATCH --constraint=skylake\n#GRID --place remote\n'
   const refused = read(script, { options: [{ name: 'memory', value: 'much' }] })
   assert.equal([refused.faults[0]?.line, refused.job], [2, undefined])
   assert.equal([refused.dialect, refused.faults[0]?.answers], ['slurm', ['require', 'sites']])
@@ -272,4 +276,12 @@ t('answers to a template are variables and options like others', () => {
     options: [{ name: 'cores', value: '5' }],
   })
   assert.equal([asks?.length, Object.keys(wrong)], [1, ['cores']])
+})
+
+t('options that need the command line are reported', () => {
+  const shared = read('#!/bin/sh\n#GRID --share /data/ref\n./a')
+  assert.equal(shared.job, undefined)
+  assert.match(shared.faults[0]!.words, '--share needs your files')
+  const limited = read('#!/bin/sh\n#SBATCH --propagate=STACK\n./a')
+  assert.match(limited.notes[0]!.words, '--propagate is ignored')
 })

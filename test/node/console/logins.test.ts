@@ -31,7 +31,8 @@ const browser = keyPairFromSeed(randomBytes(32))
 const code = 'K7M2-QX4T-9WPD-3RAH'
 
 /** A site that knows ada's key, and keeps each key that it is told of. */
-function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<string, object> } {
+function open(now = clock.now) {
+  const removals: ((user: string) => void)[] = []
   const keys = new Map<string, object>()
   const watchers = openWatchers()
   const push = (event: Event): void => {
@@ -46,7 +47,9 @@ function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<st
   const people = {
     checkProven: (key: string, user: string) =>
       key === toHex(ada.publicKey) && user === 'ada' ? undefined : refused('unproven', 'unknown'),
+    onRemoved: (listener: (user: string) => void) => removals.push(listener),
     bind: async () => ok({ detail: '' }),
+    send: async ({ key }: { readonly key: string }) => ok(keys.delete(key)),
   }
   const loop = { tables: new Map([['keys', keys]]), push }
   const parts = {
@@ -57,10 +60,13 @@ function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<st
     watchers,
     loop,
     users: people,
+    signOnRole: () => 'user',
     links: { take: () => undefined },
     clock: { now },
   }
-  return { logins: openLogins(parts as unknown as LoginParts), keys }
+  const remove = (user: string): void => removals.forEach((listener) => listener(user))
+  const start = (): Logins => openLogins(parts as unknown as LoginParts)
+  return { logins: start(), start, keys, remove }
 }
 
 function login(change: object = {}): string {
@@ -128,6 +134,15 @@ t('a link works for five minutes, and a browser over http for twelve hours', asy
   assert.refused(await logins.open(session({ ...later(61), code: '' })), 'no_login')
 })
 
+t('[NAME-6] a code from sign-on ends when its user is removed', async () => {
+  const { logins, remove } = open()
+  const grant = (user: string) => assert.accepted(logins.grant({ user, role: 'user', account: -1 }))
+  const [removed, kept] = [grant('cy'), grant('ada')]
+  remove('cy')
+  assert.refused(await logins.open(session(removed)), 'no_login')
+  assert.accepted(await logins.open(session(kept)))
+})
+
 t('a link that a browser of another person has tried is still good', async () => {
   const { logins, keys } = open()
   assert.ok((await logins.begin(login(), false)).ok)
@@ -155,6 +170,22 @@ t('an administrator stays logged in by what a person does, not by what the page 
   minutes = 91
   assert.match(await again(), /session ended after an hour of inactivity/)
   assert.equal(logins.viewerOf(used, 0), undefined, 'an open session ends, too')
+})
+
+t("a restart does not revive an idle administrator's login", async () => {
+  let nowMs = clock.now()
+  const { logins, start, keys } = open(() => nowMs)
+  await logins.begin(login({ admin: 1 }), true)
+  assert.accepted(await logins.open(session()))
+  const remote = { user: 'ada', how: 'remote', state: 'good', sinceEpochMs: 0 }
+  keys.set('admin', { ...remote, admin: 1 }).set('user', remote)
+  const restarted = start()
+  await restarted.endLapsed()
+  assert.equal(keys.size, 3)
+  nowMs += 61 * 60_000
+  assert.refused(await restarted.open(session({ code: '', at: nowMs })), 'no_login')
+  await restarted.endLapsed()
+  assert.equal([...keys.keys()], ['user'])
 })
 
 t('not by a note of another site, time, key or role', async () => {
@@ -189,7 +220,7 @@ const none: Pick<Logins, 'viewerOf' | 'useTicket'> = {
   viewerOf: () => undefined,
   useTicket: () => undefined,
 }
-const gate = gateOf(none, openPages(), 'https://grid.example/a/')
+const gate = gateOf(none, () => undefined, openPages(), 'https://grid.example/a/')
 
 t('auditors change nothing and see no jobs, and each denial has its reason code', () => {
   const auditor = { via: 'browser', viewer: { ...viewer, isAuditor: true } } as const

@@ -33,7 +33,14 @@ function draftOf(script: string, options: Readonly<Record<string, string>> = {})
   const list = Object.entries(options).map(([name, value]) => ({ name, value }))
   return readDraft(
     { script: withShell(script), fileName: 'script', args: '', options: list, now },
-    { user: 'ada', key: '98'.repeat(32), site: {}, node: undefined, ownJobs: () => [] },
+    {
+      user: 'ada',
+      key: '98'.repeat(32),
+      site: {},
+      home: { site: 'a.example', scheduler: 'slurm' },
+      node: undefined,
+      ownJobs: () => [],
+    },
   )
 }
 

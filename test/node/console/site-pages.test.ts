@@ -11,7 +11,6 @@ import {
   describeStart,
   describeToday,
   healthHeadline,
-  pointsText,
   recordText,
   reliabilityText,
   routeText,
@@ -21,6 +20,7 @@ import {
 } from '../../../node/console/page/sites/site-text.ts'
 import type { Finding } from '../../../node/http/api/health.ts'
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
+import { pointsText } from '../../../node/http/api/scheduling-text.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('pages of a site')
@@ -190,7 +190,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
   const parts = { queue: 0, owner: 200, waited: 1_440, priority: -50, used: 60 }
   assert.equal(
     pointsText({ ...row, points: 1_530, parts }),
-    '1,530 = 200 user + 1,440 age − 50 priority − 60 usage',
+    '1,530 = 200 user + 1,440 age − 50 priority − 60 fair share',
   )
   assert.equal(
     pointsText({
@@ -200,7 +200,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
     }),
     '0',
   )
-  assert.equal(pointsText(row), '')
+  assert.equal(pointsText({}), '')
   assert.equal(
     pointsText({
       ...row,

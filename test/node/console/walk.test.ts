@@ -8,6 +8,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { packSnapshot, takeSnapshot } from '../../../cli/submit/inputs.ts'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import {
@@ -144,6 +145,9 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await eventually(async () => (await log.textContent()) === first, { what: 'it shows' })
   await hasNoFaults(page)
   await isForEverybody(page)
+  // [LOGIN-4] The browser has vouched for the command's key.
+  const entered = await gridnodeAs(site!, ['exec', walked, '--', 'cat', 'more.txt'], as)
+  assert.equal(entered.out, 'more', entered.err)
   writeFileSync(go, '')
   await eventually(async () => (await log.textContent()) === `${first}second line\n`, {
     what: 'the log goes on by itself',
@@ -176,9 +180,11 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.keyboard.press('Enter')
   const result = Buffer.concat([bytes, Buffer.from('more')])
   assert.ok(readFileSync(await (await saving).path()).equals(result) && zip.stdout.equals(result))
-  const inputs = ['--in', data, '--in', 'more.txt', '--dry-run', '--', 'cat']
-  const dry = await gridnodeAs(site!, ['submit', ...inputs], as)
-  const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
+  const inputs = [data, 'more.txt'].map((path) => ({ from: folder, path }))
+  const { manifest } = await takeSnapshot(inputs, { show() {}, print() {}, clear() {} })
+  // A browser does not know the modes of files.
+  const files = manifest.files.map(({ mode: _mode, ...file }) => file)
+  const tree = packSnapshot({ files, directories: manifest.directories }, new Map()).treeHash
   assert.equal(
     await site!.client.post('/v1/chunks/missing', { hashes: [tree] }),
     { missing: [] },
@@ -330,6 +336,20 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
     { 'b.example': atB + last, 'c.example': atC },
     'the ledger has what the jobs have cost',
   )
+
+  // [TOKEN-6]
+  await gridnodeAs(site!, ['token', 'add', 'portal', '--may', 'submit'], as)
+  await page.evaluate(`location.hash = '#/me/tokens'`)
+  const press = (name: string) => page.getByRole('button', { name, exact: true }).press('Enter')
+  await press('Change budget of portal')
+  await page.getByLabel('Budget (cr)').fill('250')
+  await press('Change budget')
+  await page.waitForSelector('text=Token portal has 250.00 cr left')
+  await hasNoFaults(page)
+  await press('Renew portal')
+  await press('Renew token')
+  await page.waitForSelector('text=Token portal renewed')
+  await page.keyboard.press('Escape')
 
   await isClosedToOthers(ctx, late, link)
   await late.goto(await openConsole(ctx, site!, folder, []))

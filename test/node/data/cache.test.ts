@@ -12,6 +12,7 @@ import { openCounters } from '../../../node/system/counters.ts'
 import { setGeneration } from '../../../node/system/generation.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { sourceCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
+import { withVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('data cache')
@@ -41,7 +42,10 @@ async function open(ctx: Context, directory = join(ctx.tmp(), 'cache'), limit = 
 t('a checksum alone names only anonymous files from public servers', () => {
   const file = { url: 'https://a.test/x', size_bytes: 1, sha256: sha256Hex('x') }
   const name = (more: object, ownerKey = 'ann') =>
-    sourceCacheName({ ...file, ...more }, { ownerKey, from: ['public', 'https://inner.test'] })
+    sourceCacheName(
+      { ...file, ...more },
+      { ownerKey, nonce: '1', from: ['public', 'https://inner.test'] },
+    )
   assert.equal(name({ url: 'https://mirror.test/y' }, 'bob'), name({}))
   const names = [
     name({}),
@@ -54,6 +58,20 @@ t('a checksum alone names only anonymous files from public servers', () => {
     ),
   ]
   assert.equal(new Set(names).size, names.length)
+})
+
+t('[DATA-14] a secret that may select the content limits the entry to its job', () => {
+  const url = 'https://a.test/get'
+  const name = (more: object, nonce: string) =>
+    sourceCacheName(
+      { url, size_bytes: 1, etag: '"1"', secret: 'secret-0', ...more },
+      { ownerKey: 'ann', nonce, from: [] },
+    )
+  const [a, b] = ['a', 'b'].map((digit) => ({ url: withVariant(url, digit.repeat(32)) }))
+  const others = [{}, { secret: 'secret-1' }, a!, b!].map((more) => name(more, '1'))
+  assert.equal(new Set([name({}, '2'), ...others]).size, 5)
+  assert.equal(name({ ...a, secret: 'secret-7' }, '2'), name(a!, '1'))
+  assert.equal(name({ secret: 's3-secret-1' }, '2'), name({ secret: 's3-secret-0' }, '1'))
 })
 
 t('an entry is filled once, is read-only, and is refilled after a purge', async (ctx) => {
@@ -231,4 +249,23 @@ t('an adopted file is verified', async (ctx) => {
   await assert.rejects(adopt('evil'), /has the SHA-256/)
   await assert.rejects(adopt('longer'), /grew/)
   assert.equal(fs.readFileSync((await adopt('good')).path, 'utf8'), 'good')
+})
+
+t('a fill stops at the reserve of free disk space', async (ctx) => {
+  const disk = ctx.tmp()
+  try {
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=68m', 'tmpfs', disk], { stdio: 'ignore' })
+  } catch {
+    ctx.skip('needs root to mount a file system')
+  }
+  ctx.after(() => execFileSync('umount', ['--lazy', disk]))
+  const { get, list } = await open(ctx, join(disk, 'cache'), { bytes: 2 ** 30 })
+  const fill: CacheRequest['fill'] = async (path, signal) => {
+    fs.writeFileSync(path, Buffer.alloc(5 * 2 ** 20))
+    await eventually(() => signal.aborted)
+    signal.throwIfAborted()
+  }
+  await assert.rejects(get('a', { sizeBytes: 2 ** 29, fill }), /disk of the data cache is full/)
+  await get('b')
+  assert.equal(list('files'), [sha256Hex('b')])
 })

@@ -5,13 +5,13 @@ import { rename, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { uploadFile, type Upload } from '../../../node/data/upload.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
 import type { SendFiles } from '../../../node/staging/collect.ts'
 import { openWorkspace } from '../../../node/staging/workspace.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { startFileServer } from '../../real/data/file-server.ts'
+import { openSpool } from '../staging/sites.ts'
 import { startScriptedServer } from './scripted-server.ts'
 
 const t = suite('data upload')
@@ -90,7 +90,7 @@ t('an error in the body of the final response aborts a multipart upload', async 
 
 t('outputs bypass the spool and its limit, and no link leads out of the directory', async (ctx) => {
   const [outside, top] = [ctx.tmp(), ctx.tmp()]
-  const store = await openChunkStore({ directory: join(top, 'chunks'), bytesMax: 2 ** 20 })
+  const store = await openSpool(ctx, { directory: join(top, 'chunks'), bytesMax: 2 ** 20 })
   const workspace = await openWorkspace({ spool: join(top, 'jobs'), store })
   ctx.after(() => workspace.close())
   const directory = workspace.directory('t' as TrancheId, 0)

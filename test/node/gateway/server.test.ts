@@ -10,6 +10,7 @@ import type { GatewayBounds } from '../../../node/gateway/connections.ts'
 import { proxiedAuthenticator, type CredentialParts } from '../../../node/gateway/credentials.ts'
 import { startGateway } from '../../../node/gateway/server.ts'
 import { publicKeyInfo } from '../../../node/http/api/gateway.ts'
+import { authorityOf } from '../../../node/http/certificate.ts'
 import { endpointsFor } from '../../../node/http/endpoint.ts'
 import { noParams } from '../../../node/http/params.ts'
 import { clock } from '../../../node/system/clock.ts'
@@ -42,8 +43,11 @@ const credentials: CredentialParts = {
     ['keys', new Map(Object.entries(keys).map(([name, known]) => [keyOf(name), known]))],
   ]),
   others: 'none',
-  watchKey: () => () => {},
+  watch: () => undefined,
+  noteUse: () => undefined,
 }
+
+let advertised: readonly string[] = []
 
 const endpoint = endpointsFor<undefined>()
 const endpoints = [
@@ -81,6 +85,7 @@ async function start(ctx: Context, bounds: Partial<GatewayBounds> = {}, isEnable
     isEnabled,
     networkKey: pairOf('site'),
     credentials,
+    addresses: () => advertised,
     endpoints,
     node: undefined,
     logger: createLogger({ sink, level: 'debug', readable: false, linesPerSecondMax: 1_000 }),
@@ -117,6 +122,23 @@ t('GATE-1: the certificate is signed with the network key, and TLS 1.2 is refuse
   assert.ok(certificate.verify(certificate.publicKey))
   assert.equal(certificate.subject, 'CN=a.example')
   await assert.rejects(open('127.0.0.1', { maxVersion: 'TLSv1.2' }), /protocol version/)
+})
+
+t("GATE-1: the site's authority verifies the current addresses, and no others", async (ctx) => {
+  const { open } = await start(ctx)
+  const verify = (host: string, signer = 'site') =>
+    open('127.0.0.1', { host, ca: authorityOf(site, pairOf(signer)), rejectUnauthorized: true })
+  for (const host of ['127.0.0.1', '::1', 'localhost', site]) await verify(host)
+  await assert.rejects(verify('head.a.example'), /altnames/)
+  advertised = [
+    'head.a.example:7700',
+    '192.0.2.7:7700',
+    '[2001:db8::a:7]:7700',
+    'https://web.example/',
+  ]
+  for (const host of ['head.a.example', '192.0.2.7', '2001:db8::a:7']) await verify(host)
+  await assert.rejects(verify('web.example'), /altnames/)
+  await assert.rejects(verify(site, 'other'), /unable to verify|signature/)
 })
 
 t('GATE-7: only a valid signature or token authenticates, as the user of its key', async (ctx) => {

@@ -62,7 +62,9 @@ t('LOGIN-2: the owner of the file becomes the user of the key, once', async (ctx
   const nonce = shared.challenge({ user: username, key })
   assert.equal(await prove({ nonce }), 'ok')
   assert.refused(await shared.prove({ user: username, key, nonce }), 'no_proof')
-  assert.equal(added, [{ user: username, key, machine: 'login1', account: uid }])
+  assert.equal(added, [
+    { user: username, key, machine: 'login1', account: uid, addedBy: undefined, isAdmin: false },
+  ])
 })
 
 t('LOGIN-2: a proof for another user, nonce or site adds no key', async (ctx) => {

@@ -4,7 +4,6 @@ import { releaseInputs, type HomeParts } from '../../../node/home/home-work.ts'
 import { mergeInputs } from '../../../node/home/inherit-inputs.ts'
 import { inheritedSources } from '../../../node/home/inherited-sources.ts'
 import { viewOf } from '../../../node/loop/tables.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../../../node/staging/generated-file.ts'
 import { loadTree, storeTree } from '../../../node/staging/stored-tree.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -19,6 +18,7 @@ import {
   uploadListPath,
 } from '../../../protocol/rules/jobs/data/uploads.ts'
 import { assert, suite, type Context } from '../../harness.ts'
+import { openSpool } from '../staging/sites.ts'
 
 const t = suite('inherited sources')
 const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padStart(12, '0')) as [
@@ -43,7 +43,7 @@ function uploads(contents: Readonly<Record<string, string>>): Files {
 
 /** Returns a home with only the records that a merge reads. */
 async function openHome(ctx: Context) {
-  const store = await openChunkStore({ directory: ctx.tmp(), bytesMax: 2 ** 28, graceMs: 0 })
+  const store = await openSpool(ctx, { bytesMax: 2 ** 28, graceMs: 0 })
   const tables = new Map<string, Map<string, unknown>>()
   const put = (table: string, key: string, value: unknown): void =>
     void tables.set(table, (tables.get(table) ?? new Map<string, unknown>()).set(key, value))
@@ -64,7 +64,16 @@ async function openHome(ctx: Context) {
     parts,
     async submit(id: JobId, fields: object, sent: Files, parent?: JobId) {
       const after = parent ? [{ kind: 'afterok', job: parent }] : []
-      const common = { key: 'k', tasks: '0', outputs: ['**'], inherits: 1, after }
+      const common = {
+        key: 'k',
+        tasks: '0',
+        outputs: ['**'],
+        inherits: 1,
+        after,
+        script: '',
+        args: [],
+        environment: [],
+      }
       put('jobs', id, { id, state: { kind: 'open' } })
       put('jobNotes', id, { document: { ...common, inputs: await treeOf(sent), ...fields } })
     },

@@ -7,7 +7,6 @@ import { openHttpClient } from '../../../node/data/client.ts'
 import type { TicketSource } from '../../../node/data/interface.ts'
 import { openTicketService } from '../../../node/home/ticket-service.ts'
 import { openTicketClient } from '../../../node/host/ticket-client.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -23,7 +22,8 @@ import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import type { OutputWrite } from '../../../protocol/rules/jobs/data/tickets.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import { assert, suite, type Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { openSpool } from '../staging/sites.ts'
 
 const t = suite('tickets')
 const [home, host] = ['a.example', 'b.example'] as [SiteName, SiteName]
@@ -47,7 +47,7 @@ const use = (tickets: TicketSource, isRejected = false): Promise<string> =>
 /** Creates a home with an array job. Each task has one source, and the last task is not leased. */
 async function openHome(ctx: Context, tasks = 3) {
   const directory = ctx.tmp()
-  const store = await openChunkStore({ directory: ctx.tmp(), bytesMax: 2 ** 30 })
+  const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
   const tables = new Map<string, Map<string, object>>()
   const put = (table: string, id: string, fields: object): void => {
     const rows = tables.get(table) ?? new Map<string, object>()
@@ -108,11 +108,11 @@ async function openHome(ctx: Context, tasks = 3) {
     secrets: readonly Secret[],
     { id = job, fields = {}, accepts = true } = {},
   ) => {
-    const document = { key: 'ada', array: 1, inputs: tree, data, ...fields }
+    const document = { key: 'ada', user: 'ada', array: 1, inputs: tree, data, ...fields }
     const signed = { id, sid: id, document } as unknown as SignedJob
     const admitted = await state.service.admit(signed, secrets, async () => {
       if (!accepts) return
-      put('jobs', id, { id, sid: id, state: { kind: 'open' } })
+      put('jobs', id, { id, sid: id, user: document.user, state: { kind: 'open' } })
       put('jobNotes', id, { document })
     })
     return admitted.ok ? 'admitted' : admitted.refusal.detail
@@ -148,6 +148,20 @@ t('the file is private, and exists only while its job is open', async (ctx) => {
   assert.equal(readdirSync(secrets), [])
 })
 
+t("one user's secrets cannot fill the data directory", async (ctx) => {
+  const { submit, finish, state, start } = await openHome(ctx)
+  const token = { kind: 'token', name: 'unused', origin, token: 't'.repeat(16_000) } as const
+  const large = [s3, ...Array.from({ length: 360 }, () => token)]
+  const idOf = (index: number) => String(index).padStart(12, '0') as JobId
+  for (let index = 0; index < 11; index++) await submit(large, { id: idOf(index) })
+  assert.match(await submit(large), /credentials of the open jobs of ada/)
+  state.service = start()
+  assert.match(await submit(large), /credentials of the open jobs of ada/)
+  assert.equal(await submit(large, { id: child, fields: { user: 'bob' } }), 'admitted')
+  finish(idOf(0))
+  assert.equal(await submit(large), 'admitted')
+})
+
 t('a job is rejected if the home could not issue its tickets', async (ctx) => {
   const { submit } = await openHome(ctx)
   assert.match(await submit([]), /lab\/0 needs credentials/)
@@ -168,8 +182,12 @@ t("only the tranche's host reads, only its tasks' inputs, and only under a lease
   state.from = home
   assert.match(await read(1), /^denied: .* not leased/)
   state.from = host
-  put('homeTranches', tranche.id, { state: { kind: 'lapsed' } })
-  assert.match(await read(1), /^denied: .* not leased/)
+  put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: { tasks: [] } })
+  // While the tranche can be adopted, the host repeats its request.
+  const [before, waiting] = [state.requests, read(1)]
+  await eventually(() => state.requests > before + 1)
+  put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: undefined })
+  assert.match(await waiting, /^denied: .* not leased/)
 })
 
 t("a host writes only below its unfinished tasks' directories", async (ctx) => {

@@ -1,16 +1,20 @@
 // What a host does for a tranche, with a real spool and a scheduler that does nothing.
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { openInbox } from '../../../node/attachments/inbox.ts'
 import { removeTranche, stageTranche, type HostParts } from '../../../node/host/host-work.ts'
+import { backlogTasksMax, openRemovals, trancheTasksMin } from '../../../node/host/removals.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import { perform, type PerformParts } from '../../../node/perform.ts'
+import { openJobsSpace } from '../../../node/staging/jobs-space.ts'
+import { openWorkspace } from '../../../node/staging/workspace.ts'
 import { openCounters } from '../../../node/system/counters.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import type { ContractId, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { refusalMeaning } from '../../../protocol/rules/jobs/run.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { MiB, openSite, plant, wireTo } from '../staging/sites.ts'
 import { snapshot } from '../staging/snapshot.ts'
@@ -79,8 +83,9 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
     args: [],
     environment: [],
   }
+  const tranche = { id, contract, home: 'home.example', tasks: [[1, 2]], phase: 'staging' }
   const tables = new Map<string, Map<string, unknown>>([
-    ['hostTranches', new Map([[id, { id, contract, home: 'home.example', tasks: [[1, 2]] }]])],
+    ['hostTranches', new Map([[id, tranche]])],
     ['hostContracts', new Map([[contract, { id: contract }]])],
     ['hostJobs', new Map([[contract, { document }]])],
   ]) as Tables
@@ -106,7 +111,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
     data: { release: () => Promise.resolve() },
     logger,
   } as unknown as HostParts
-  const [lanes, clearing] = [openLanes(2, logger), openLanes(2, logger)]
+  const [lanes, removals] = [openLanes(2, logger), openRemovals(openLanes(2, logger))]
   const pieces: Promise<void>[] = []
   const staging: typeof lanes = {
     ...lanes,
@@ -122,7 +127,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
       ),
   }
   const [collecting, remote] = [openLanes(2, logger), openLanes(2, logger)]
-  const parts = { host, staging, clearing, collecting, remote } as unknown as PerformParts
+  const parts = { host, staging, removals, collecting, remote } as unknown as PerformParts
   perform(parts, { kind: 'stageTranche', tranche: id })
   await eventually(() => isAsked)
   perform(parts, { kind: 'removeTranche', tranche: id, contract })
@@ -133,4 +138,67 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
   assert.equal(happened, ['trancheRemoved'])
   assert.equal(readdirSync(join(here.directory, 'jobs')), [])
   assert.equal(await here.store.owners(), [])
+})
+
+t('[CLAIM-7] a backlog of removals delays the staging of its own home only', async () => {
+  for (const tasks of [1, backlogTasksMax / 2]) {
+    const logger = { error: () => undefined } as unknown as Logger
+    const removals = openRemovals(openLanes(2, logger))
+    const count = backlogTasksMax / Math.max(tasks, trancheTasksMin)
+    const disk = Promise.withResolvers<void>()
+    const remove = (id: number): void =>
+      removals.run({ id: String(id), home: 'a', tasks }, () => disk.promise)
+    const started: string[] = []
+    const admit = (home: string, id: string): void =>
+      removals.admit(home, id, () => started.push(id))
+    // A repeated request counts once.
+    for (let id = 1; id < count; id++) [id, id].forEach(remove)
+    admit('a', 'below the limit')
+    remove(count)
+    admit('a', 'at the limit')
+    admit('b', 'of another home')
+    assert.equal(started, ['below the limit', 'of another home'])
+    if (tasks === 1) disk.resolve()
+    else disk.reject(new Error('the disk has failed'))
+    await eventually(() => started.includes('at the limit'))
+  }
+})
+
+t('[RUN-9] a fault of the job directory is a temporary refusal', async (ctx) => {
+  const { store } = await openSite(ctx)
+  const [spool, freeBytesMin] = [ctx.tmp(), Number.MAX_SAFE_INTEGER]
+  const workspace = await openWorkspace({ spool, store, freeBytesMin })
+  ctx.after(() => workspace.close())
+  const [id, contract] = ['a1'.repeat(8) as TrancheId, 'c0'.repeat(8) as ContractId]
+  const document = { inputs: '', script: '#!/bin/sh\n', args: [], environment: [] }
+  const tables = new Map<string, Map<string, unknown>>([
+    ['hostTranches', new Map([[id, { id, contract, home: 'home.example', tasks: [[1, 1]] }]])],
+    ['hostContracts', new Map([[contract, { id: contract }]])],
+    ['hostJobs', new Map([[contract, { document }]])],
+  ]) as Tables
+  const refusalWith = async (jobsSpace: HostParts['jobsSpace']) => {
+    const happened: unknown[] = []
+    const parts = {
+      loop: { tables, push: ({ detail = '' }) => happened.push(refusalMeaning(detail)) },
+      driver: {},
+      store,
+      workspace,
+      jobsSpace,
+      refreshCapacity: () => happened.push('refresh'),
+      logger: { warn() {} },
+    } as unknown as HostParts
+    await stageTranche(parts, id, ctx.signal)
+    return happened
+  }
+  assert.equal(await refusalWith(openJobsSpace(spool, freeBytesMin)), ['refresh', 'later'])
+  const jobsSpace = openJobsSpace(spool, 0)
+  assert.equal([await refusalWith(jobsSpace), readdirSync(spool)], [[undefined], []])
+
+  // Like an exhausted quota, this fails the write but does not show in the free space.
+  mkdirSync(join(spool, '.probe'))
+  assert.equal((await jobsSpace.check()).fault, undefined)
+  assert.equal(await refusalWith(jobsSpace), ['refresh', 'later'])
+  assert.match((await jobsSpace.check()).fault ?? '', '(staging.jobs) cannot be written')
+  rmdirSync(join(spool, '.probe'))
+  assert.equal((await jobsSpace.check()).fault, undefined)
 })

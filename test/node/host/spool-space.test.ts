@@ -1,11 +1,17 @@
 // The spool gives its room back: what nobody keeps goes, what a record stands for stays.
 
-import { openSpoolSpace, releaseOrphans } from '../../../node/host/spool-space.ts'
-import { openChunkStore, type ChunkStore } from '../../../node/staging/chunk-store.ts'
+import {
+  chunkGraceMs,
+  maintainSpool,
+  openSpoolSpace,
+  releaseOrphans,
+} from '../../../node/host/spool-space.ts'
+import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
+import { openSpool } from '../staging/sites.ts'
 
 const t = suite('the room in the spool')
 const bytesMax = 64 * 1024
@@ -20,7 +26,7 @@ async function put(store: ChunkStore, fill: number, sizeBytes: number): Promise<
 t('chunks that nobody keeps make room once the spool is half full', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
-  const chunks = await openChunkStore({ directory, bytesMax, graceMs: 1_000, now: () => now })
+  const chunks = await openSpool(ctx, { directory, bytesMax, graceMs: 1_000, now: () => now })
   const kept = await put(chunks, 1, 16 * 1024)
   await chunks.retain('job-0123456789ab', [kept])
   await put(chunks, 2, 30 * 1024)
@@ -36,7 +42,7 @@ t('chunks that nobody keeps make room once the spool is half full', async (ctx) 
 t('chunks that nobody keeps make room on a disk that is smaller than the bound', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
-  const chunks = await openChunkStore({
+  const chunks = await openSpool(ctx, {
     directory,
     bytesMax: 2 ** 40,
     graceMs: 1_000,
@@ -50,8 +56,20 @@ t('chunks that nobody keeps make room on a disk that is smaller than the bound',
   assert.equal(await room.bytesFree(), 40 * 1024)
 })
 
-t('at a start, chunks are kept for what is on record only', async (ctx) => {
-  const chunks = await openChunkStore({ directory: ctx.tmp(), bytesMax })
+t('a stop does not wait until the discarded chunks are removed', async (ctx) => {
+  let now = Date.now()
+  const chunks = await openSpool(ctx, { graceMs: 1_000, now: () => now })
+  await chunks.retain('result-1', [await put(chunks, 1, 10)])
+  await chunks.release('result-1', { discard: true })
+  now += 10_000
+  await maintainSpool(new Map(), chunks, { warn: (text) => assert.fail(text) }).stop()
+  assert.equal(chunks.usage().chunks, 1)
+  await chunks.trim(Infinity)
+  assert.equal(chunks.usage().chunks, 0)
+})
+
+t('owners without a record are released, unless a submission may be in progress', async (ctx) => {
+  const chunks = await openSpool(ctx, { bytesMax })
   const hash = await put(chunks, 1, 10)
   const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
   const [tranche, past] = ['1111111111111111', '2222222222222222']
@@ -67,14 +85,17 @@ t('at a start, chunks are kept for what is on record only', async (ctx) => {
   ])
   const stay = [
     `job-${open}`,
+    `job-${over}`,
     `result-${open}-0`,
     `result-${over}-7`,
     `stage-${tranche}`,
     `out-${tranche}-3`,
     'somebody.else',
   ]
-  const go = [`job-${over}`, `job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
+  const go = [`job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
   for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
   await releaseOrphans(tables, chunks)
+  assert.equal(new Set(await chunks.owners()), new Set([...stay, ...go]))
+  await releaseOrphans(tables, chunks, Date.now() + chunkGraceMs + 60_000)
   assert.equal(new Set(await chunks.owners()), new Set(stay))
 })

@@ -4,8 +4,9 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { duplexPair, type Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import { startSession } from '../../../cli/jobs/session.ts'
-import { openSessions } from '../../../node/host/sessions/registry.ts'
+import { openSessions, type VerifiedRequest } from '../../../node/host/sessions/registry.ts'
 import { serveSession } from '../../../node/host/sessions/streamed.ts'
 import { readFrames } from '../../../node/http/api/session.ts'
 import type { Loop } from '../../../node/loop/loop.ts'
@@ -16,12 +17,13 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
-import { signRequest } from '../../../protocol/rules/jobs/request.ts'
+import { signRequest, type Exec } from '../../../protocol/rules/jobs/request.ts'
 import {
   encodeFrame,
   firstPosition,
   parseFrame,
   sessionBounds,
+  sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
@@ -34,10 +36,10 @@ const key = keyPairFromSeed(new Uint8Array(32).fill(7))
 const { windowBytes, dataBytes } = sessionBounds
 let sessionCount = 0
 
-function requestFor(script: string, terminal = 0): string {
+function requestFor(script: string, change: Partial<Exec> = {}): string {
   const session = (++sessionCount).toString(16).padStart(32, '0')
-  const sizes = { task: 0, terminal, rows: 0, columns: 0, before: 0, end: 0 }
-  const exec = { session, command: ['sh', '-c', script], input: '', ...sizes }
+  const sizes = { task: 0, terminal: 0, rows: 0, columns: 0, before: sessionVersion, end: 0 }
+  const exec = { session, command: ['sh', '-c', script], input: '', ...sizes, ...change }
   const user = { user: 'ada', key: toHex(key.publicKey) }
   return signRequest(
     { verb: 'exec', job, ...user, home, via: home, at: clock.now(), nonce: session, exec },
@@ -45,16 +47,22 @@ function requestFor(script: string, terminal = 0): string {
   )
 }
 
-/** Returns a function that opens a connection on which the host serves the first frame's request. */
-function openHost(ctx: Context, contract = {}): () => Duplex {
-  const tables: Tables = new Map<string, Map<string, unknown>>([
+function tablesOf(contract = {}): Tables {
+  const running = Array.from({ length: 64 }, (_, task) => taskKey(tranche, task))
+  return new Map<string, Map<string, unknown>>([
     ['hostTranches', new Map([[tranche, { home, contract: tranche }]])],
     ['hostContracts', new Map([[tranche, contract]])],
     ['hostJobs', new Map([[tranche, { job, document: { key: toHex(key.publicKey) } }]])],
-    ['hostTasks', new Map([[taskKey(tranche, 0), { state: 'running' }]])],
+    ['hostTasks', new Map(running.map((name) => [name, { state: 'running' }]))],
   ])
+}
+
+/** Returns a function that opens a connection on which the host serves the first frame's request. */
+function openHost(ctx: Context, contract = {}): () => Duplex {
+  const tables = tablesOf(contract)
   const entry = { prefix: [], environment: { PATH: process.env['PATH'] ?? '' }, cwd: ctx.tmp() }
   const sessions = openSessions({
+    site: 'host.example' as SiteName,
     loop: { tables } as Loop,
     driver: { enter: async () => ok(entry) },
   })
@@ -129,6 +137,51 @@ t('STREAM-2 a slow reader delays the writer, and nothing is lost', async (ctx) =
   assert.equal([(await text(stream)).length, session.exit()?.code], [input.length, 3])
 })
 
+t('STREAM-3 standard error is separate, and shares the window', async (ctx) => {
+  const connect = openHost(ctx)
+  const size = 5 * windowBytes
+  const note = requestFor(`echo first; head -c ${size} /dev/zero >&2; echo last`)
+  const session = await startSession(connect(), { note, key }, new AbortController().signal)
+  const output = text(session.stream)
+  await eventually(() => session.errors.readableLength >= windowBytes)
+  assert.equal(session.exit(), undefined)
+  assert.equal([(await text(session.errors)).length, await output], [size, 'first\nlast\n'])
+})
+
+t('STREAM-3 a user of version 0 receives standard error as output', async (ctx) => {
+  const connect = openHost(ctx)
+  const note = requestFor('echo error >&2', { before: 0 })
+  const session = await startSession(connect(), { note, key }, new AbortController().signal)
+  assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
+})
+
+t('STREAM-2 users who open all the sessions they can leave some for others', async (ctx) => {
+  for (const [site, shares] of [
+    ['host.example', [112, 56, 28, 14, 7]],
+    [home, [224, 112, 56, 28, 14]],
+  ] as const) {
+    const sessions = openSessions({
+      site: site as SiteName,
+      loop: { tables: tablesOf() } as Loop,
+      // A session counts from the moment at which the scheduler is asked.
+      driver: { enter: () => new Promise(() => undefined) },
+    })
+    ctx.after(() => sessions.stop())
+    const isAdmitted = async (user: string, exec: Partial<Exec>): Promise<boolean> => {
+      const [name, task] = [`${++sessionCount}`, sessionCount % 64]
+      const request = { name, user, from: home, tranche, task, signedEpochMs: clock.now(), exec }
+      const started = sessions.start(request as VerifiedRequest, { onOutput() {}, onExit() {} })
+      return Promise.race([started.then(() => false), setImmediate(true)])
+    }
+    for (const [index, share] of shares.entries()) {
+      let count = 0
+      while (await isAdmitted(`user${index}`, { command: [], port: 8888 })) count += 1
+      assert.equal(count, share)
+    }
+    assert.ok(await isAdmitted('user4', { command: ['sh'] }), 'ports leave sessions for commands')
+  }
+})
+
 t('a disconnect terminates a process that reads no input', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('echo $$; exec sleep 600')
@@ -143,7 +196,7 @@ t('a disconnect terminates a process that reads no input', async (ctx) => {
 t('[RENT-15] a terminal is warned of the end of a rental, but a pipe is not', async (ctx) => {
   const connect = openHost(ctx, { startEpochMs: clock.now() - 3_100_000, walltimeSeconds: 3_600 })
   const open = async (terminal: number) => {
-    const note = requestFor('cat', terminal)
+    const note = requestFor('cat', { terminal })
     return (await startSession(connect(), { note, key }, new AbortController().signal)).stream
   }
   const [pipe, terminal] = [await open(0), await open(1)]

@@ -41,6 +41,7 @@ function open(ctx: Context) {
     ['hostTasks', table(({ tranche }) => [taskKey(tranche, 0), { state: 'running' }])],
   ])
   const door = openTaskAccess({
+    site: 'host.example' as SiteName,
     loop: { tables } as Loop,
     workspace: {} as Workspace,
     driver: {

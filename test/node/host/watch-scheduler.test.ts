@@ -13,7 +13,7 @@ const t = suite('polling the scheduler')
 const never = new AbortController().signal
 
 /** A Slurm site with these keys in [scheduler], and one task that sleeps for two hours. */
-async function watching(ctx: Context, keys: string) {
+async function watching(ctx: Context, keys: string, queryMs = 0) {
   const { polling } = parseConfig(
     '[site]\nname = "b.example"\n[network]\n' +
       `listen = ["/ip4/127.0.0.1/tcp/7700"]\n[scheduler]\nkind = "slurm"\n${keys}`,
@@ -56,6 +56,8 @@ async function watching(ctx: Context, keys: string) {
       never,
     ),
   )
+  const query = driver.query.bind(driver)
+  driver.query = (signal) => ((now += queryMs), query(signal))
   let hint = (): void => {}
   driver.onHint = (listener) => {
     hint = listener
@@ -81,7 +83,7 @@ async function watching(ctx: Context, keys: string) {
     now = untilMs
     return [cluster.asked.query - before.query, cluster.asked.capacity - before.capacity]
   }
-  return { callsIn, cluster, hint: () => hint() }
+  return { callsIn, cluster, watch, hint: () => hint() }
 }
 
 t('one long task costs two queries of each kind a minute', async (ctx) => {
@@ -114,6 +116,18 @@ t('a steady stream of hints does not postpone the poll', async (ctx) => {
     queries += (await site.callsIn(1 / 128))[0]
   }
   assert.ok(queries >= 15 && queries <= 25, `${queries} queries in one second`)
+})
+
+t('a stream of submissions does not cause one slow query each', async (ctx) => {
+  const { callsIn, cluster, watch } = await watching(ctx, '', 100)
+  await callsIn(60)
+  const before = cluster.asked.query
+  for (let submissions = 0; submissions < 80; submissions++) {
+    watch.pollWhenRested()
+    await callsIn(0.25)
+  }
+  const queries = cluster.asked.query - before
+  assert.ok(queries >= 8 && queries <= 14, `${queries} queries for 80 submissions in 20 s`)
 })
 
 t('a scheduler that does not answer is tried every ten seconds', async (ctx) => {

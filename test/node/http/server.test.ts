@@ -49,7 +49,7 @@ async function run(ctx: Context, bounds: Partial<ApiBounds> = {}, admin = true):
     endpoints,
     node,
     logger,
-    gate: socketGate({ isAdmin: admin }),
+    gate: socketGate({ isAdmin: admin, watch: () => undefined }),
     bounds: { checkMs: 50, ...bounds },
   })
   ctx.after(() => server.stop())
@@ -134,7 +134,7 @@ t("takes what speaks for the site at the administrator's socket only", async (ct
     endpoints,
     node,
     logger,
-    gate: socketGate({ isAdmin: true }),
+    gate: socketGate({ isAdmin: true, watch: () => undefined }),
   })
   ctx.after(() => admin.stop())
   await client.post('/v1/credit', limit)
@@ -342,12 +342,29 @@ t('bounds the number of connections', async (ctx) => {
   await eventually(async () => (await ask('GET', '/v1/info')).status === 200)
 })
 
+t('[GATE-6] the waiting requests of one user leave connections for the others', async (ctx) => {
+  const { begin, ask, server } = await run(ctx, { connectionsMax: 8 }, false)
+  const as = (user: string): object => ({ 'x-gridnode-user': user })
+  const upload = { ...as('ada'), 'content-length': 100 }
+  const held = Array.from({ length: 4 }, () =>
+    begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, upload),
+  )
+  for (const sent of held) sent.on('error', () => {}).write('half')
+  await eventually(() => server.counters()['api_requests'] === held.length)
+  const infoFor = (user: string): Promise<Got> => ask('GET', '/v1/info', undefined, as(user))
+  assert.match((await infoFor('ada')).error, 'busy: too many of your requests')
+  assert.equal((await infoFor('bob')).status, 200)
+  held.pop()!.destroy()
+  await eventually(async () => (await infoFor('ada')).status === 200)
+  for (const sent of held) sent.destroy()
+})
+
 t('makes the socket over what a crash left, and not over a live one', async (ctx) => {
   const { path, server, node } = await run(ctx)
   assert.equal(statSync(path).mode & 0o777, 0o600)
   const sink = { write: () => {} }
   const logger = createLogger({ sink, level: 'error', readable: true, linesPerSecondMax: 1 })
-  const gate = socketGate({ isAdmin: true })
+  const gate = socketGate({ isAdmin: true, watch: () => undefined })
   const again = { socketPath: path, socketMode: 0o660, gate, endpoints, node, logger }
   await assert.rejects(startServer(again), /another process is listening on .*node.sock; stop it/)
   assert.ok(existsSync(path))

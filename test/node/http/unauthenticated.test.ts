@@ -16,6 +16,7 @@ const viewer: Viewer = { user: 'ada', key: '', browser: '', isAdmin: false, othe
 const gate: Gate = {
   headers: {},
   isPublic: true,
+  watch: () => undefined,
   admit: ({ url = '', headers }) =>
     ok({
       url,

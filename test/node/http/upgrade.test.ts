@@ -26,6 +26,9 @@ const endpoints = [
     signals.push(signal)
     return ok({ upgrade: (stream) => void stream.pipe(stream) } satisfies Upgrade)
   }),
+  endpoint('GET /v1/tunnel', { ...access, browser: 'public' }, noParams, async () =>
+    ok({ upgrade: (stream) => void stream.resume() } satisfies Upgrade),
+  ),
   endpoint('GET /v1/quiet', access, noParams, async () =>
     ok({ [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => {}) }) }),
   ),
@@ -36,15 +39,16 @@ async function start(ctx: Context) {
   const gate: Gate = {
     headers: {},
     isPublic: true,
-    admit: ({ url = '', headers: { authorization } }) =>
+    admit: ({ url = '', headers: { authorization: user, from = '' } }) =>
       ok({
         url,
-        caller: authorization ? { via: 'remote', viewer } : { via: 'anonymous' },
-        watchKey(onEnd) {
-          watchers.add(onEnd)
-          return { [Symbol.dispose]: () => void watchers.delete(onEnd) }
-        },
+        address: from,
+        caller: user ? { via: 'remote', viewer: { ...viewer, user } } : { via: 'anonymous' },
       }),
+    watch(_, onEnded) {
+      watchers.add(onEnded)
+      return { [Symbol.dispose]: () => void watchers.delete(onEnded) }
+    },
   }
   const node = { signals: [] as AbortSignal[] }
   const sink = { write: () => {} }
@@ -57,9 +61,9 @@ async function start(ctx: Context) {
     bounds: { connectionsMax: 4, upgradesMax: 6, quietMs: 5 },
   })
   ctx.after(() => server.stop())
-  const open = (sent: Record<string, string> = headers): Promise<Duplex> =>
+  const open = (sent: Record<string, string> = headers, route = 'echo'): Promise<Duplex> =>
     openWebSocket(connect(server.port, '127.0.0.1'), {
-      url: 'http://localhost/v1/echo',
+      url: `http://localhost/v1/${route}`,
       headers: sent,
     })
   return { server, open, watchers, url: `http://127.0.0.1:${server.port}`, ...node }
@@ -86,9 +90,18 @@ t('a WebSocket carries bytes and follows the access rule', async (ctx) => {
 t('WebSockets have their own limit and end with the server', async (ctx) => {
   const { server, open } = await start(ctx)
   const streams: Duplex[] = []
-  for (let index = 0; index < 6; index++) streams.push(await open())
+  for (let index = 0; index < 6; index++) streams.push(await open({ authorization: `u${index}` }))
   assert.equal(await statusOf(open()), 503)
   await Promise.all([...streams.map(closed), server.stop()])
+})
+
+t("one client's tunnels leave half of the WebSockets to others", async (ctx) => {
+  const { open } = await start(ctx)
+  const statuses: number[] = []
+  for (const from of ['::1:1', '::1:2', '::1:3', '::1:4', '127.0.0.2']) {
+    statuses.push(await statusOf(open({ from }, 'tunnel')))
+  }
+  assert.equal([...statuses, await statusOf(open())], [101, 101, 101, 503, 101, 101])
 })
 
 t('a quiet stream gets empty lines, and revoking the key ends all streams', async (ctx) => {

@@ -1,12 +1,17 @@
 // Dropping the first entries: what keeps them, what is left, and that everything but the entries
 // can still be checked.
 
+import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { ledgerTar } from '../../../node/api/ledger/ledger-tar.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
+import { logHeader, openPeerLog } from '../../../node/ledger/peer-log.ts'
 import { dropEntries, examinePrune, type PruneOptions } from '../../../node/ledger/prune.ts'
+import { isForPeer } from '../../../node/net/failure.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
 import { openSnapshotFiles, type SnapshotFiles } from '../../../node/store/snapshot-files.ts'
 import { applyWrites } from '../../../protocol/base/tables.ts'
@@ -49,7 +54,7 @@ async function world(ctx: Context): Promise<World> {
   }
   const folder = ctx.tmp()
   const snapshots = openSnapshotFiles(join(folder, 'snapshots'))
-  snapshot(own, snapshots)
+  await snapshot(own, snapshots)
   say(own, { kind: 'credit', to: peer.name, at: start, limit: credits(9) })
   const exported = async (name: string): Promise<string> => {
     const directory = join(folder, name)
@@ -61,12 +66,12 @@ async function world(ctx: Context): Promise<World> {
   return { own, peer, snapshots, folder, mirrors, wish, exported }
 }
 
-function snapshot(at: TestSite, snapshots: SnapshotFiles): void {
+async function snapshot(at: TestSite, snapshots: SnapshotFiles): Promise<void> {
   const { size } = openHead(view(at)).frontier
   const text = ledgerText(view(at))
   const state = ledgerState(view(at))
   const { sid, index } = say(at, { kind: 'snapshot', to: '*', at: start, size, state })
-  snapshots.write(size, text)
+  await snapshots.write(size, text)
   const said = { sid, index, state, epochMs: start }
   applyWrites(at.tables, [{ table: 'snapshots', key: snapshotKey(size), value: said }], new Set())
 }
@@ -115,7 +120,7 @@ t('each thing that is missing keeps the entries', async (ctx) => {
   await refused({}, /the mirror lacks/)
   const none = openSnapshotFiles(join(folder, 'none'))
   await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above entry 256/)
-  none.write(snapshots.sizes()[0]!, 'gridnode/v1/book\n')
+  await none.write(snapshots.sizes()[0]!, 'gridnode/v1/book\n')
   await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above/)
 })
 
@@ -167,7 +172,10 @@ t('what is left has proofs of all entries, and no text of those that went', asyn
   assert.equal(await live.entry(3), undefined)
   assert.equal((await live.file('pruned'))?.bytes.toString(), '512\n')
   const size = snapshots.sizes()[0]!
-  assert.equal((await live.file(`snapshot/${size}`))?.bytes.toString(), snapshots.read(size))
+  assert.equal(
+    (await live.file(`snapshot/${size}`))?.bytes.toString(),
+    readFileSync(snapshots.pathOf(size)!, 'utf8'),
+  )
   for (const path of [`snapshot/${size + 1}`, 'snapshot/', 'snapshot/../x', 'snapshot/01']) {
     assert.equal(await live.file(path), undefined)
   }
@@ -176,10 +184,39 @@ t('what is left has proofs of all entries, and no text of those that went', asyn
   await assert.rejects(live.file(tilePath({ level: 'entries', index: 2, width: 50 })), /missing/)
 })
 
-t('texts of snapshots are bounded in number', (ctx) => {
+t(
+  'a snapshot over 4 MiB is in the tar archive, and its download fails with advice',
+  async (ctx) => {
+    const { own, snapshots, folder } = await world(ctx)
+    const [size, text] = [snapshots.sizes()[0]!, 'x'.repeat(4 * 2 ** 20 + 1)]
+    await snapshots.write(size, text)
+    await drop(own, 512)
+    const liveLog = await openLiveLog({
+      store: readingStore(own),
+      logKey: own.log,
+      markPath: join(folder, 'mark'),
+      quarantined: () => undefined,
+      snapshots,
+    })
+    const input = await buffer(ledgerTar({ liveLog, snapshots }))
+    execFileSync('tar', ['-xf', '-', '-C', folder], { input })
+    assert.ok(readFileSync(join(folder, own.name, `snapshot/${size}`), 'utf8') === text)
+    assert.equal(readFileSync(join(folder, own.name, 'pruned'), 'utf8'), '512\n')
+    assert.ok(existsSync(join(folder, own.name, 'tile/0/000')))
+    const served = openPeerLog(liveLog).serve(own.name, logHeader(`snapshot/${size}`))
+    const error = await served.next().catch((cause: unknown) => cause)
+    assert.ok(isForPeer(error))
+    assert.match(
+      String(error),
+      /exceeds the 4 MiB that a daemon serves; ask the site for an export/,
+    )
+  },
+)
+
+t('texts of snapshots are bounded in number', async (ctx) => {
   const files = openSnapshotFiles(join(ctx.tmp(), 'snapshots'))
-  assert.equal([files.sizes(), files.read(3)], [[], undefined])
-  for (const size of [3, 10, 200, 30, 4_000, 5]) files.write(size, `${size}\n`)
+  assert.equal([files.sizes(), files.pathOf(3)], [[], undefined])
+  for (const size of [3, 10, 200, 30, 4_000, 5]) await files.write(size, `${size}\n`)
   assert.equal(files.sizes(), [10, 30, 200, 4_000])
-  assert.equal(files.read(30), '30\n')
+  assert.equal(readFileSync(files.pathOf(30)!, 'utf8'), '30\n')
 })

@@ -107,7 +107,7 @@ t('a log that breaks a rule is refused from then on', async () => {
 
 t('books of a size that no honest home has are not kept in memory', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
-  const payers = replaysOf({ at: home }, { recordsMax: 12, allRecordsMax: 20 })
+  const payers = replaysOf({ at: home }, { recordsMax: 12, allRecordsMax: 20, bytesMax: 1_000_000 })
   for (let n = 0; n < 20; n++) {
     say(home, { kind: 'digest', to: '*', at: start, day: n, count: 0, root: hashOf('day') })
   }

@@ -81,7 +81,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     home.tables.set('evidence', new Map([[`${home.name}/1`, kept]]))
   },
   scheduler: ({ world }) => ({
-    schedulerSilent: { sinceEpochMs: world.nowMs - 11 * 60_000, words: 'no answer' },
+    schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no answer' },
   }),
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
@@ -111,6 +111,12 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     },
   }),
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
+  account_pool: () => ({ poolFaults: [{ text: 'cannot clean pool account g1', todo: 'fix it' }] }),
+  stray_jobs: ({ world: { nowMs: epochMs }, host }) => ({
+    strayJobs: [
+      { localId: '6', account: 'g1', home: host.name, user: 'bob', epochMs, state: 'ended' },
+    ],
+  }),
   kubernetes: () => podFacts({ kind: 'passed', arch: 'aarch64', missing: [] }, 'x86_64'),
   test_pod: () => podFacts({ kind: 'passed', arch: 'x86_64', missing: ['/bin/bash'] }, 'x86_64'),
   data: ({ world, home }) =>

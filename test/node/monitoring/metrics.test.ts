@@ -176,7 +176,7 @@ t('what came of bids and tasks is counted once', (ctx) => {
   const tranche = (kind: string): Write => ({
     table: 'homeTranches',
     key: 't',
-    value: { state: { kind }, open: [[1, 4]] },
+    value: { state: { kind }, ...(kind === 'lapsed' && { lost: 4 }) },
   })
   const guest = (state: string): Write => ({
     table: 'hostTasks',
@@ -204,7 +204,10 @@ t('what came of bids and tasks is counted once', (ctx) => {
 t('the index forgets with the records, and finds the first of the failed tasks anew', (ctx) => {
   const { overview, write } = scene(ctx)
   write(job('a'), job('b', { submittedEpochMs: startMs + 1 }), job('c'))
-  assert.equal([...overview.newestFirst()].map(String), ['b', 'a', 'c'])
+  assert.equal(
+    overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
+    ['b', 'a', 'c'],
+  )
   const failed = { state: 'failed' } as const
   write(task('a', 1, failed), task('a', 2, failed))
   assert.equal(overview.countsOf('a' as JobId).states.failed, 2)
@@ -215,7 +218,10 @@ t('the index forgets with the records, and finds the first of the failed tasks a
     { ...task('a', 1), value: undefined },
     { ...task('a', 2), value: undefined },
   )
-  assert.equal([...overview.newestFirst()].map(String), ['b', 'c'])
+  assert.equal(
+    overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
+    ['b', 'c'],
+  )
   assert.equal(overview.countsOf('a' as JobId).states.waiting, 0)
 })
 

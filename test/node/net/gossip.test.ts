@@ -158,6 +158,7 @@ t('an author above its rate is ignored and counted', async (ctx) => {
     }
     return (b.network.counters()['gossipRateLimited'] ?? 0) > 0
   })
+  assert.ok(count > 2 * limits.callsPerMinutePerSite, 'offers have a higher limit than calls')
   assert.ok(b.gossip.length <= limits.offersPerMinutePerSite * 2)
 })
 

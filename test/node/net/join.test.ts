@@ -1,5 +1,6 @@
 // Who is no member may ask to join, within bounds, and may do nothing else.
 
+import { connect } from 'node:net'
 import { frameKind, frameOf } from '../../../node/net/frames.ts'
 import type { JoinOptions } from '../../../node/net/interface.ts'
 import { netBounds } from '../../../node/net/limits.ts'
@@ -176,4 +177,19 @@ t('who joined is linked once it is a member', async (ctx) => {
   await eventually(() => (b.network.counters()['dialsFailed'] ?? 0) >= 1)
   a.network.setMembers([{ ...b.member(), site: b.name, networkKey: networkKeyOf('joiner') }])
   await eventually(() => a.network.isUp(siteName('joiner.example')) && b.network.isUp(a.name))
+})
+
+t('stalled handshakes from one address do not keep members out', async (ctx) => {
+  const a = await startSite(ctx, 'a.example', { bounds: { connectionsPending: 4 } })
+  const port = Number(a.member().addresses[0]!.split('/').pop())
+  const stalled = Array.from({ length: 6 }, () => {
+    const socket = connect({ host: '127.0.0.1', port, localAddress: '127.0.0.2' })
+    ctx.after(() => socket.destroy())
+    socket.on('error', () => undefined).write(Buffer.of(19))
+    return socket.resume()
+  })
+  const open = (): number => stalled.filter(({ destroyed }) => !destroyed).length
+  await eventually(() => open() === 4)
+  await federate([a, await startSite(ctx, 'b.example', { listen: [] })])
+  await eventually(() => open() === 3)
 })

@@ -9,11 +9,22 @@ import { PassThrough } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { acceptWebSocket } from '../../../node/http/api/websocket.ts'
 import type { Member, NetworkOptions } from '../../../node/net/interface.ts'
+import type { Known } from '../../../node/net/members.ts'
 import { ticketPreamble } from '../../../node/net/routes/preamble.ts'
+import { openRelay, type RelayOptions } from '../../../node/net/routes/relay.ts'
 import { openFairRate } from '../../../node/net/routes/splice.ts'
 import { openTickets } from '../../../node/net/routes/tickets.ts'
+import { openCounters } from '../../../node/system/counters.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
-import { codeOfRejection, openSilentPort, siteName, startSite, type Site } from './site.ts'
+import {
+  codeOfRejection,
+  federate,
+  openSilentPort,
+  patientBounds,
+  siteName,
+  startSite,
+  type Site,
+} from './site.ts'
 
 const t = suite('net: relays')
 const never = new AbortController().signal
@@ -214,6 +225,52 @@ t('a long-lived ticket leads to the port of one member until it is ended', async
   await Promise.all([...closes, closing(open(toB))])
   assert.equal(seen, ['b.example', 'b.example', 'hub.example'])
   assert.equal([count(hub, 'relayRefusedFull'), count(hub, 'relayTicketsRefused')], [1, 1])
+})
+
+t("one home's tasks leave half of a relay's connections to the others", async (ctx) => {
+  const hub = await start(ctx, 'hub.example', { relay: {}, bounds: { relayConnectionsMax: 6 } })
+  const [a, b] = [await start(ctx, 'a.example'), await start(ctx, 'b.example')]
+  await federate([hub, a, b])
+  let tickets = 0
+  const forward = async (home: Site): Promise<boolean> => {
+    const ticket = String(++tickets).padStart(32, '0')
+    hub.network.forwardTicket(Buffer.from(ticket, 'hex'), home.name)
+    const before = count(hub, 'relayRefusedFull')
+    const socket = present(hub, ticket)
+    ctx.after(() => socket.destroy())
+    await eventually(
+      () => count(hub, 'relayConnectionsForwarded') + count(hub, 'relayRefusedFull') === tickets,
+    )
+    return count(hub, 'relayRefusedFull') === before
+  }
+  let held = 0
+  while (await forward(a)) held++
+  assert.equal([held, await forward(b)], [3, true])
+})
+
+t("one member leaves half of a relay's connections to the others", async () => {
+  const known = (site: string) => ({ site: siteName(`${site}.example`), id: site }) as Known
+  const relay = openRelay({
+    site: siteName('hub.example'),
+    config: {},
+    members: { bySite: (site: string) => known(site.split('.')[0]!) },
+    tickets: openTickets(patientBounds.handshakeMs),
+    client: {
+      directLink: async () => ({ remote: {} }),
+      connectToPort: async () => new PassThrough(),
+    },
+    bounds: { ...patientBounds, relayConnectionsMax: 6 },
+    counters: openCounters(),
+  } as unknown as RelayOptions)
+  const join = (from: string, to: string): Promise<string> =>
+    relay.handle(known(from), JSON.stringify({ kind: 'connect', to: `${to}.example` }), never)
+  try {
+    for (const to of ['b', 'c', 'd']) await join('a', to)
+    assert.equal(await codeOfRejection(join('a', 'e')), 'busy')
+    await join('e', 'a')
+  } finally {
+    relay.stop()
+  }
 })
 
 t('a ticket is valid once, and not after it has expired or was canceled', async () => {

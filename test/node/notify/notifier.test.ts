@@ -228,6 +228,24 @@ t('a mail links to the job in the web console, if the site has a URL for it', ()
   assert.ok(!mailText(site, envelope, [notice]).includes('#/jobs'))
 })
 
+t('[ADOPT-7] a notification states how much work was lost, and why', () => {
+  const lostWork = {
+    tasks: 2,
+    coreSeconds: 7_200,
+    site: 'b.example',
+    reason: 'replaced',
+    epochMs: 1,
+  } as const
+  const notice: JobNotice = { ...(ended('3f2a') as JobNotice), kind: 'lost', lostWork }
+  const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [notice])
+  assert.match(mail, /^Subject: .*: work was lost/m)
+  assert.match(
+    mail,
+    /^Lost: 2 runs with at least 2h of core time, while b.example .* placed again/m,
+  )
+  assert.equal((JSON.parse(jsonLine(site, notice)) as JobNotice).lostWork, lostWork)
+})
+
 t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
   const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`)
   const told = { ...(ended('3f2a') as JobNotice), lines: '€'.repeat(1_001) }

@@ -1,5 +1,6 @@
 // What a copy of a running site has.
 
+import { spawnSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
@@ -38,7 +39,8 @@ t('has the config, keys and templates, and neither the root key nor the rest', a
       return { commits: 7, records: 3 }
     },
   }
-  assert.equal(await backUp({ directory, store, target }), 3)
+  const repeated = [backUp({ directory, store, target }), backUp({ directory, store, target })]
+  assert.equal(await Promise.all(repeated), [3, 3])
   assert.equal(
     kept.map((path) => readFileSync(join(target, path), 'utf8')),
     kept,
@@ -54,4 +56,17 @@ t('has the config, keys and templates, and neither the root key nor the rest', a
     [],
   )
   assert.equal(readLastBackup(directory)?.target, target)
+})
+
+t('does not use the reserve of the disk that holds the database', async (ctx) => {
+  const disk = ctx.tmp()
+  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=70m', 'tmpfs', disk]).status !== 0) {
+    ctx.skip('needs root to mount a file system')
+  }
+  ctx.after(() => spawnSync('umount', ['--lazy', disk]))
+  const [directory, target] = [join(disk, 'site'), join(disk, 'backup')]
+  mkdirSync(join(directory, 'db'), { recursive: true })
+  writeFileSync(join(directory, 'db', '000005.ldb'), Buffer.alloc(4 * 2 ** 20))
+  const store = { copyTo: () => Promise.reject(new Error('the copy has started')) }
+  await assert.rejects(backUp({ directory, store, target }), /a backup of 4 MiB would leave less/)
 })

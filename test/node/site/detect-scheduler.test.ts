@@ -2,12 +2,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  detectModules,
-  detectSchedulers,
-  parseComplexes,
-  parseModules,
-} from '../../../node/site/detect-scheduler.ts'
+import { detectSchedulers, parseComplexes } from '../../../node/site/detect-scheduler.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('detection of schedulers')
@@ -133,23 +128,11 @@ t('knows the names of Cluster Scheduler 9', async (ctx) => {
   }
 })
 
-t('reads complexes and software modules', async (ctx) => {
+t('reads complexes', () => {
   assert.equal(
     parseComplexes(
       '#name shortcut\nh_vmem h_vmem MEMORY <= NO YES 0 0\n' + 'mem_free mf MEMORY <= YES NO 0 0\n',
     ),
     [{ name: 'mem_free', counted: false, perJob: false }],
   )
-  const modules = parseModules(
-    '/opt/modules:\ngcc/9.3.0\ngcc/12.2.0(default)\nR/4.2\nnull\n' + 'openmpi/v4.1\nuse.own\n',
-  )
-  assert.equal(
-    [...modules],
-    [
-      ['gcc', '12.2.0'],
-      ['R', '4.2'],
-      ['openmpi', '4.1'],
-    ],
-  )
-  assert.equal((await detectModules({ PATH: ctx.tmp() })).size, 0)
 })

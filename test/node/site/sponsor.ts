@@ -92,7 +92,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
       const secret = toHex(entropy.randomBytes(16))
       const expires = clock.now() + 3_600_000
       const secretHash = secretHashOf(secret)
-      happen({ kind: 'inviteRequested', secretHash, expiresEpochMs: expires })
+      happen({ kind: 'inviteRequested', issuer: undefined, secretHash, expiresEpochMs: expires })
       const key = toHex(keys.network.publicKey)
       const token = { federation, name: 'test', sponsor: site, key, addresses, secret, expires }
       return formatJoinToken({ ...token, ...changes })

@@ -3,22 +3,17 @@
 import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
-  rmSync,
+  statfsSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import {
-  openChunkStore,
-  type ChunkStore,
-  type ChunkStoreOptions,
-} from '../../../node/staging/chunk-store.ts'
-import { readChunk, touchChunk, writeChunk } from '../../../node/staging/small-chunks.ts'
+import type { ChunkStore, ChunkStoreOptions } from '../../../node/staging/chunk-store.ts'
+import { readChunk, writeChunk } from '../../../node/staging/small-chunks.ts'
 import { writeError } from '../../../node/staging/staging-error.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -26,12 +21,21 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
-import { MiB } from './sites.ts'
+import { MiB, openSpool } from './sites.ts'
 
 const t = suite('staging/chunk-store')
 
-function open(directory: string, options: Partial<ChunkStoreOptions> = {}): Promise<ChunkStore> {
-  return openChunkStore({ directory, bytesMax: 64 * MiB, ...options })
+function open(
+  ctx: Context,
+  directory: string,
+  options: Partial<ChunkStoreOptions> = {},
+): Promise<ChunkStore> {
+  return openSpool(ctx, { directory, bytesMax: 64 * MiB, ...options })
+}
+
+/** Returns contents that are too large for the database. */
+function large(text: string): string {
+  return text.padEnd(5_000)
 }
 
 async function put(store: ChunkStore, bytes: Uint8Array | string): Promise<Hash> {
@@ -44,7 +48,6 @@ function chunkFile(directory: string, hash: Hash): string {
   return join(directory, 'chunks', hash.slice(0, 2), hash)
 }
 
-/** Every file below the store, but for owners. */
 function filesIn(directory: string): string[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -53,14 +56,15 @@ function filesIn(directory: string): string[] {
 
 t('keeps chunks over a restart and sweeps what a crash left', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory)
+  const store = await open(ctx, directory)
   const hash = await put(store, 'hello')
   await put(store, 'hello')
   assert.equal(store.usage(), { bytes: 5, bytesMax: 64 * MiB, chunks: 1, corrupt: 0 })
+  await store.close()
   writeFileSync(join(directory, 'partial', '7'), 'half a chu')
-  const again = await open(directory)
+  const again = await open(ctx, directory)
   assert.equal(again.usage(), { bytes: 5, bytesMax: 64 * MiB, chunks: 1, corrupt: 0 })
-  assert.equal(filesIn(join(directory, 'partial')), [])
+  await eventually(() => filesIn(join(directory, 'partial')).length === 0)
   assert.equal((await again.read(hash))?.toString(), 'hello')
   const buffer = Buffer.alloc(limits.chunkBytes)
   assert.equal(await again.readInto(hash, buffer), 5)
@@ -69,7 +73,7 @@ t('keeps chunks over a restart and sweeps what a crash left', async (ctx) => {
 })
 
 t('takes only bytes of the hash, of at most a chunk', async (ctx) => {
-  const store = await open(ctx.tmp())
+  const store = await open(ctx, ctx.tmp())
   const tooLong = randomBytes(limits.chunkBytes + 1)
   const wrong: [Hash, Uint8Array][] = [
     [sha256Hex('a'), Buffer.from('b')],
@@ -85,31 +89,31 @@ t('takes only bytes of the hash, of at most a chunk', async (ctx) => {
 
 t('finds, removes and replaces what is corrupt', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory)
-  const flipped = await put(store, 'flipped')
-  const torn = await put(store, 'torn')
-  const sound = await put(store, 'sound')
-  writeFileSync(chunkFile(directory, flipped), 'flopped')
+  const store = await open(ctx, directory)
+  const flipped = await put(store, large('flipped'))
+  const torn = await put(store, large('torn'))
+  const sound = await put(store, large('sound'))
+  writeFileSync(chunkFile(directory, flipped), large('flopped'))
   truncateSync(chunkFile(directory, torn), 0)
   const lengths = new Map([
-    [flipped, 7],
-    [torn, 4],
-    [sound, 5],
+    [flipped, 5_000],
+    [torn, 5_000],
+    [sound, 5_000],
   ])
   assert.equal([...(await store.missing(lengths)).keys()], [torn], 'lengths alone show this much')
   assert.equal(await store.read(flipped), undefined)
   assert.equal([...(await store.missing(lengths)).keys()].toSorted(), [flipped, torn].toSorted())
-  await put(store, 'torn')
-  await put(store, 'flipped')
-  assert.equal((await store.read(torn))?.toString(), 'torn')
-  assert.equal((await store.read(flipped))?.toString(), 'flipped')
+  await put(store, large('torn'))
+  await put(store, large('flipped'))
+  assert.equal((await store.read(torn))?.toString(), large('torn'))
+  assert.equal((await store.read(flipped))?.toString(), large('flipped'))
   assert.equal((await store.missing(lengths)).size, 0)
   assert.equal(store.usage().corrupt, 2)
 })
 
 t('finds what has changed in a large chunk that was checked a moment ago', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory)
+  const store = await open(ctx, directory)
   const bytes = randomBytes(MiB)
   for (const isRead of [false, true]) {
     const hash = await put(store, bytes)
@@ -124,7 +128,7 @@ t('finds what has changed in a large chunk that was checked a moment ago', async
 
 t('a full quota refuses with the way out, and leaves nothing half-done', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory, { bytesMax: 10 * MiB })
+  const store = await open(ctx, directory, { bytesMax: 10 * MiB })
   const source = join(ctx.tmp(), 'big')
   writeFileSync(source, randomBytes(11 * MiB))
   const error = await assert.rejects(
@@ -134,12 +138,13 @@ t('a full quota refuses with the way out, and leaves nothing half-done', async (
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.ok(store.usage().bytes <= 10 * MiB)
   assert.equal(filesIn(join(directory, 'partial')), [])
-  assert.equal((await open(directory)).usage().bytes, store.usage().bytes)
+  await store.close()
+  assert.equal((await open(ctx, directory)).usage().bytes, store.usage().bytes)
 })
 
 t('what nobody needs makes room, what somebody retains does not', async (ctx) => {
   let now = Date.now()
-  const store = await open(ctx.tmp(), { bytesMax: 8 * MiB, graceMs: 60_000, now: () => now })
+  const store = await open(ctx, ctx.tmp(), { bytesMax: 8 * MiB, graceMs: 60_000, now: () => now })
   const kept = await put(store, randomBytes(3 * MiB))
   const loose = await put(store, randomBytes(3 * MiB))
   await store.retain('job-1', [kept])
@@ -151,53 +156,17 @@ t('what nobody needs makes room, what somebody retains does not', async (ctx) =>
 })
 
 t('writes together stay within the quota', async (ctx) => {
-  const store = await open(ctx.tmp(), { bytesMax: 5 * MiB })
+  const store = await open(ctx, ctx.tmp(), { bytesMax: 5 * MiB })
   const puts = Array.from({ length: 12 }, () => put(store, randomBytes(MiB)))
   const results = await Promise.allSettled(puts)
   assert.equal(results.filter((result) => result.status === 'fulfilled').length, 5)
   assert.equal(store.usage().bytes, 5 * MiB)
 })
 
-t('a count in the background keeps the quota and exact totals', async (ctx) => {
-  const directory = ctx.tmp()
-  const first = await open(directory)
-  const hashes: Hash[] = []
-  for (let i = 10; i < 50; i++) hashes.push(await put(first, `chunk ${i}`))
-  const backgroundCount = { signal: ctx.signal, onError: () => undefined }
-  const reopen = () => open(directory, { bytesMax: 42 * 8, backgroundCount })
-  writeFileSync(join(directory, 'partial', '0.1'), 'half a chu')
-  const store = await reopen()
-  assert.equal(store.usage().chunks, 0, 'the store opens before the count')
-  const puts = await Promise.allSettled([50, 51, 52, 53].map((i) => put(store, `chunk ${i}`)))
-  assert.equal(puts.filter(({ status }) => status === 'fulfilled').length, 2)
-  assert.equal(store.usage(), { bytes: 42 * 8, bytesMax: 42 * 8, chunks: 42, corrupt: 0 })
-  await eventually(() => filesIn(join(directory, 'partial')).length === 0)
-  await assert.rejects((await reopen()).requireSpace(1), /is full/)
-  writeFileSync(chunkFile(directory, hashes[0]!), 'damaged!')
-  const last = await reopen()
-  assert.equal(await last.read(hashes[0]!), undefined)
-  assert.equal(last.usage(), { bytes: 41 * 8, bytesMax: 42 * 8, chunks: 41, corrupt: 1 })
-})
-
-t('a failed count is reported, admits no chunk, and is repeated', async (ctx) => {
-  const directory = ctx.tmp()
-  await put(await open(directory), 'hello')
-  const notDirectory = join(directory, 'chunks', '00')
-  writeFileSync(notDirectory, '')
-  const errors: unknown[] = []
-  const onError = (error: unknown): void => void errors.push(codeOf(error))
-  const store = await open(directory, { backgroundCount: { signal: ctx.signal, onError } })
-  await assert.rejects(put(store, 'more'), /ENOTDIR/)
-  assert.equal(errors, ['ENOTDIR'])
-  rmSync(notDirectory)
-  await put(store, 'more')
-  assert.equal([store.usage().chunks, store.usage().bytes], [2, 9])
-})
-
 t('garbage is what no owner retains and nobody asked about lately', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
-  const store = await open(directory, { graceMs: 60_000, now: () => now })
+  const store = await open(ctx, directory, { graceMs: 60_000, now: () => now })
   const [a, b, c] = [await put(store, 'a'), await put(store, 'b'), await put(store, 'c')]
   await store.retain('one', [a])
   await store.retain('one', [b])
@@ -208,8 +177,9 @@ t('garbage is what no owner retains and nobody asked about lately', async (ctx) 
   assert.equal(await store.gc(), { chunks: 0, bytes: 0 })
   now += 120_000
   assert.equal(await store.gc(), { chunks: 1, bytes: 1 })
-  const again = await open(directory, { graceMs: 60_000, now: () => now })
-  assert.equal((await again.owners()).toSorted(), ['one', 'two'])
+  await store.close()
+  const again = await open(ctx, directory, { graceMs: 60_000, now: () => now })
+  assert.equal(await again.owners(), ['one', 'two'])
   await again.release('one')
   await again.release('one')
   assert.equal(await again.gc(), { chunks: 1, bytes: 1 })
@@ -222,7 +192,7 @@ t('garbage is what no owner retains and nobody asked about lately', async (ctx) 
 
 t('garbage collection spares what is used while it runs', async (ctx) => {
   let now = Date.now()
-  const store = await open(ctx.tmp(), { graceMs: 1_000, now: () => now })
+  const store = await open(ctx, ctx.tmp(), { graceMs: 1_000, now: () => now })
   const hashes: Hash[] = []
   for (let i = 0; i < 60; i++) hashes.push(await put(store, `chunk ${i}`))
   now += 10_000
@@ -237,70 +207,47 @@ t('garbage collection spares what is used while it runs', async (ctx) => {
   }
 })
 
-t('an owner that comes while garbage is collected keeps its chunks', async (ctx) => {
+t('garbage collection spares the chunks of an owner that is added meanwhile', async (ctx) => {
   let now = Date.now()
-  const store = await open(ctx.tmp(), { graceMs: 1_000, now: () => now })
+  const store = await open(ctx, ctx.tmp(), { graceMs: 1_000, now: () => now })
   const hashes: Hash[] = []
   for (let i = 0; i < 30; i++) hashes.push(await put(store, `chunk ${i}`))
   now += 10_000
-  const early = store.retain('early', hashes.slice(0, 10))
   const collecting = store.gc()
-  const late = store.retain('late', hashes.slice(10, 20))
-  await Promise.all([early, late, collecting])
-  assert.equal(await collecting, { chunks: 10, bytes: 80 })
-  for (const [index, hash] of hashes.entries()) assert.equal(await store.has(hash), index < 20)
+  await store.retain('late', hashes.slice(0, 20))
+  const retained = await Promise.all(hashes.slice(0, 20).map((hash) => store.has(hash)))
+  await collecting
+  now += 10_000
+  await store.gc()
+  for (const [index, hash] of hashes.entries()) {
+    assert.equal(await store.has(hash), retained[index] ?? false)
+  }
 })
 
-t('a small chunk is counted once, whoever writes it', async (ctx) => {
+t('a chunk is counted once, whether the worker or the store writes it', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory, { bytesMax: 100 })
-  let isAway = false
-  let kept = 0
+  const store = await open(ctx, directory)
+  let [isAvailable, kept] = [true, 0]
   store.useSmallChunkWorker({
-    async keep(request) {
-      kept++
-      return isAway ? undefined : writeChunk(request)
-    },
-    touch: async (request) => (isAway ? undefined : touchChunk(request)),
-    read: async (request) => (isAway ? undefined : readChunk(request)),
-  })
-  const a = await put(store, 'a')
-  await Promise.all([put(store, 'a'), put(store, 'bb'), put(store, 'bb')])
-  assert.equal([kept, store.usage().chunks, store.usage().bytes], [2, 2, 3])
-  isAway = true
-  const c = await put(store, 'ccc')
-  assert.equal([kept, store.usage().chunks, store.usage().bytes], [3, 3, 6])
-  for (const hash of [a, c]) assert.ok(await store.read(hash))
-  isAway = false
-  assert.equal(
-    (await store.readSmall([c, a])).map((one) => String(one && Buffer.from(one))),
-    ['ccc', 'a'],
-  )
-  await assert.rejects(put(store, randomBytes(95)), /is full/)
-  const again = await open(directory)
-  again.useSmallChunkWorker({
-    keep: async (request) => writeChunk(request),
-    touch: async (request) => touchChunk(request),
+    keep: async (request) => ++kept > 0 && isAvailable && writeChunk(request),
     read: async (request) => readChunk(request),
   })
-  await put(again, 'a')
-  assert.equal([again.usage().chunks, again.usage().bytes], [3, 6])
+  const [a, tiny] = [await put(store, large('a')), await put(store, 'tiny')]
+  await Promise.all([put(store, large('a')), put(store, large('b')), put(store, large('b'))])
+  isAvailable = false
+  const c = await put(store, large('c'))
+  assert.equal([kept, store.usage().chunks, store.usage().bytes], [3, 4, 15_004])
+  const read = await store.readSmall([c, tiny, a])
+  assert.equal(
+    read.map((one) => String(one && Buffer.from(one))),
+    [large('c'), 'tiny', large('a')],
+  )
   assert.equal(filesIn(join(directory, 'partial')), [])
-})
-
-t('a damaged owner file stops the collection and names itself', async (ctx) => {
-  const directory = ctx.tmp()
-  const store = await open(directory, { graceMs: 0, now: () => Date.now() + 1e9 })
-  const hash = await put(store, 'x')
-  writeFileSync(join(directory, 'owners', 'job'), `${hash}\nabc`)
-  const error = await assert.rejects(store.gc(), /owners\/job is corrupt/)
-  assert.equal(codeOf(error), 'SPOOL_BROKEN')
-  assert.ok(await store.has(hash))
 })
 
 t('adds files of every size, with the executable bit', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(ctx.tmp())
+  const store = await open(ctx, ctx.tmp())
   for (const size of [
     0,
     1,
@@ -326,7 +273,7 @@ t('adds files of every size, with the executable bit', async (ctx) => {
 
 t('neither links, fifos nor directories are added', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(ctx.tmp())
+  const store = await open(ctx, ctx.tmp())
   symlinkSync('/etc/passwd', join(directory, 'link'))
   execFileSync('mkfifo', [join(directory, 'fifo')])
   mkdirSync(join(directory, 'dir'))
@@ -348,18 +295,20 @@ t('a full disk is a full spool', () => {
   )
 })
 
-t('on a disk that is really full nothing half-written stays', async (ctx) => {
+t('concurrent writes leave the reserve of a small disk free, and no partial file', async (ctx) => {
   const directory = mountSmallDisk(ctx)
-  const store = await open(directory)
+  const store = await open(ctx, directory, { freeBytesMin: 3 * MiB })
   const source = join(ctx.tmp(), 'big')
   writeFileSync(source, randomBytes(20 * MiB))
-  const error = await assert.rejects(store.addFile(source, 'big'), /the free disk space/)
+  const error = await assert.rejects(store.addFile(source, 'big'), /less a reserve of 3 MiB/)
+  await Promise.allSettled(Array.from({ length: 200 }, () => put(store, randomBytes(65_536))))
+  const { bavail, bsize } = statfsSync(directory)
+  assert.ok(bavail * bsize >= 2.9 * MiB && bavail * bsize < 4 * MiB, `${bavail} blocks are free`)
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(filesIn(join(directory, 'partial')), [])
   for (const name of filesIn(join(directory, 'chunks'))) {
     assert.equal(sha256Hex(readFileSync(chunkFile(directory, name as Hash))), name)
   }
-  assert.ok(existsSync(join(directory, 'owners')))
 })
 
 /** A tmpfs of 10 MiB, where the machine lets us mount one. */
@@ -378,7 +327,7 @@ function mountSmallDisk(ctx: Context): string {
 
 t('300 MiB pass through in bounded memory', async (ctx) => {
   const directory = ctx.tmp()
-  const store = await open(directory)
+  const store = await open(ctx, directory)
   const source = join(ctx.tmp(), 'sparse')
   writeFileSync(source, randomBytes(MiB))
   truncateSync(source, 300 * MiB)

@@ -25,12 +25,23 @@ export interface Site {
   readonly workspace: Workspace
 }
 
+/** Opens a chunk store until the test ends. */
+export async function openSpool(
+  ctx: Context,
+  options: Partial<ChunkStoreOptions> = {},
+): Promise<ChunkStore> {
+  const { directory = ctx.tmp() } = options
+  const store = await openChunkStore({ bytesMax: 1024 * MiB, ...options, directory })
+  ctx.after(() => store.close())
+  return store
+}
+
 export async function openSite(
   ctx: Context,
   options: Partial<ChunkStoreOptions> = {},
 ): Promise<Site> {
   const directory = ctx.tmp()
-  const store = await openChunkStore({ directory, bytesMax: 1024 * MiB, ...options })
+  const store = await openSpool(ctx, { directory, ...options })
   const workspace = await openWorkspace({ spool: join(directory, 'jobs'), store, freeBytesMin: 0 })
   ctx.after(() => workspace.close())
   return { directory, store, workspace }

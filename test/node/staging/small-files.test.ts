@@ -25,6 +25,7 @@ import {
   removeSmall,
   type SmallFile,
 } from '../../../node/staging/small-files.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { MiB, openSite, plant, tranche } from './sites.ts'
@@ -200,11 +201,12 @@ t('a few chunks are left to the store until the thread runs for something else',
   const { root, spool } = spoolIn(ctx)
   const small = openSmallFiles(root, (cause) => assert.equal(cause, undefined))
   ctx.after(() => small.close())
-  const touch = () => small.touch({ path: join(spool, 'none'), atMs: 1_000 })
+  writeFileSync(join(spool, 'chunk'), 'x')
+  const read = () => small.read({ path: join(spool, 'chunk'), hash: sha256Hex('x') })
   const left = Array.from({ length: 199 }, () => undefined)
-  assert.equal(await Promise.all(left.map(touch)), left)
+  assert.equal(await Promise.all(left.map(read)), left)
   await small.remove(tranche, [0])
-  assert.equal(await touch(), { size: -1, ino: 0 })
+  assert.equal((await read())?.length, 1)
 })
 
 t('says once that the thread is gone, and leaves all to the thorough way', async (ctx) => {

@@ -10,6 +10,7 @@ import {
   type FetchOptions,
   type TransferProgress,
 } from '../../../node/staging/transfer.ts'
+import { openStore } from '../../../node/store/level.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
@@ -17,7 +18,7 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { chunksOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
-import { MiB, openSite, plant, tranche, wireTo, type Site, type Wire } from './sites.ts'
+import { MiB, openSite, openSpool, plant, tranche, wireTo, type Site, type Wire } from './sites.ts'
 import { snapshot, type StoredTree } from './snapshot.ts'
 
 const t = suite('staging/transfer')
@@ -261,19 +262,19 @@ t('a tree hash that names something else is refused', async (ctx) => {
 
 t('a corrupt chunk at the sender is absent, a corrupt root here is fetched anew', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
-  const tree = await snapshotOf(ctx, home, { f: 'some content' })
+  const tree = await snapshotOf(ctx, home, { f: 'some content'.repeat(500) })
   await fetchTree(into(host, tree, wireTo(home.store)))
-  const bytes = readFileSync(chunkFile(host, tree.treeHash))
-  writeFileSync(
-    chunkFile(host, tree.treeHash),
-    bytes.map((byte, i) => (i === 20 ? byte ^ 1 : byte)),
-  )
+  await host.store.close()
+  const database = await openStore(join(host.directory, 'db'))
+  await database.commit([{ table: 'spoolContents', key: tree.treeHash, value: 'AAAA' }])
+  await database.close()
+  const store = await openSpool(ctx, { directory: host.directory })
   const wire = wireTo(home.store)
-  await fetchManifest(into(host, tree, wire))
+  await fetchManifest(into({ ...host, store }, tree, wire))
   assert.equal(wire.asked, [tree.treeHash])
   const [hash] = chunksOf(tree.manifest).keys()
   assert.ok(hash)
-  writeFileSync(chunkFile(home, hash), 'some c0ntent')
+  writeFileSync(chunkFile(home, hash), 'some c0ntent'.repeat(500))
   const third = await openSite(ctx)
   await assert.rejects(fetchTree(into(third, tree, wireTo(home.store))), /does not have chunk/)
   assert.equal(home.store.usage().corrupt, 1)

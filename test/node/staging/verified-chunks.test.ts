@@ -1,6 +1,6 @@
 // Chunks that need no second check: for ten minutes, while their file is the same.
 
-import { openCheckedChunks } from '../../../node/staging/verified-chunks.ts'
+import { openCheckedChunks } from '../../../node/staging/spool/verified-chunks.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 

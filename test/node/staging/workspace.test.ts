@@ -1,6 +1,7 @@
 // Job directories: placing, collecting, peeking and removing, with hostile jobs in between.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import {
   chmodSync,
   existsSync,
@@ -214,6 +215,31 @@ t('a hostile job gets nothing from outside collected', async (ctx) => {
   assert.match(problems.get('new\nline') ?? '', 'control character')
   const one = await collect(site, directory, 'absolute')
   assert.equal([filesOf(one), one.missing], [[], ['absolute']])
+})
+
+t('a link into another mount namespace does not collect what is mounted there', async (ctx) => {
+  const site = await openSite(ctx)
+  const outside = ctx.tmp()
+  plant(outside, { secret: 'secret' })
+  const directory = site.workspace.directory(tranche, 0)
+  await site.workspace.place(
+    await manifestOf(ctx, site, { 'a/mount': null, own: 'fine' }),
+    directory,
+  )
+  // Seen through that namespace, the file has a path inside the task's directory.
+  const script = 'mount --bind "$0" a/mount && echo && exec cat'
+  const child = spawn('unshare', ['-Urm', 'sh', '-c', script, outside], { cwd: directory })
+  ctx.after(() => void child.kill())
+  const [first] = await Promise.race([once(child.stdout, 'data'), once(child, 'exit')])
+  if (typeof first === 'number') ctx.skip('user namespaces do not work here')
+  const there = `/proc/${child.pid}/root${directory}`
+  symlinkSync(`${there}/a/mount/secret`, join(directory, 'file'))
+  symlinkSync(`${there}/a/mount`, join(directory, 'directory'))
+  symlinkSync(`${there}/a`, join(directory, 'parent'))
+  assert.equal(readFileSync(join(directory, 'file'), 'utf8'), 'secret')
+  const collected = await collect(site, directory, '**')
+  assert.equal(filesOf(collected), ['own'])
+  assert.ok(collected.problems.some(({ path, reason }) => path === 'file' && reason === 'link'))
 })
 
 t('outputs are bounded in bytes, also when they only pretend', async (ctx) => {

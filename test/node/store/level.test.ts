@@ -4,8 +4,15 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isStored, namespaceOf, storedTables } from '../../../node/store/keyspace.ts'
+import {
+  isStored,
+  namespaceOf,
+  ownNamespace,
+  storedKey,
+  storedTables,
+} from '../../../node/store/keyspace.ts'
 import { openStore } from '../../../node/store/level.ts'
+import { openRecord } from '../../../node/store/sealed-record.ts'
 import { StoreError, storeError } from '../../../node/store/store-error.ts'
 import { applyWrites, type Tables, type Write } from '../../../protocol/base/tables.ts'
 import { volatileTables } from '../../../protocol/machine/model/tables.ts'
@@ -117,6 +124,19 @@ t('a foreign or a newer database is not touched', async (ctx) => {
   await foreign.put('000:zzz', 'something')
   await foreign.close()
   assert.equal((await failureOf(openStore(directory))).code, 'CORRUPT')
+})
+
+t('a write to the archive or the spool raises the layout version', async (ctx) => {
+  const { Level } = await import('level')
+  const key = storedKey(ownNamespace, 'version')
+  for (const [table, version] of Object.entries({ jobs: 1, archive: 2, spoolOwners: 2 })) {
+    const directory = join(ctx.tmp(), 'store')
+    const store = await openStore(directory)
+    await store.commit([put(table, 'a', 1)])
+    await store.close()
+    await using database = new Level(directory)
+    assert.equal(openRecord(key, await database.get(key)), version, table)
+  }
 })
 
 for (const where of ['write-ahead log', 'sorted tables']) {

@@ -22,7 +22,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 
 const t = suite('projects')
 
-t('are shown with their people, those who have spent most first', () => {
+t('are shown with their people, those who have spent most first', async () => {
   const allowance: Allowance = {
     gets: microcredits(100n),
     period: 'quarter',
@@ -86,7 +86,7 @@ t('are shown with their people, those who have spent most first', () => {
   assert.equal(nearly(), { spent: '90', gets: '100' })
   submitJob(world, home!, jobWith({ user: 'ada', project: 'physics' }))
   submitJob(world, home!, jobWith({ user: 'bob' }))
-  const listed = listJobs(home!.tables, { state: 'open', limit: 9 })
+  const listed = await listJobs(home!.tables, { state: 'open', limit: 9 })
   const told = withNearlySpent({ self: home!.self, view: view(home!), now: startMs }, listed)
   const spentBy = new Map(told.map((job) => [job.user, job.allowance?.nearlySpent?.spent]))
   assert.equal([spentBy.size, spentBy.get('ada'), spentBy.get('bob')], [2, '90', undefined])

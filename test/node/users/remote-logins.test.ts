@@ -23,7 +23,9 @@ async function logIn(isAdmin: boolean) {
   const loop = { tables, push } as Loop
   const clock = { now: () => world.nowMs }
   const logins = openRemoteLogins({ loop, watchers, clock, staySeconds: 86_400 })
-  assert.accepted(await logins.add({ user: 'ada', key, machine: 'laptop', isAdmin }))
+  assert.accepted(
+    await logins.add({ user: 'ada', key, machine: 'laptop', isAdmin, addedBy: undefined }),
+  )
   /** Sends a request after a pause, and returns the caller's role or the refusal. */
   return (minutes: number): string => {
     world.nowMs += minutes * minuteMs

@@ -1,6 +1,11 @@
 // Invoices: opening + invoiced - settled = closing for every period, and each direction by itself.
 
-import { openInvoice, type Invoice, type Period } from '../../../protocol/accounting/invoice.ts'
+import {
+  contractText,
+  openInvoice,
+  type Invoice,
+  type Period,
+} from '../../../protocol/accounting/invoice.ts'
 import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, must, site, start } from '../rules/ledger/sites.ts'
 import { walkOf, type Walk } from './walk.ts'
@@ -10,7 +15,7 @@ const [us, them, third] = [site('us.example'), site('them.example'), site('third
 const all: Period = { fromEpochMs: 0, untilEpochMs: Number.MAX_SAFE_INTEGER }
 
 function invoiceOf(walk: Walk, period: Period, pair = { us, them }): Invoice {
-  const writer = openInvoice({ ...pair, period })
+  const writer = openInvoice({ ...pair, period }, { withRuns: true })
   for (const event of walk.events) writer.take(event)
   return must(writer.result(walk.history))
 }
@@ -121,4 +126,23 @@ t('what is open is told beside the balance', () => {
   walk.usage(hold, 300, { final: 1 })
   const { open, closingBalance } = invoiceOf(walk, all)
   assert.equal([open.map(({ claimed }) => claimed), closingBalance], [[300n], 0n])
+})
+
+t('an invoice with too many items has one line for each day and direction', () => {
+  const walk = world()
+  const resultOf = (withRuns: boolean, linesMax: number) => {
+    const writer = openInvoice({ us, them, period: all }, { withRuns, linesMax })
+    for (const event of walk.events) writer.take(event)
+    return writer.result(walk.history)
+  }
+  const [summed, full] = [must(resultOf(false, 2)), invoiceOf(walk, all)]
+  assert.equal(
+    summed.lines.map((line) => [line.creditor, contractText(line), line.amount]),
+    [
+      [us, '2 items', 300n],
+      [them, '1 item', 50n],
+    ],
+  )
+  assert.equal({ ...summed, lines: [], runs: [] }, { ...full, lines: [], runs: [] })
+  assert.equal(resultOf(true, 1), { ok: false, refusal: { reason: 'too_many_lines', max: 1 } })
 })

@@ -35,5 +35,6 @@ t('finds what a look at all records finds, whatever changes', () => {
     const inOrder = (a: number, b: number): number => a - b
     assert.equal(view.where('timers', isOdd).sort(inOrder), odd.sort(inOrder))
     assert.equal(view.countWhere('timers', isOdd), odd.length)
+    assert.equal(view.count('timers'), [...view.entries('timers')].length)
   }
 })

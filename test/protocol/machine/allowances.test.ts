@@ -4,10 +4,9 @@
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
-import { allowanceFor, goesBeforeSlow } from '../../../protocol/machine/home/users/allowances.ts'
+import { allowanceFor, isSlow } from '../../../protocol/machine/home/users/allowances.ts'
 import { countSpending } from '../../../protocol/machine/ledger/spending.ts'
 import { countOwnWork, purgeUsage } from '../../../protocol/machine/ledger/usage-months.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { CachedProject } from '../../../protocol/machine/model/user-records.ts'
@@ -402,7 +401,8 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
   happen(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
   carry(world)
   pass(world, 120_000)
-  assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 2])
+  // [QUEUE-11] The host has not freed its cores, and another user has a job.
+  assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 1])
 })
 
 t('periods are those of the calendar', () => {
@@ -497,15 +497,11 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   const [kept, counted] = spendings(world, home!)
   assert.equal(kept, counted)
 
-  const other = away({ place: 'home', tasks: '1-50', array: 1 })
-  submitJob(world, home!, other)
-  const before = (): Job | undefined =>
-    within(world, home!, (turn) =>
-      goesBeforeSlow(turn, turn.view.get('jobs', own.id)!, ({ id }) => id === other.id),
-    )
-  assert.equal(before(), undefined)
+  const goesLast = () =>
+    within(world, home!, (turn) => isSlow(turn, turn.view.get('jobs', own.id)!))
+  assert.equal(goesLast(), false)
   hear({ isSlow: true })
-  assert.equal(before()?.id, other.id)
+  assert.equal(goesLast(), true)
 })
 
 t('[SLICE-1] a task that costs more than the whole project gets does not wait for ever', () => {

@@ -2,6 +2,7 @@
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { abandonHost } from '../../../protocol/machine/home/reports.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { checkpointOf } from '../../../protocol/rules/jobs/checkpoint.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -19,6 +20,7 @@ import {
   meet,
   takeAll,
   view,
+  within,
   type Site,
 } from './pair.ts'
 
@@ -142,7 +144,10 @@ t('[RUN-15] every attempt without a complete checkpoint is recorded', () => {
 
   // The host disappears before the home has fetched the tree.
   save(interrupt('stopped').ids, { tree: sha256Hex('never fetched') })
-  pass(world, 900_000, () => true)
+  pass(world, 300_000, () => true)
+  assert.equal(lost(), [3, 'not_returned', 'earlier'])
+  // The run counts as lost once it can no longer be adopted.
+  within(world, home, (turn) => abandonHost(turn, host.name))
   assert.equal(lost(), [4, 'not_returned', 'earlier'])
 })
 

@@ -4,13 +4,16 @@
 import { taskTokenIssuer } from '../../../node/home/task-tokens.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { tokensOfJob } from '../../../protocol/machine/home/users/tokens.ts'
+import { vouchesFor } from '../../../protocol/machine/home/users/vouches.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import {
   decodeTaskTokenResponse,
   encodeTaskTokenRequest,
 } from '../../../protocol/rules/jobs/users/task-token.ts'
+import { isVouchedFor } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { assert, suite } from '../../harness.ts'
 import { tokens } from '../../sim/actors/tokens.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -23,6 +26,8 @@ import {
   hostTranches,
   pass,
   runAll,
+  runOpen,
+  takeAll,
   view,
   type Site,
 } from './pair.ts'
@@ -69,7 +74,7 @@ function open() {
   const limits = { user: 'ada', scope: 'submit', budget, untilEpochMs: world.nowMs + 1e9 } as const
   const add = (key: string, about?: SiteName) => {
     const token = { ...limits, name: 'n', ...(about && { about, parent: parent.id }) }
-    return send({ kind: 'tokenAdded', request: 'r', key, token })
+    return send({ kind: 'tokenAdded', request: 'r', key, token, approvedBy: undefined })
   }
   const activeTokens = (): number => tokensOfJob(view(home), parent.id).length
   return { world, home, host, other, parent, send, submit, ask, add, activeTokens }
@@ -89,16 +94,51 @@ t('[CHILD-1] only a named host with the ability gets the job, and the sites stay
     '--sites',
   )
   assert.match(ask(parent, { change: { sites: [] } }), 'name it with --sites')
-  assert.match(ask(parent, { change: { may_submit: budget } }), 'only at submission')
   add(portal)
   const byToken = submit({ key: portal, place: 'home' }, { may_submit: budget })
   assert.match(byToken.response, 'a job of a token cannot have --may-submit')
 })
 
+t('[CHILD-1] [TOKEN-7] children wait until the owner raises the budget, or the parent ends', () => {
+  const { world, home, host, other, parent, submit, ask, add } = open()
+  add(portal)
+  add(task, host.name)
+  const limit = (may_submit: bigint, job = parent, key = job.document.key): string =>
+    ask(job, { key, change: { may_submit: microcredits(may_submit) } })
+  const child = (hold: 0 | 1) => submit({ key: task, project: 'p', sites: [other.name], hold }).job
+  const [first, second, third] = [child(0), child(1), child(1)]
+  const { held } = tokenBalance(view(home), task)!
+  assert.match(limit(held - 1n), 'already spent or reserved')
+  assert.match(limit(0n), 'only at submission')
+  assert.match(limit(budget, first), 'only at submission')
+  assert.match(limit(2n * budget, parent, portal), 'a token cannot change')
+  assert.equal(tokenBalance(view(home), task)!.token.budget, budget)
+  assert.match(limit(held), 'altered: may submit')
+  ask(second, { verb: 'release' })
+  runAll(world, other)
+  takeAll(world, home)
+  pass(world, 120_000)
+  const jobOf = ({ id }: SignedJob) => view(home).get('jobs', id)!
+  assert.equal([jobOf(second).state.kind, jobOf(second).reserved], ['open', 0n])
+  limit(jobOf(first).spent + held)
+  pass(world, 1_000)
+  assert.equal(jobOf(second).reserved, held)
+  ask(third, { verb: 'release' })
+  for (const site of [other, host]) runOpen(world, site)
+  takeAll(world, home)
+  pass(world, 120_000)
+  assert.equal(jobOf(third).state.kind, 'ended')
+  assert.match(
+    jobOf(third).note,
+    /--may-submit budget of job \w+ has .* left, and that job has ended/,
+  )
+})
+
 t('[CHILD-2] only the host of a task gets the token, and always the same one', async () => {
-  const { home, host, other, send, submit, activeTokens } = open()
+  const { world, home, host, other, send, submit, activeTokens } = open()
   let last: ReturnType<typeof send>
   const issue = taskTokenIssuer({
+    site: home.name,
     loop: { tables: home.tables, push: (event) => void (last = send(event)) },
     watchers: { request: async (push) => (push('r'), last) },
     secret: new Uint8Array(32),
@@ -111,16 +151,29 @@ t('[CHILD-2] only the host of a task gets the token, and always the same one', a
     [first.kind, second, await ask(host, id), activeTokens()],
     ['token', first, first, 1],
   )
+  // [LOGIN-4] The owner can enter the tasks of the jobs that the token submits.
+  const { job: parent } = homeTranches(home)[0]!
+  const [token] = tokensOfJob(view(home), parent)[0]!
+  const { key, user } = view(home).get('jobNotes', parent)!.document
+  send({
+    kind: 'keyProven',
+    approvedBy: undefined,
+    request: 'r',
+    key,
+    proven: { user, account: -1, about: '', how: 'bound' },
+  })
+  const chain = { from: token, to: key, user, home: home.name, nowMs: world.nowMs }
+  assert.ok(isVouchedFor(vouchesFor(view(home), key, token, world.nowMs) ?? [], chain))
   assert.equal((await ask(other, id)).kind, 'refused')
   const plain = submit({ sites: [host.name] }).job
   const ofPlain = homeTranches(home).find(({ job }) => job === plain.id)!
   assert.equal((await ask(host, ofPlain.id)).kind, 'refused')
 })
 
-t('[CHILD-2] the token ends when the task ends or its lease expires', () => {
+t('[CHILD-2] the token ends when the task ends or can no longer be adopted', () => {
   const ends: readonly ((site: ReturnType<typeof open>) => void)[] = [
     ({ world, host }) => runAll(world, host),
-    ({ world }) => pass(world, 900_000, () => true),
+    ({ world }) => pass(world, 1_200_000, () => true),
   ]
   for (const end of ends) {
     const site = open()

@@ -52,6 +52,7 @@ function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site):
   const secret = '11'.repeat(16)
   happen(world, a, {
     kind: 'inviteRequested',
+    issuer: undefined,
     request: 'i',
     secretHash: sha256Hex(secret),
     expiresEpochMs: world.nowMs + 60_000,

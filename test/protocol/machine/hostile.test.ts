@@ -30,8 +30,10 @@ import { sealOffer } from '../../../protocol/rules/market/offer.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
+import { ask } from './host/calls.ts'
 import {
   carry,
+  commit,
   federation,
   happen,
   homeTranches,
@@ -311,8 +313,10 @@ t('a tranche that lapsed is not paid for what was never reported', () => {
   const liar = clone(host!)
   pass(world, 120_000, (_, from) => from === host)
   assert.equal(homeTranches(home!)[0]!.state.kind, 'lapsed')
-  assert.equal(homeTranches(home!)[0]!.lost, 1)
   claim(world, liar, home!, { core_s: 60 })
+  // Until the job expires, the task can be adopted and no claim is considered.
+  pass(world, 1_200_000, (_, from) => from === host)
+  assert.equal(homeTranches(home!)[0]!.lost, 1)
   assert.equal(homeTranches(home!)[0]!.state.kind, 'lapsed')
   assert.equal(account(view(home!), host!.name, home!.name).posted, 0n)
 })
@@ -342,10 +346,11 @@ function wait(world: World, host: Site, seconds: number, say: () => void): void 
 }
 
 /** A held tranche of one task, with a contract for `tasks`. */
-function take(world: World, home: Site, host: Site, tasks = 1): void {
+function take(world: World, home: Site, host: Site, tasks = 1, onHeld = () => {}): void {
   const job = remote()
   const of = contract(world, home, host, job, call(world, home, host, { tasks }))
   const held = hold(world, home, host, of)
+  onHeld()
   tell(world, home, host, {
     kind: 'documents',
     job: job.note,
@@ -467,6 +472,7 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
   const secret = '00'.repeat(16)
   happen(world, sponsor!, {
     kind: 'inviteRequested',
+    issuer: undefined,
     request: 'i',
     secretHash: secretHashOf(secret),
     expiresEpochMs: world.nowMs + 60_000,
@@ -572,16 +578,29 @@ t('a peer that takes nothing in is not told everything again and again', () => {
   assert.equal(view(site!).get('timers', `deliver/${deaf!.name}`), undefined)
 })
 
-t('a home has us remember no more than so much of its jobs', () => {
+t('[CONTRACT-2] [BID-14] a host limits the size of the jobs that it stores for a home', () => {
   const [world, home, host, other] = federation(3)
+  const jobs = () => [...view(host!).entries('hostJobs')].map(([, { note }]) => note.length)
+  const stored = () => view(host!).get('hostJobCharacters', home!.name)
+  const setStored = (value: number) =>
+    commit(host!, [{ table: 'hostJobCharacters', key: home!.name, value }])
   take(world, home!, host!)
-  const jobs = host!.tables.get('hostJobs')! as Map<string, { note: string }>
-  const [[id, kept] = ['', { note: '' }]] = [...jobs]
-  jobs.set(id, { ...kept, note: 'x'.repeat(limits.hostJobCharactersPerHome) })
+  host!.tables.delete('hostJobCharacters')
   take(world, home!, host!)
-  assert.equal(view(host!).get('counters', 'documents_too_many'), 1)
+  assert.equal(stored(), jobs()[0]! + jobs()[1]!, 'the total is restored after a restart')
+  take(world, home!, host!, 1, () => setStored(2 * limits.hostJobCharactersPerHome))
+  assert.equal([jobs().length, view(host!).get('counters', 'documents_too_many')], [2, 1])
+  assert.match(
+    hostTranches(host!)
+      .map(({ detail }) => detail)
+      .join(''),
+    /^full: .* too many scripts/,
+  )
+  setStored(limits.hostJobCharactersPerHome)
+  host!.out.length = 0
+  assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* limit of 64 MiB/)
   take(world, other!, host!)
-  assert.equal(jobs.size, 2)
+  assert.equal(jobs().length, 3)
 })
 
 t('no host drives the numbers of orders to where they cannot be written', () => {

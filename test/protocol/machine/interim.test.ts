@@ -4,6 +4,7 @@
 import type { Sid, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { openInterimMax } from '../../../protocol/machine/host/meter.ts'
+import { whyNoWorkWith } from '../../../protocol/machine/links/readiness.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -14,6 +15,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   capacity,
   carry,
+  commit,
   federation,
   happen,
   homeTranches,
@@ -23,6 +25,7 @@ import {
   submitJob,
   takeAll,
   view,
+  within,
   type Site,
   type World,
 } from './pair.ts'
@@ -207,6 +210,21 @@ t('[CLAIM-5] a gift that crosses an acceptance ends the hold alike in both logs'
     const hold = holdOf(site)
     assert.equal([hold.state, hold.asks, hold.accepted], ['done', 102_000n, 192_000n])
   }
+})
+
+t('[DAY-3] a host that writes a snapshot stops no tranche, and states why it is paused', () => {
+  const [world, home, host] = two({ exposurePermille: 90 })
+  submitJob(world, home, hours())
+  startAll(world, host)
+  pass(world, 100_000, statementsOf(home))
+  assert.equal([holdOf(host).claimed > 0n, holdOf(host).accepted], [true, 0n])
+  commit(host, [{ table: 'archivedTables', key: 'ledgerHolds', value: { records: 1 } }])
+  happen(world, host, { kind: 'snapshotRequested', request: 's' })
+  pass(world, 201_000)
+  assert.equal(
+    [hostTranches(host)[0]!.notice, within(world, host, (turn) => whyNoWorkWith(turn, home.name))],
+    ['', `${host.name} is writing a snapshot of its ledger`],
+  )
 })
 
 t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one more step', () => {

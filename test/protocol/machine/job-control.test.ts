@@ -52,19 +52,21 @@ function request(change: Partial<JobRequest> & Pick<JobRequest, 'verb'>): JobReq
   }
 }
 
-function ask(world: World, home: Site, job: SignedJob, wish: JobRequest): MachineResponse {
+function ask(world: World, home: Site, job: SignedJob, wish: JobRequest, keep?: Keep) {
   const effects = happen(world, home, {
     kind: 'verbRequested',
     request: 'r',
     job: job.id,
     asked: wish,
   })
-  carry(world)
+  carry(world, keep)
   const told = effects.find(
     (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
   )
   return told!.answer
 }
+
+type Keep = Parameters<typeof carry>[1]
 
 const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   jobWith({
@@ -179,7 +181,7 @@ t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () =>
   const delayed = { kind: 'queued', words: 'cannot pull', isDelayed: true } as const
   const none = [undefined, undefined]
   assert.equal(shown({ kind: 'queued', words: 'Priority' }), none)
-  assert.equal(shown(delayed), ['cannot pull', `${host.name}: cannot pull`])
+  assert.equal(shown(delayed), ['cannot pull', 'cannot pull'])
   assert.equal(shown({ kind: 'queued' }), none)
   shown(delayed)
   assert.equal(shown({ kind: 'running', startedEpochMs: world.nowMs }), none)
@@ -456,10 +458,9 @@ t('[VERB-3] tasks that wait are given the inputs that their owner has sent since
     'inputs and inputs_bytes must be altered together',
   )
   const change = { inputs: inputs.tree, inputs_bytes: inputs.bytes, begin_ms: 0 }
-  assert.equal(ask(world, home!, job, request({ verb: 'alter', change })).kind, 'done')
   const said: Message[] = []
   const listen = (message: Message): boolean => said.push(message) === 0
-  carry(world, listen)
+  assert.equal(ask(world, home!, job, request({ verb: 'alter', change }), listen).kind, 'done')
   pass(world, 5_000, listen)
   const call = said.find((message) => message.kind === 'announce')
   assert.match(call!.note, '"inputs_bytes":12345')
@@ -470,6 +471,24 @@ t('[VERB-3] tasks that wait are given the inputs that their owner has sent since
     given.map(() => inputs),
   )
   assert.equal([...inputTrees(view(home!), job.id)], [sha256Hex('first'), inputs.tree])
+})
+
+t('[INHERIT-5] a job that does not set inherits keeps its signed inputs', () => {
+  const [world, home, host] = federation(2)
+  const job = away({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
+  submitJob(world, home!, job)
+  const change = { inputs: sha256Hex('second'), inputs_bytes: job.document.inputs_bytes }
+  const altered = ask(world, home!, job, request({ verb: 'alter', change }))
+  assert.match(detail(altered), 'does not set inherits')
+  // An earlier version accepted the change. The host then ends the tasks with a reason.
+  const orders = home!.tables.get('jobOrders') as Map<string, object>
+  orders.set(job.id, { ...orders.get(job.id), changed: change })
+  pass(world, 10_000)
+  const tranches = hostTranches(host!)
+  assert.ok(tranches.length > 0)
+  for (const tranche of tranches) assert.equal(tranche.inputs, undefined)
+  const tasks = [...view(home!).entries('homeTasks')].map(([, task]) => task.report?.detail)
+  assert.match(tasks.join(), 'cannot stage inputs other than the signed ones')
 })
 
 function runOut(world: World, home: Site, host: Site): void {

@@ -200,7 +200,10 @@ t('[PLACE-2] progress reaches the job summary, and complete transfers set the ra
   ])
   assert.equal(seconds('urls'), 50)
   const complete = { bytes_done: gigabyte, bytes_total: gigabyte, ms: 10_000 }
-  assert.match(report({ urls: complete, unpacking: 1 }), /hosts, unpacking the image$/)
+  assert.match(
+    report({ urls: complete, unpacking: 1 }),
+    /queued at site-b\.example, unpacking software$/,
+  )
   served(contract, 1_000)
   assert.equal([seconds('home'), seconds('urls')], [4, 10])
   report({ urls: complete })

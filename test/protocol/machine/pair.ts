@@ -122,7 +122,6 @@ export function within<T>(world: World, site: Site, work: (turn: Turn) => T): T 
     toReport: new Set(),
     toAck: new Set(),
     cosigned: new Set(),
-    freedQueues: new Set(),
     accused: new Set(),
   }
   const done = work(turn)
@@ -391,14 +390,21 @@ export function homeTranches(site: Site): HomeTranche[] {
   return [...view(site).entries('homeTranches')].map(([, tranche]) => tranche)
 }
 
-/** The host's scheduler and staging area do what they should for its only tranche. */
+/** Like `runAll`, for every tranche of the host that has unfinished tasks. */
+export function runOpen(world: World, host: Site): void {
+  for (const tranche of hostTranches(host)) {
+    if (tranche.open > 0) runAll(world, host, 1_000, undefined, tranche)
+  }
+}
+
+/** The host's scheduler and staging area do what they should for one tranche. */
 export function runAll(
   world: World,
   host: Site,
   ranMs = 1_000,
   keep?: Parameters<typeof carry>[1],
+  tranche = hostTranches(host)[0]!,
 ): void {
-  const tranche = hostTranches(host)[0]!
   const { id } = tranche
   happen(world, host, { kind: 'trancheStaged', tranche: id })
   happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })

@@ -2,8 +2,7 @@
 
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import { onPurge } from '../../../protocol/machine/home/jobs.ts'
-import { firstOf, inOrder } from '../../../protocol/machine/home/users/queues.ts'
+import { purgeJob } from '../../../protocol/machine/home/archive/purge.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { QueueRule, QueueRules } from '../../../protocol/rules/jobs/queue.ts'
@@ -84,26 +83,6 @@ t('[QUEUE-7] one that is too large for every site keeps nobody back', () => {
   assert.equal(placed(home!, other), 1)
 })
 
-t('the first few jobs in order are those of all in order', () => {
-  const [world, home] = federation(1, withQueues({ name: 'fast', priority: 50 }))
-  const names = Array.from({ length: 40 }, (_, at) => `job-${(at * 17) % 40}`)
-  for (const [at, name] of names.entries()) {
-    submitJob(world, home!, away({ name, queue: at % 3 === 0 ? 'fast' : 'normal' }))
-    if (at % 5 === 0) pass(world, 10)
-  }
-  const jobs = [...view(home!).entries('jobs')].map(([, job]) => job)
-  assert.equal(jobs.length, 40)
-  within(world, home!, (turn) => {
-    const all = inOrder(turn, jobs).map(({ id }) => id)
-    for (const most of [1, 16, 39, 40, 50]) {
-      assert.equal(
-        firstOf(turn, jobs, most).map(({ id }) => id),
-        all.slice(0, most),
-      )
-    }
-  })
-})
-
 t('a job that is forgotten leaves nothing, and another one keeps all', () => {
   const [world, home, host] = federation(2)
   const [old, young] = [away({ name: 'old', tasks: '1-3', array: 1 }), away({ name: 'young' })]
@@ -124,7 +103,7 @@ t('a job that is forgotten leaves nothing, and another one keeps all', () => {
   const all = ['homeTasks', 'homeTranches', 'auctions', 'homeContracts', 'jobs', 'jobNotes']
   assert.equal(rowsOf(old.id), all)
   assert.equal(view(home!).get('jobs', old.id)!.state.kind, 'ended')
-  within(world, home!, (turn) => onPurge(turn, old.id))
+  within(world, home!, (turn) => purgeJob(turn, turn.view.get('jobs', old.id)!))
   assert.equal(rowsOf(old.id), [])
   assert.equal(rowsOf(young.id), all)
   assert.equal([...view(home!).entries('auctionKeys')].length, 1)

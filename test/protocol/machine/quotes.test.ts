@@ -1,6 +1,7 @@
 // Quotes between sites in memory: what the caller is told, that nothing stays reserved and that no
 // record is left.
 
+import { viewOf } from '../../../node/loop/tables.ts'
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { quotesOpenMax } from '../../../protocol/machine/home/quotes.ts'
 import { dealings, reputationOf } from '../../../protocol/machine/home/reputation.ts'
@@ -230,8 +231,8 @@ t('what a site has run, was paid and was not due counts for and against it', () 
     { ...done, home: 'c' },
     { ...done, host: 'a' },
   ].entries()
-  const kept = [...holds]
-  const view = { entries: () => kept, get: () => undefined }
+  const kept = [...holds].map(([at, hold]) => [String(at), hold] as const)
+  const view = viewOf(new Map([['ledgerHolds', new Map(kept)]]) as never)
   const reader = { view, self: { site: 'a' }, now: 0 } as never
   assert.equal(
     [...dealings(reader)].map(([site, one]) => [

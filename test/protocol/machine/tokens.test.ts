@@ -1,9 +1,10 @@
 // Tokens and remote logins in the state machine: scopes, budgets, limits, expiry and vouch notes.
 
+import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import { onPurge } from '../../../protocol/machine/home/jobs.ts'
+import { purgeJob } from '../../../protocol/machine/home/archive/purge.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { addToken, tokenJobsOpenMax } from '../../../protocol/machine/home/users/tokens.ts'
 import { isKeyOf, mayControl, speaksFor } from '../../../protocol/machine/home/users/users.ts'
@@ -23,6 +24,7 @@ import {
   pass,
   restart,
   runAll,
+  runOpen,
   takeAll,
   view,
   within,
@@ -46,6 +48,7 @@ function open() {
   const login = (key: string, days?: number): string =>
     send({
       kind: 'keyProven',
+      approvedBy: undefined,
       request: 'r',
       key,
       proven: {
@@ -116,15 +119,134 @@ t('[TOKEN-3] jobs wait for a budget that is reserved, and are rejected once it i
   takeAll(world, home)
   pass(world, 180_000)
   assert.match(JSON.stringify(view(home).get('jobs', waiting.id)!.state), 'expired')
-  assert.match(submit(portal).response, /over_allowance.*a token with a larger --budget/)
+  assert.match(submit(portal).response, /over_allowance.*token alter \w+ --budget/)
   const { spent } = view(home).get('jobs', placed.id)!
   assert.ok(spent > 0n)
-  within(world, home, (turn) => onPurge(turn, placed.id))
+  within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', placed.id)!))
   assert.equal(view(home).get('jobs', placed.id), undefined)
   const before = tokenBalance(view(home), portal)!
   restart(world, home)
   assert.equal([before.left, tokenBalance(view(home), portal)], [cap - spent, before])
 })
+
+t('[AWARD-10] an array that exhausts a shared budget names it and closes its contracts', () => {
+  for (const isChild of [false, true]) {
+    const { world, home, host, add, submit } = open()
+    const parent = isChild ? submit(own, { hold: 1 }).id : undefined
+    add(portal, { name: 'z', budget: cap, ...(parent && { parent }) })
+    const name = parent ? `the --may-submit budget of job ${parent}` : 'the budget of token z'
+    const { id } = submit(portal, { tasks: '1-4', array: 1 })
+    const summary = () => jobSummary(home.tables, view(home).get('jobs', id)!)
+    assert.equal(summary().wait, { reason: 'budget' })
+    assert.match(summary().note, `3 waiting for ${name}`)
+    const other = submit(portal).id
+    assert.equal(view(home).get('jobs', other)!.wait, { reason: 'budget' })
+    runAll(world, host)
+    takeAll(world, home)
+    pass(world, 1_000)
+    const { tasks, wait, note } = summary()
+    assert.equal([tasks.done, wait?.reason, wait?.obstacle?.isShared], [1, 'budget', true])
+    assert.match(note, name)
+    assert.equal(
+      [...view(home).entries('homeContracts')].filter(([, one]) => one.open),
+      [],
+    )
+  }
+})
+
+t(
+  '[TOKEN-6] a renewed token keeps its jobs and its spending, also after its records are deleted',
+  () => {
+    const { world, home, host, add, submit, revoke, wait } = open()
+    const renew = (key: string, replaces: string, change: Partial<NewToken> = {}) =>
+      add(key, { name: portal, replaces, untilEpochMs: world.nowMs + 100 * dayMs, ...change })
+    add(portal)
+    assert.equal(renew(first, portal), undefined)
+    const { id } = submit(first)
+    assert.equal(
+      [
+        renew(second, first, { budget: microcredits(cap - 1n) }),
+        renew(second, first, { user: 'bob' }),
+        renew(second, portal),
+      ],
+      ['state', 'not_found', 'token_exists'],
+    )
+    assert.equal(renew(second, first, { budget: cap }), undefined)
+    assert.match(submit(first).response, 'token_ended')
+    assert.equal(
+      [first, own].map((key) => mayControl(view(home), second, key)),
+      [true, false],
+    )
+    assert.equal(
+      [first, second].map((key) => tokenBalance(view(home), key)!.left),
+      [0n, 0n],
+    )
+    runAll(world, host)
+    takeAll(world, home)
+    const { spent } = view(home).get('jobs', id)!
+    within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', id)!))
+    wait(31)
+    assert.equal(
+      [portal, first].map((key) => view(home).get('keys', key) !== undefined),
+      [true, false],
+    )
+    assert.equal([spent > 0n, tokenBalance(view(home), second)!.spent], [true, spent])
+    restart(world, home)
+    assert.equal(tokenBalance(view(home), second)!.spent, spent)
+    revoke(second)
+    add(keyOf('unrelated'), { name: portal })
+    assert.equal(speaksFor(view(home), keyOf('unrelated'), second), false)
+    for (const days of [32, 2]) wait(days)
+    assert.equal(
+      [view(home).get('keys', portal), [...view(home).entries('tokenUse')]],
+      [undefined, []],
+    )
+  },
+)
+
+t(
+  '[TOKEN-7] tasks wait for a spent budget until it is raised, or expire when the token ends',
+  () => {
+    const { world, home, host, add, submit, send, revoke } = open()
+    const limit = (budget: bigint): string =>
+      send({
+        kind: 'tokenBudgetChanged',
+        request: 'r',
+        key: first,
+        budget: microcredits(budget),
+        approvedBy: own,
+      })
+    add(portal, { budget: cap })
+    const ids = [submit(portal, { tasks: '1-3', array: 1 }).id, submit(portal).id]
+    const jobs = () => ids.map((id) => view(home).get('jobs', id)!)
+    const finish = (): void => {
+      runOpen(world, host)
+      takeAll(world, home)
+      pass(world, 120_000)
+    }
+    add(first, { name: portal, replaces: portal, budget: cap })
+    finish()
+    assert.equal(
+      jobs().map(({ state, done }) => [state.kind, done]),
+      [
+        ['open', 1],
+        ['open', 0],
+      ],
+    )
+    const { spent } = tokenBalance(view(home), first)!
+    assert.match(limit(spent - 1n), 'already spent or reserved')
+    limit(spent + cap)
+    pass(world, 1_000)
+    assert.equal(tokenBalance(view(home), first)!.held, cap)
+    finish()
+    revoke(first)
+    pass(world, 3_000)
+    for (const { state, note } of jobs()) {
+      assert.match(`${JSON.stringify(state)} ${note}`, /expired.* left, and the token has ended/)
+    }
+    assert.match(limit(10n * cap), 'not_found')
+  },
+)
 
 t('the tokens of one job share a budget and their jobs', () => {
   const { home, add, submit } = open()
@@ -194,40 +316,94 @@ t('[LOGIN-1] an expired login can be renewed, and a revoked one cannot', () => {
   assert.match(login(portal, 1), 'key_removed')
 })
 
-t('[LOGIN-4] a chain has at most three notes, one direction, and no revoked key', () => {
-  const { world, home, login, send, revoke } = open()
-  const names = [user, 'b', 'c', 'd', 'e']
-  const until_ms = world.nowMs + dayMs
-  const notes = names.slice(1).map((name, at) => {
-    const [from, to] = [keyOf(names[at]!), keyOf(name)]
-    const signer = { name: userSignerName(user), key: keyFor(names[at]!, 'user') }
-    const note = signVouch({ user, home: home.name, from, to, until_ms }, signer)
-    login(to, 2)
-    send({
-      kind: 'keysVouched',
-      request: 'r',
-      user,
-      vouches: [{ from, to, note, untilEpochMs: until_ms }],
+t(
+  '[LOGIN-4] a chain has at most three notes and one direction, and passes no access through a revoked key',
+  () => {
+    const { world, home, login, send, revoke } = open()
+    const names = [user, 'b', 'c', 'd', 'e']
+    const until_ms = world.nowMs + dayMs
+    const notes = names.slice(1).map((name, at) => {
+      const [from, to] = [keyOf(names[at]!), keyOf(name)]
+      const signer = { name: userSignerName(user), key: keyFor(names[at]!, 'user') }
+      const note = signVouch({ user, home: home.name, from, to, until_ms }, signer)
+      login(to, 2)
+      send({
+        kind: 'keysVouched',
+        request: 'r',
+        user,
+        vouches: [{ from, to, note, untilEpochMs: until_ms }],
+      })
+      return note
     })
-    return note
-  })
-  const chainTo = (name: string, now = world.nowMs) => vouchesFor(view(home), keyOf(name), own, now)
-  const three = notes.slice(0, 3)
-  assert.equal([chainTo(user), chainTo('d'), chainTo('e')], [[], three, undefined])
-  assert.equal(chainTo('d', until_ms), undefined)
-  assert.equal(vouchesFor(view(home), own, keyOf('b'), world.nowMs), undefined)
-  const chain = { from: own, to: keyOf('d'), user, home: home.name, nowMs: world.nowMs }
-  assert.ok(isVouchedFor(three, chain))
-  for (const change of [
-    { nowMs: until_ms },
-    { user: 'bob' },
-    { from: keyOf('b') },
-    { to: own },
-    { home: 'x.example' as never },
-  ]) {
-    assert.equal(isVouchedFor(three, { ...chain, ...change }), false)
+    const chainTo = (name: string, now = world.nowMs) =>
+      vouchesFor(view(home), keyOf(name), own, now)
+    const three = notes.slice(0, 3)
+    assert.equal([chainTo(user), chainTo('d'), chainTo('e')], [[], three, undefined])
+    assert.equal(chainTo('d', until_ms), undefined)
+    assert.equal(vouchesFor(view(home), own, keyOf('b'), world.nowMs), undefined)
+    const chain = { from: own, to: keyOf('d'), user, home: home.name, nowMs: world.nowMs }
+    assert.ok(isVouchedFor(three, chain))
+    for (const change of [
+      { nowMs: until_ms },
+      { user: 'bob' },
+      { from: keyOf('b') },
+      { to: own },
+      { home: 'x.example' as never },
+    ]) {
+      assert.equal(isVouchedFor(three, { ...chain, ...change }), false)
+    }
+    assert.equal(isVouchedFor(notes, { ...chain, to: keyOf('e') }), false)
+    revoke(keyOf('c'))
+    assert.equal(
+      [chainTo('b'), chainTo('c'), chainTo('d')],
+      [notes.slice(0, 1), undefined, undefined],
+    )
+  },
+)
+
+t('[LOGIN-5] a key from sign-on adds no key, although it has a system account', () => {
+  const { world, send } = open()
+  const prove = (key: string, fields: object, approvedBy?: string): string => {
+    const proven = { user, account: -1, about: '', how: 'bound', ...fields } as const
+    return send({ kind: 'keyProven', request: 'r', key, proven, approvedBy })
   }
-  assert.equal(isVouchedFor(notes, { ...chain, to: keyOf('e') }), false)
-  revoke(keyOf('c'))
-  assert.equal([chainTo('b'), chainTo('d')], [notes.slice(0, 1), undefined])
+  const limited = { account: 1_000, untilEpochMs: world.nowMs + dayMs }
+  prove(first, { ...limited, how: 'browser', signedOn: 1 })
+  prove(second, { ...limited, how: 'remote' })
+  assert.match(prove(portal, { ssh: 'key' }, first), 'a browser cannot add')
+  assert.match(prove(portal, { ssh: 'key' }, second), 'done')
+})
+
+t('[TOKEN-3] a token is not added, renewed or altered for a key that was revoked meanwhile', () => {
+  const { world, home, send, revoke } = open()
+  const limits = { scope: 'all', budget: cap, untilEpochMs: world.nowMs + dayMs } as const
+  const add = (key: string, change: Partial<NewToken> = {}): string => {
+    const token = { user, name: key, ...limits, ...change }
+    return send({ kind: 'tokenAdded', request: 'r', key, token, approvedBy: own })
+  }
+  assert.match(add(first), 'done')
+  revoke(own)
+  const before = view(home).get('keys', first)
+  assert.match(add(second), 'key_removed')
+  assert.match(add(second, { name: first, replaces: first }), 'key_removed')
+  const change = { request: 'r', key: first, budget: microcredits(2n * cap), approvedBy: own }
+  assert.match(send({ kind: 'tokenBudgetChanged', ...change }), 'key_removed')
+  assert.equal([view(home).get('keys', first), view(home).get('keys', second)], [before, undefined])
+})
+
+t('[CHILD-2] the cost of purged children counts for as long as another child is open', () => {
+  const { world, home, host, add, submit, send, revoke, wait } = open()
+  const shared = { parent: submit(own, { hold: 1 }).id, budget: cap, name: 'task' }
+  for (const key of [first, second]) add(key, shared)
+  submit(second, { hold: 1 })
+  const { id } = submit(first)
+  runAll(world, host)
+  takeAll(world, home)
+  pass(world, 180_000)
+  send({ kind: 'cancelRequested', request: 'r', job: shared.parent })
+  within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', id)!))
+  const { left } = tokenBalance(view(home), second)!
+  revoke(first)
+  wait(2)
+  assert.equal([left < cap, tokenBalance(view(home), second)!.left], [true, left])
 })

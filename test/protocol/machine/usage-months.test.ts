@@ -2,7 +2,7 @@
 
 import { parseSplit, reportOf } from '../../../protocol/accounting/report.ts'
 import type { ContractId } from '../../../protocol/base/ids.ts'
-import { purgeJobUsage } from '../../../protocol/machine/ledger/job-usage.ts'
+import { archiveJobUsage } from '../../../protocol/machine/ledger/job-usage.ts'
 import { countGuestTask, countOwnTask } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
@@ -176,8 +176,7 @@ t('jobs add up to their months, also after a restart; the oldest are forgotten f
     rows.map(({ ran }) => ran),
     [times, times],
   )
-  within(world, home!, (turn) => purgeJobUsage(turn, '2025-01', 1))
-  assert.equal([...view(home!).entries('jobUsage')].length, 1)
-  within(world, home!, (turn) => purgeJobUsage(turn, '2025-07'))
+  world.nowMs += 3_660 * 86_400_000
+  within(world, home!, archiveJobUsage)
   assert.equal([...view(home!).entries('jobUsage')], [])
 })

@@ -15,6 +15,7 @@ t('a browser speaks for its person until its time is over', () => {
     const untilEpochMs = world.nowMs + hours * hourMs
     happen(world, site!, {
       kind: 'keyProven',
+      approvedBy: undefined,
       request: 'r',
       key,
       proven:
@@ -44,6 +45,7 @@ t('[NAME-5] an account with another number is somebody else until the name is fo
     JSON.stringify(
       happen(world, site!, {
         kind: 'keyProven',
+        approvedBy: undefined,
         request: 'r',
         key,
         proven: { user: 'ada', account, about: '', how: 'login' },
@@ -66,6 +68,7 @@ t('a browser that another person used keeps its jobs with that person [NAME-4]',
     const untilEpochMs = world.nowMs + hourMs
     const answers = happen(world, site!, {
       kind: 'keyProven',
+      approvedBy: undefined,
       request: 'r',
       key: browser,
       proven: { user, account: -1, about: '', how: 'browser', untilEpochMs },

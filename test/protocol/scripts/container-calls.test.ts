@@ -5,12 +5,11 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('container calls in scripts')
 
-t('[DATA-13] a call adds the program, or the module that provides it, to the requirement', () => {
+t('[DATA-13] a call adds the program to the requirement', () => {
   for (const [script, software] of [
     ['apptainer exec tools.sif bwa', 'apptainer'],
     ['srun -n 2 singularity -s exec --nv \\\n  ./tools.sif bwa', 'singularity'],
     ['echo "$(apptainer run tools.sif)"', 'apptainer'],
-    ['module load singularity-ce/4.1\nsingularity exec tools.sif bwa', 'singularity_ce'],
   ] as const) {
     assert.equal(requirementWithContainers(script, {}), `"${software}" in software`)
   }
@@ -20,10 +19,11 @@ t('[DATA-13] a call adds the program, or the module that provides it, to the req
   )
 })
 
-t('[DATA-13] a mention, a tested call or an explicit choice adds nothing', () => {
+t('[DATA-13] a mention, a tested call, a module or an explicit choice adds nothing', () => {
   for (const script of [
     '# apptainer exec tools.sif bwa',
     'echo try apptainer exec tools.sif',
+    'module load singularity-ce/4.1\nsingularity exec tools.sif bwa',
     'bin/apptainer exec tools.sif bwa',
     'if command -v apptainer; then apptainer exec tools.sif bwa; else bwa; fi',
   ]) {

@@ -282,18 +282,16 @@ slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them
     faults(
       script(
         '#SBATCH --tmp=1G',
-        '#SBATCH --constraint=x --gpus=2-3',
+        '#SBATCH --gpus=2-3',
         '#SBATCH -x a',
-        '#SBATCH --exclusive -w b',
+        '#SBATCH --exclusive',
         '#SBATCH --frobnicate --tine=3 -Z stray',
       ),
     ).map((text) => text.split(': ').slice(0, 2).join(': ')),
     [
       'line 2: #SBATCH --tmp',
       'line 3: #SBATCH --gpus',
-      'line 3: #SBATCH --constraint',
       'line 5: #SBATCH --exclusive',
-      'line 5: #SBATCH -w',
       'line 6: #SBATCH --frobnicate',
       'line 6: #SBATCH --tine',
       'line 6: #SBATCH -Z',
@@ -365,17 +363,17 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   assert.equal(read('#BSUB -nnodes 2 -n 8').options, {
     chunks: [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 0 }],
   })
-  const left = readDirectives(script('#SBATCH --exclusive -C fast'), { node })
-  assert.equal(!left.ok && left.refusal.faults.map(({ option }) => option), ['#SBATCH -C'])
+  const left = readDirectives(script('#SBATCH --exclusive -F hosts'), { node })
+  assert.equal(!left.ok && left.refusal.faults.map(({ option }) => option), ['#SBATCH -F'])
   assert.match(faults(script('#BSUB -nnodes 0'))[0]!, 'expected a number from 1')
 })
 
 slurm('what names the cluster or its nodes, but asks nothing of them, is advice', () => {
-  const found = read('#SBATCH -x n1,n2 -M other --reservation=course --network=x -S 2 -n 4')
+  const found = read('#SBATCH -M other --reservation=course --network=x -S 2 -n 4')
   assert.equal(found.options, { cores: 4 })
   assert.equal(
     found.ignored.filter(({ option }) => option !== 'note').map(({ option }) => option),
-    ['#SBATCH -x', '#SBATCH -M', '#SBATCH --reservation', '#SBATCH --network', '#SBATCH -S'],
+    ['#SBATCH -M', '#SBATCH --reservation', '#SBATCH --network', '#SBATCH -S'],
   )
   assert.match(faults(script('#SBATCH --mail-type=START'))[0]!, 'expected NONE, ALL or a list')
 })
@@ -466,7 +464,7 @@ const grid = suite('#GRID')
 
 grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and no limit', () => {
   const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
-  assert.equal(faults(script(...lines)).length, 4)
+  assert.equal(faults(script(...lines, '#GRID --place remote')).length, 4)
   const { options: found, ignored } = read(
     ...lines,
     '#GRID --require true --memory 2GiB --walltime 1h',

@@ -140,7 +140,7 @@ t('Torque', () =>
     ['#PBS -l mem=1gb,vmem=2gb', '1024M'],
     ['#PBS -l nodes=1:ppn=2#shared', '2c'],
     [
-      '#PBS -l nodes=n01',
+      '#PBS -l nodes=n01+2',
       'refused line 1: #PBS -l nodes n01: n01 is cluster-specific, and the ' +
         'job may run elsewhere; ' +
         "override it by stating the job's requirements with --require (--require true for none)",
@@ -287,7 +287,8 @@ t('Grid Engine: a limit that only warns is a signal, or the walltime where none 
   assert.equal(signal('-notify -l h_rt=600'), [600, 'B:USR2@60'])
   holds('grid_engine', [['#$ -l mfree=2G,gpu=1,gpu_type=P100 -pe smp 2', '2c 4096M 2g']])
   const either = readDirectives('#$ -l gpu=1,gpu_type=A40|A100\n', { dialect: 'grid_engine' })
-  assert.ok(!either.ok, 'no GPU has such a name')
+  const { gpuModel, nodeSelection } = assert.accepted(either).options
+  assert.equal([gpuModel, nodeSelection?.[0]?.value], [undefined, 'gpu_type=A40|A100'])
 })
 
 t('of mail each scheduler has its own letters for the start, the end and failures', () => {

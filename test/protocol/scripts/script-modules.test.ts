@@ -1,32 +1,51 @@
-// The modules that a script loads, and the warning about sites that do not publish them.
+// Tests the detection of the modules that a job needs from a site.
 
-import { loadedModules, moduleWarning } from '../../../protocol/scripts/script-modules.ts'
+import { requiredModules, shellModules } from '../../../protocol/scripts/script-modules.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('modules of a script')
 
-t('are found in the usual forms', () => {
-  const cases: readonly (readonly [string, readonly string[]])[] = [
-    ['module load gcc/12.2 openmpi', ['gcc', 'openmpi']],
-    ['module purge && module add "R/4.3" 2>/dev/null; R -f a.R', ['R']],
-    ['module load bwa \\\n  samtools/$VERSION', ['bwa', 'samtools']],
-    ['ml purge\nml -intel GROMACS\nml load cuda', ['GROMACS', 'cuda']],
-    ['if true; then module load a; fi\nmodule load a/2', ['a']],
-    ['# module load old\necho module load x\nmodule load $TOOL\nmodule unload y', []],
-  ]
-  for (const [script, modules] of cases) assert.equal(loadedModules(script), modules, script)
+function check(cases: readonly (readonly [script: string, modules: string])[]): void {
+  for (const [script, modules] of cases) {
+    assert.equal(requiredModules(script, '/gpfs/ada').join(' '), modules, script)
+  }
+}
+
+t('[PLATFORM-1] modules are found with their versions and levels', () => {
+  check([
+    ['module load gcc/12.2 openmpi base2019 2023', 'gcc/12.2 openmpi base2019 2023'],
+    ['module purge && module add "R/4.3" 2>/dev/null; R -f a.R', 'R/4.3'],
+    ['module load apps/solver/1.0 \\\n  samtools/$VERSION', 'apps/solver/1.0 samtools'],
+    ['V=1.9\nmodule -q load samtools/${V} bwa/$(cat v) x', 'samtools/1.9 bwa'],
+    ['ml purge\nml -intel GROMACS\nml load cuda', 'GROMACS cuda'],
+    ['if true; then module load a; fi\nmodule swap a b/2', 'a b/2'],
+    ['module load a@1.2 b/default c/1.lua +debug d@1:3', 'a/1.2 b c/1 d'],
+    ['srun bash -lc "module load a; a"', 'a'],
+    ['module load a || exit 1\nmodule load b || {\n echo no; exit 1; }', 'a b'],
+    ['module use /apps/extra\nmodule load a', 'a'],
+    ['# module load old\necho module load x\nmodule load $TOOL ./m\nmodule unload y', ''],
+  ])
 })
 
-t('the warning names the sites, the modules and a fix that can work', () => {
-  const script = 'module load gcc Open-MPI/4'
-  const full = { site: 'a.example', attributes: ['software_gcc', 'software_open_mpi'] }
-  const partial = { site: 'b.example', attributes: ['software_gcc'] }
-  const start =
-    "'module load' may fail at b.example, where the published software lacks Open-MPI; use an image (--image), or "
-  assert.equal([moduleWarning(script, []), moduleWarning(script, [full])], [undefined, undefined])
-  assert.equal(
-    moduleWarning(script, [full, partial]),
-    `${start}select sites with --require '"open_mpi" in software'`,
-  )
-  assert.equal(moduleWarning(script, [partial]), `${start}run the job here with --place home`)
+t("[PLATFORM-1] a module with a fallback, or from a user's directory, is not required", () => {
+  check([
+    ['module try-load a\nml try-load b', ''],
+    ['module load a 2>&1 || module load b\nmodule load c ||\n true\nmodule load d', 'd'],
+    ['if module load a; then a; fi\nmodule is-avail b && module load b', ''],
+    ['module load a\nmodule use -a ~/modules\nmodule load mine', 'a'],
+    ['module use /gpfs/ada/modules\nmodule load mine', ''],
+    ['export MODULEPATH=$HOME/modules:$MODULEPATH\nmodule load mine', ''],
+    ['module load a use.own mine', 'a'],
+  ])
+})
+
+t('[PLATFORM-1] modules of the shell are required, except defaults and private ones', () => {
+  const env = {
+    HOME: '/home/ada',
+    LOADEDMODULES: 'StdEnv/1:gcc/9:mine/1',
+    _LMFILES_: '/apps/StdEnv/1.lua:/apps/gcc/9.lua:/home/ada/modules/mine/1.lua',
+    LMOD_SYSTEM_DEFAULT_MODULES: 'StdEnv',
+  }
+  assert.equal(shellModules('gcc a.c', env), ['gcc/9'])
+  assert.equal(shellModules('module purge\nmodule load intel', env), [])
 })

@@ -62,6 +62,7 @@ export function withToken(
     times: 1_000,
     ask: (request) => ({
       kind: 'tokenAdded',
+      approvedBy: undefined,
       request,
       key,
       token: { ...limits, user, untilEpochMs, ...(job && { parent: job.id }) },

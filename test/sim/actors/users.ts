@@ -15,6 +15,8 @@ import { random, type Random } from '../random.ts'
 import { keyFor, must } from '../site/identity.ts'
 import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
+import { drawnPlatform } from './platforms.ts'
+import { drawnQueueJob } from './queue-workload.ts'
 import { drawnData } from './sources.ts'
 import { drawnToken, tokens } from './tokens.ts'
 
@@ -74,6 +76,8 @@ export function drawJob(profile: Profile, index: number): SignedJob {
     ...paidFrom(profile, index),
     ...drawnOwner(profile, index),
     ...drawnData(profile, index),
+    ...drawnPlatform(profile, index),
+    ...drawnQueueJob(profile, index),
     ...drawnToken(profile, index, { ...paidFrom(profile, index), ...drawnOwner(profile, index) }),
   })
 }

@@ -4,7 +4,7 @@
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { unpack } from '../../../protocol/base/record.ts'
-import { draft } from '../../../protocol/base/tables.ts'
+import type { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { crossCheck, lookupsFor } from '../../../protocol/rules/audit/pairs.ts'
 import { openReplay, type LogSummary } from '../../../protocol/rules/audit/replay.ts'
@@ -15,6 +15,7 @@ import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { demand } from './oracle.ts'
 import { holdSums } from './sums.ts'
+import { wholeView } from './whole-view.ts'
 
 export function checkBooks(world: World): void {
   const machines = remaining(world.machines)
@@ -50,7 +51,7 @@ function checkPosted(machine: Machine): void {
     const key = `${host}>${home}`
     sums.set(key, (sums.get(key) ?? 0n) + accepted)
   }
-  const view = draft<CoreTables>(machine.process!.loop.tables)
+  const view = wholeView(machine)
   for (const [key, { posted }] of view.entries('ledgerAccounts')) {
     demand(
       posted === (sums.get(key) ?? 0n),
@@ -79,7 +80,7 @@ function checkStarts({ scheduler, identity }: Machine): void {
 
 /** Laws 1 and 2: what the home says of each task is what happened. */
 function checkStory(world: World, home: Machine, id: string): void {
-  const view = draft<CoreTables>(home.process!.loop.tables)
+  const view = wholeView(home)
   const job = view.get('jobs', id)
   // What a disk has lost that was put back is lost; what it kept has ended.
   if (!job && home.restores > 0) return
@@ -145,8 +146,8 @@ const unheardOf = ['leases_lapsed', 'awards_unanswered', 'message_malformed', 'r
 
 /** Where nothing went wrong, each task ran once and no lease ran out. */
 function checkCalm(world: World): void {
-  for (const { process, identity } of remaining(world.machines)) {
-    const view = draft<CoreTables>(process!.loop.tables)
+  for (const machine of remaining(world.machines)) {
+    const [{ identity }, view] = [machine, wholeView(machine)]
     for (const name of unheardOf) {
       demand(
         view.get('counters', name) === undefined,

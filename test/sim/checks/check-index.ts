@@ -6,16 +6,22 @@ import {
   activeStates,
   countTasks,
   isFailedOrActive,
-  usedBy,
   type Overview,
 } from '../../../node/views/jobs/overview.ts'
 import { draft } from '../../../protocol/base/tables.ts'
+import { resultBytesOf, usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
+import { checkJobArchive } from './job-archive.ts'
 import { demand } from './oracle.ts'
 
-export function checkIndex({ process, identity: { site } }: Machine): void {
+export function checkIndex(machine: Machine): void {
+  const {
+    process,
+    identity: { site },
+  } = machine
+  checkJobArchive(machine)
   if (!process?.alive) return
   const view = draft<CoreTables>(process.loop.tables)
   const jobs = [...view.entries('jobs')].map(([, job]) => job)
@@ -33,7 +39,14 @@ function whatDiffers(
   const newest = jobs
     .toSorted((a, b) => b.submittedEpochMs - a.submittedEpochMs || (a.id < b.id ? -1 : 1))
     .map(({ id }) => id)
-  if (String([...overview.newestFirst()]) !== String(newest)) return 'the order of jobs'
+  if (
+    String(
+      overview.order
+        .page({ user: undefined, state: 'all' }, undefined, Infinity)
+        .map(({ id }) => id),
+    ) !== String(newest)
+  )
+    return 'the order of jobs'
   const listed = [...inOrder(Object.values(overview.lists.of({ key: undefined })), undefined)]
   if (String(listed.map(({ id }) => id)) !== String(newest)) return 'the list of all jobs'
   if (listed.some((job) => !jobs.includes(job))) return 'jobs in the list of all'
@@ -53,6 +66,13 @@ function whatDiffers(
       return `what job ${id} used`
     }
   }
+  const bytes = tasks.reduce((sum, task) => sum + resultBytesOf(task), 0)
+  const users = [...new Set(jobs.map(({ user }) => user))]
+  const sums = [
+    overview.resultBytesOf(undefined),
+    users.reduce((sum, user) => sum + overview.resultBytesOf(user), 0),
+  ]
+  if (sums.some((sum) => sum !== bytes)) return 'the size of the results'
   for (const state of activeStates) {
     for (const place of ['home', 'away'] as const) {
       const isHere = ({ host }: HomeTask): boolean => (host === own) === (place === 'home')

@@ -5,24 +5,25 @@ import { openHistory } from '../../../protocol/accounting/history.ts'
 import { openInvoice, type Invoice, type Period } from '../../../protocol/accounting/invoice.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { monthOf } from '../../../protocol/base/months.ts'
-import { draft, type Draft } from '../../../protocol/base/tables.ts'
+import { type Draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import type { Machine } from '../site/machine.ts'
 import { startEpochMs } from '../world.ts'
 import { leavesOf } from './accounting.ts'
 import { demand } from './oracle.ts'
+import { wholeView } from './whole-view.ts'
 
 export function checkReports(machine: Machine, others: readonly SiteName[]): void {
   const us = machine.identity.site
   const notes = leavesOf(machine)
   const counted = new Map<string, bigint>()
-  const view = draft<CoreTables>(machine.process!.loop.tables)
+  const view = wholeView(machine)
   for (const [, { month, home, site, amount }] of view.entries('usageMonths')) {
     const key = `${month} ${site} ran for ${home}`
     counted.set(key, (counted.get(key) ?? 0n) + amount)
   }
-  checkJobs(us, view)
+  checkJobs(machine, view)
   const months = new Set([monthOf(startEpochMs)])
   for (const key of counted.keys()) months.add(key.slice(0, 7))
   for (const month of months) {
@@ -51,9 +52,14 @@ export function checkReports(machine: Machine, others: readonly SiteName[]): voi
 }
 
 /** What single jobs have used and cost adds up to what their month has. */
-function checkJobs(us: SiteName, view: Draft<CoreTables>): void {
+function checkJobs({ identity: { site: us }, disk }: Machine, view: Draft<CoreTables>): void {
+  const archived = [...disk.records('archive').keys()]
+    .filter((key) => key.startsWith('jobUsage/'))
+    .map((key) => key.slice('jobUsage/'.length))
+  const resident = Array.from(view.entries('jobUsage'), ([key]) => key)
   const sums = new Map<string, readonly [tasks: number, amount: bigint]>()
-  for (const [key, { tasks, amount }] of view.entries('jobUsage')) {
+  for (const key of new Set([...archived, ...resident])) {
+    const { tasks, amount } = view.get('jobUsage', key)!
     const group = key.slice(0, key.lastIndexOf('/'))
     const [ran, paid] = sums.get(group) ?? [0, 0n]
     sums.set(group, [ran + tasks, paid + amount])

@@ -27,6 +27,8 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
     law: 'law 2',
     check(before, after) {
       const [old, now] = [before, after] as CoreTables['homeTranches'][]
+      // [ADOPT-3] The one way back.
+      if (old!.adoption && old!.state.kind === 'lapsed' && now!.state.kind === 'live') return
       return back(homeStates, old!.state.kind, now!.state.kind)
     },
   },

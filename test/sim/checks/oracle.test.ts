@@ -127,6 +127,6 @@ t('sees a job that is lost, and one that never ends', () => {
   tableOf(home, 'jobs').delete(id)
   assert.throws(() => checkBooks(lost), /law 1: .* is lost/)
   const endless = endedWorld()
-  change(endless, 'jobs', (one) => ({ ...one, state: { kind: 'open' } }))
+  change(endless, 'jobs', (one) => ({ ...one, state: { kind: 'open' as const } }))
   assert.match(whatIsOpen(endless).join('\n'), /is open/)
 })

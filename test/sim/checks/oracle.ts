@@ -4,7 +4,7 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesHave, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import { draft, type View } from '../../../protocol/base/tables.ts'
+import { type View } from '../../../protocol/base/tables.ts'
 import { isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
@@ -19,6 +19,7 @@ import {
 } from '../../../protocol/rules/ledger/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { orderFaults } from './order.ts'
+import { wholeView } from './whole-view.ts'
 
 export function demand(condition: boolean, law: string, detail: () => string): void {
   if (!condition) throw new Error(`${law}: ${detail()}`)
@@ -63,9 +64,8 @@ export function checkHeard(said: Map<string, string>, encoded: string): void {
 
 /** Laws 2 and 3 at one site, from its tables. */
 export function checkSite(machine: Machine): void {
-  const tables = machine.process?.loop.tables
-  if (!tables) return
-  const view = draft<CoreTables>(tables)
+  if (!machine.process) return
+  const view = wholeView(machine)
   checkRecords(machine, view)
   checkNewHolds(machine, view)
   checkHonest(machine, view)
@@ -112,7 +112,7 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
     const sum = sums.get(key) ?? { asked: 0n, held: 0n, claimed: 0n, posted: 0n }
     for (const field of ['asked', 'held', 'claimed', 'posted'] as const) {
       // What was posted for holds that both have forgotten is summed up at the end, from the logs.
-      const forgotten = field === 'posted' && isReconciled(view, books)
+      const forgotten = field === 'posted' && (isReconciled(view, books) || hasArchivedHolds(view))
       const isSum = forgotten ? books[field] >= sum[field] : books[field] === sum[field]
       demand(
         isSum,
@@ -125,6 +125,10 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
   }
 }
 
+function hasArchivedHolds(view: View<CoreTables>): boolean {
+  return view.get('archivedTables', 'ledgerHolds') !== undefined
+}
+
 /** What an allocation has lent to holds and paid for them, as far as this log sees. */
 function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): void {
   // [GRANT-3] Who begins anew reads one peer's past after the other's, and spends nothing.
@@ -132,7 +136,7 @@ function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): voi
     ([member]) => member !== site && isRecovering(view, member as SiteName),
   )
   for (const [sid, grant] of view.entries('ledgerGrants')) {
-    let [held, spent, forgotten] = [0n, 0n, false]
+    let [held, spent, forgotten] = [0n, 0n, hasArchivedHolds(view)]
     for (const [, hold] of view.entries('ledgerHolds')) {
       if (hold.grant !== sid) continue
       if (hold.state === 'asked') held += hold.amount

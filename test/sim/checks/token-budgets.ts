@@ -2,7 +2,7 @@
 // ruling could exceed it, and the runs with tokens contain none.
 
 import { trancheIdOf } from '../../../protocol/base/ids.ts'
-import { draft, type View } from '../../../protocol/base/tables.ts'
+import { type View } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { budgetOf, tokens, type SimulatedToken } from '../actors/tokens.ts'
 import type { Profile } from '../profile.ts'
@@ -10,11 +10,13 @@ import type { Machine } from '../site/machine.ts'
 import { leavesOf } from './accounting.ts'
 import { demand } from './oracle.ts'
 import { holdSums } from './sums.ts'
+import { wholeView } from './whole-view.ts'
 
 /** Runs after a commit. Recomputes the totals from the jobs and their tranches. */
-export function checkTokenBudgets(profile: Profile, { identity, process }: Machine): void {
+export function checkTokenBudgets(profile: Profile, machine: Machine): void {
+  const { identity, process } = machine
   if (!profile.tokens || !process) return
-  const view = draft<CoreTables>(process.loop.tables)
+  const view = wholeView(machine)
   for (const token of tokens) {
     const jobs = jobsOf(view, token)
     let [spent, held] = [0n, 0n]
@@ -39,7 +41,7 @@ export function checkTokenBudgets(profile: Profile, { identity, process }: Machi
 /** Runs at the end. Compares each budget with the payments in the signed statements. */
 export function checkTokenPayments(profile: Profile, machine: Machine): void {
   if (!profile.tokens) return
-  const view = draft<CoreTables>(machine.process!.loop.tables)
+  const view = wholeView(machine)
   const holds = holdSums(leavesOf(machine))
   for (const token of tokens) {
     const jobs = jobsOf(view, token)

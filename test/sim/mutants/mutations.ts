@@ -45,6 +45,62 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'ignore-points',
+    says: 'jobs are served by age, whatever their points',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/priority.ts',
+        find: 'b.tier - a.tier || b.points - a.points || ',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'refill-out-of-turn',
+    says: 'an array keeps its slots while a job with more points waits',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/refill.ts',
+        find: '.filter((one) => !yields(pass, jobClass, one))',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'starve-wide',
+    says: "a task that is wider than its user's share of a queue never enters it",
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/backlog.ts',
+        find: 'Math.max(queued === 0 ? 1 : 0, fitting)',
+        replace:
+          'Math.max(task.cores === 1 && queued === 0 ? 1 : 0, task.cores === 1 ? fitting : 0)',
+      },
+    ],
+  },
+  {
+    name: 'never-recall',
+    says: 'a queued task stays at its host while another site is idle',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/recall.ts',
+        find: 'return [...found.values()]',
+        replace: 'return []',
+      },
+    ],
+  },
+  {
+    name: 'recall-running',
+    says: 'a recalled task is requeued before its host has held it',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/recalled-tasks.ts',
+        find: 'isOver && isLate(tranche) ? open : heldIn(turn, tranche, open)',
+        replace: 'open',
+      },
+    ],
+  },
+  {
     name: 'trust-the-clock',
     says: 'statements are dated by a clock that may have been set back',
     edits: [
@@ -175,6 +231,17 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'adopt-nothing',
+    says: 'a returning host is told to discard tasks that nothing has replaced',
+    edits: [
+      {
+        file: 'protocol/machine/home/silence/adoption.ts',
+        find: 'if (report.drops !== 1 && !isWhole) return',
+        replace: 'return',
+      },
+    ],
+  },
+  {
     name: 'lease-from-the-answer',
     says: 'a host counts its lease from the answer, not from the report it answers',
     edits: [
@@ -290,8 +357,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/home/reports.ts',
-        find: '  if (!tranche || tranche.host !== from) return unknown',
-        replace: '  if (!tranche) return unknown',
+        find: '  if (!before || before.host !== from) return unknown',
+        replace: '  if (!before) return unknown',
       },
     ],
   },

@@ -5,14 +5,18 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { unpack } from '../../../protocol/base/record.ts'
+import { draft } from '../../../protocol/base/tables.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { stateOf } from '../../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
+import { entryKey, openHead } from '../../../protocol/rules/ledger/tables.ts'
+import { bookLines } from '../checks/book-lines.ts'
 import { random, type Random } from '../random.ts'
 import type { World } from '../world-state.ts'
 import type { Machine, Process } from './machine.ts'
 
-type Kept = Extract<Effect, { readonly kind: 'storeSnapshot' | 'dropEntries' }>
+type Kept = Extract<Effect, { readonly kind: 'storeSnapshot' | 'writeSnapshot' | 'dropEntries' }>
 
 export function startArchivists(world: World): void {
   const { profile, time, machines } = world
@@ -78,9 +82,29 @@ export function performKept(machine: Machine, process: Process, effect: Kept): v
     machine.snapshots.set(effect.size, effect.text)
     return
   }
+  if (effect.kind === 'writeSnapshot') return writeSnapshot(machine, process, effect.size)
   const { below } = effect
   const gone = [...machine.disk.records('ledgerEntries')].filter(([key]) => key < entryKey(below))
   for (const [key, text] of gone) machine.mirror.set(key, unpack(text) as string)
   machine.disk.install(gone.map(([key]) => ({ table: 'ledgerEntries', key, value: undefined })))
   process.loop.push({ kind: 'entriesDropped', below })
+}
+
+/** Takes up to five seconds, during which messages arrive and timers expire. */
+function writeSnapshot(machine: Machine, process: Process, size: number): void {
+  const { world } = machine
+  world.time.after(random(world.profile.seed, `snapshot ${size}`).between(0, 5_000), () => {
+    if (machine.process !== process) return
+    const view = draft<CoreTables>(process.loop.tables)
+    if (openHead(view).frontier.size !== size) {
+      return process.loop.push({ kind: 'snapshotWritten', detail: 'the ledger has changed' })
+    }
+    const archived = [...machine.disk.records('archive')]
+    const lines = bookLines(
+      view,
+      archived.map(([key, text]) => [key, unpack(text)]),
+    )
+    machine.snapshots.set(size, `${lines.join('\n')}\n`)
+    process.loop.push({ kind: 'snapshotWritten', state: stateOf(lines), detail: '' })
+  })
 }

@@ -127,6 +127,8 @@ export function batchScheduler(options: {
   readonly mischief: { readonly lost: number; readonly refused: number }
   /** How far its clock is ahead of virtual time. */
   readonly offsetMs?: number
+  /** A maintenance reservation keeps all tasks pending for this long, although cores are free. */
+  readonly maintenanceMs?: number | undefined
   readonly log: (text: string) => void
 }): BatchScheduler {
   const { time, size, fates, mischief, offsetMs = 0 } = options
@@ -163,7 +165,11 @@ export function batchScheduler(options: {
     startMore()
   }
 
+  const opensMs = time.now() + (options.maintenanceMs ?? 0)
+  if (options.maintenanceMs) time.after(options.maintenanceMs, () => startMore())
+
   const startMore = (): void => {
+    if (time.now() < opensMs) return
     for (const task of waiting.slice()) {
       const { submission, status } = task
       if (status.kind === 'queued' && status.held) continue

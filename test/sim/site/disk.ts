@@ -4,6 +4,7 @@
 // is no whole batch, and drops it. The number of batches stands beside them and is behind by one
 // at the most. Values are packed as the real store packs them, so what cannot be stored fails here.
 
+import { attachArchive } from '../../../protocol/base/archive.ts'
 import { pack, unpack } from '../../../protocol/base/record.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
@@ -138,9 +139,13 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
       settle()
       const loaded: Tables = new Map()
       for (const [table, records] of tables) {
-        if (coldTables.has(table)) continue
+        if (table === 'archive' || coldTables.has(table)) continue
         loaded.set(table, new Map([...records].map(([key, text]) => [key, unpack(text)])))
       }
+      attachArchive(loaded, (key) => {
+        const text = tables.get('archive')?.get(key)
+        return text === undefined ? undefined : unpack(text)
+      })
       return loaded
     },
     has: (table, key) => tables.get(table)?.has(key) === true,

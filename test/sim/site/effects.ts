@@ -18,7 +18,9 @@ import type { BidderResponse, EventOf } from '../../../protocol/machine/model/ev
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { endsWithCheckpoint, isInterrupted } from '../../../protocol/rules/jobs/run.ts'
+import { isSameHolder } from '../../../protocol/rules/jobs/users/account-pool.ts'
 import { simulatedStaging } from '../actors/pieces.ts'
+import { hasModules } from '../actors/platforms.ts'
 import { sourceFailures } from '../actors/sources.ts'
 import { demand } from '../checks/oracle.ts'
 import { outcomeOf } from './batch-scheduler.ts'
@@ -177,6 +179,12 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
       'DATA-4',
       () => `${id} is too large`,
     )
+    const { site } = machine.identity
+    demand(
+      tranche.home === site || hasModules(world.profile, job.document, site),
+      'PLATFORM-5',
+      () => `${id} runs at a site without its module`,
+    )
     const failures = sourceFailures(
       world.profile,
       job.document,
@@ -186,12 +194,36 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
     if (failures.length > 0) {
       return result(machine, process, { kind: 'trancheSourcesFailed', tranche: id, failures })
     }
+    cleanAccount(machine, process, id)
     if (job.document.data) {
       process.loop.push({ kind: 'trancheStagingProgressed', tranche: id, staged: simulatedStaging })
     }
     spool.workspaces.add(id)
     result(machine, process, { kind: 'trancheStaged', tranche: id })
   })
+}
+
+function cleanAccount(machine: Machine, process: Process, id: TrancheId): void {
+  const tranche = read(process, 'hostTranches', id)
+  const account = tranche && read(process, 'hostContracts', tranche.contract)?.account
+  if (!account) return
+  const assignment = read(process, 'poolAccounts', account.name)
+  demand(
+    isSameHolder(account.owner, assignment?.holder),
+    'ACCOUNT-3',
+    () => `${id} is staged under ${account.name}, which another user holds`,
+  )
+  if (!assignment || assignment.isClean) return
+  for (const [, other] of draft<CoreTables>(process.loop.tables).entries('hostTranches')) {
+    const name = read(process, 'hostContracts', other.contract)?.account?.name
+    demand(
+      name !== account.name || (other.phase !== 'submitting' && other.phase !== 'running'),
+      'ACCOUNT-5',
+      () => `the cleanup of ${name} ends ${other.id}`,
+    )
+  }
+  const { assignedEpochMs } = assignment
+  result(machine, process, { kind: 'accountCleaned', account: account.name, assignedEpochMs })
 }
 
 function submit(machine: Machine, process: Process, { id, over }: Named): void {

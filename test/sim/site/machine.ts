@@ -20,7 +20,7 @@ import { batchScheduler, type BatchScheduler } from './batch-scheduler.ts'
 import { openDisk, type Disk } from './disk.ts'
 import { identityOf, type Identity } from './identity.ts'
 import { emptySpool, type Spool } from './spool.ts'
-import { termsOf } from './terms.ts'
+import { poolOf, termsOf } from './terms.ts'
 
 /** What a machine needs of the world around it. */
 export interface Surroundings {
@@ -123,6 +123,7 @@ export function openMachine(world: Surroundings, at: number): Machine {
       fates: { ...profile, ...(profile.deadlines && { wholeAtPermille: own.speedPermille }) },
       size: own.size,
       mischief: profile.faults,
+      maintenanceMs: own.maintenanceMs,
       ...(profile.rentals !== undefined && { offsetMs: own.skewMs }),
       log: (text) => world.log(machine, text),
     }),
@@ -168,6 +169,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     },
     ...(profile.strategy?.prices && { prices: profile.strategy.prices }),
     ...termsOf(profile),
+    ...(world.profile.poolAccounts !== undefined && poolOf(world.profile.poolAccounts)),
     market: {
       windowMs: world.profile.windowMs,
       bidValidSeconds: 30,
@@ -192,9 +194,12 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     attributes: profile.attributes,
     ...(world.profile.sources && { data: { from: ['public'], datasets: [] } }),
     keepResultsSeconds: world.profile.keepResultsSeconds,
+    finishedJobsResident: world.profile.finishedJobsResident,
     jobsOpenMax: world.profile.jobsOpenMax ?? 1_000,
+    ...(world.profile.faults.snapshotEveryMs > 0 && { ledgerResident: 1 }),
     draining: machine.draining,
     people: machine.people,
+    queues: world.profile.queues,
     ...(world.profile.linkedToAll !== undefined && { linkedToAll: world.profile.linkedToAll }),
   }
 }
@@ -222,6 +227,9 @@ function idsOf(happening: object): string {
   }
   return [tranche, task, detail].filter((part) => part !== undefined).join(' ')
 }
+
+/** The cause of a crash after which the fault itself restarts the site. */
+export const longOutage = 'a long outage'
 
 export function crash(machine: Machine, why: string): void {
   const { process, world } = machine

@@ -12,6 +12,8 @@ import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import { encodeMessage, type Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
+import { hostLossText } from '../../../protocol/rules/market/lost-work.ts'
+import { checkAdoptionWrites } from '../checks/adoption.ts'
 import { checkWrites } from '../checks/lives.ts'
 import { readNow } from '../checks/read-now.ts'
 import type { Endpoint } from '../network.ts'
@@ -65,6 +67,7 @@ export function startMachine(machine: Machine): void {
       commit(writes, done) {
         if (!process.alive || pass(machine, process, 'commit')) return
         checkWrites(machine, writes)
+        checkAdoptionWrites(machine, writes)
         disk.commit(writes, (failure) => {
           if (!process.alive) return
           world.committed(machine)
@@ -175,7 +178,10 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       return raiseMark(machine)
     case 'alarm':
       return world.log(machine, effect.detail)
+    case 'logLostWork':
+      return world.log(machine, `discards ${hostLossText(effect.lost)}`)
     case 'storeSnapshot':
+    case 'writeSnapshot':
     case 'dropEntries':
       return performKept(machine, process, effect)
     case 'askBidder':
@@ -184,6 +190,8 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       return locateMachines(machine, process, effect.contract)
     case 'connectMembers':
     case 'giveNotices':
+    case 'logArchiving':
+    case 'releaseResults':
     case 'jobChanged':
       return undefined
     default:

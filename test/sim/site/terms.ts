@@ -1,4 +1,4 @@
-// Defines the terms on which a simulated site offers rentals and interruptible capacity.
+// Defines the terms on which a simulated site offers rentals, interruptible capacity and accounts.
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
@@ -41,5 +41,16 @@ export function termsOf({
   return {
     ...(rentals && { rentals }),
     ...(rows.length > 0 && { prices: { offset_minutes: 0, rows } }),
+  }
+}
+
+/** Returns the settings of a site that runs all jobs under a pool of accounts. */
+export function poolOf(size: number): Pick<Self, 'accounts'> {
+  return {
+    accounts: {
+      map: [{ home: '*', user: '*', project: '*', account: 'pool' }],
+      pool: Array.from({ length: size }, (_, at) => `g${at + 1}`),
+      export: [{ user: '*', project: '*', site: '*' }],
+    },
   }
 }

@@ -3,6 +3,7 @@
 
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
+import { platformAt } from '../actors/platforms.ts'
 import { dataCapacity } from '../actors/sources.ts'
 import type { Machine, Process } from './machine.ts'
 
@@ -12,6 +13,7 @@ const idleMs = 6_000
 /** Starts looking; returns how to ask for a look soon. */
 export function startWatch(machine: Machine, process: Process): () => void {
   const { world, scheduler } = machine
+  const platform = world.profile.platforms && platformAt(world.profile, machine.identity.site)
   const seen = new Map<string, string>()
   let last: CapacityRecord | undefined
   let lastChange: number | undefined
@@ -21,8 +23,10 @@ export function startWatch(machine: Machine, process: Process): () => void {
     const changed: ObservedTask[] = []
     for (const one of scheduler.observe()) {
       const key = `${one.tranche}/${one.task}`
-      if (seen.get(key) === one.status.kind) continue
-      seen.set(key, one.status.kind)
+      const { status } = one
+      const state = status.kind === 'queued' && status.held ? 'held' : status.kind
+      if (seen.get(key) === state) continue
+      seen.set(key, state)
       changed.push(one)
     }
     if (changed.length > 0) process.loop.push({ kind: 'tasksObserved', tasks: changed })
@@ -45,7 +49,11 @@ export function startWatch(machine: Machine, process: Process): () => void {
       lastChange = scheduler.changes
       pushChanged()
       const capacity = scheduler.capacity(world.time.now() + machine.skewMs)
-      pushCapacity({ ...capacity, ...(world.profile.sources && { data: dataCapacity }) })
+      pushCapacity({
+        ...capacity,
+        ...(world.profile.sources && { data: dataCapacity }),
+        ...(platform && { platform }),
+      })
     } else if (!scheduler.reachable && last?.reachable) pushCapacity({ ...last, reachable: false })
     if (!process.alive) return
     callOff = world.time.after(scheduler.idle() ? idleMs : busyMs, look)

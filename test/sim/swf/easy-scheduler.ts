@@ -6,6 +6,7 @@
 
 import { startable } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
+import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { BatchScheduler, Size, Submission } from '../site/batch-scheduler.ts'
 import type { VirtualTime } from '../virtual-time.ts'
@@ -16,15 +17,22 @@ export interface EasyOptions {
   /** How long the task would run if nobody ended it. */
   readonly runMs: (submission: Submission) => number
   readonly started: (submission: Submission, nowMs: number, task: number) => void
-  readonly ended: (submission: Submission, nowMs: number, task: number) => void
+  readonly ended: (submission: Submission, nowMs: number, task: number, how: How) => void
+  /** Whether a maintenance reservation keeps these tasks pending, although cores are free. */
+  readonly isReserved?: (submission: Submission) => boolean
 }
+
+type How = 'exited' | 'walltime' | 'cancelled'
 
 interface Task {
   readonly submission: Submission
   readonly task: number
+  readonly isReserved: boolean
   status: ObservedTask['status']
   callOff?: () => void
 }
+
+const reservedReason = 'ReqNodeNotAvail, Reserved for maintenance'
 
 export function easyScheduler(options: EasyOptions): BatchScheduler {
   const { time, size } = options
@@ -35,7 +43,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
   const submitted = new Set<TrancheId>()
   let [coresFree, memoryFree, changes] = [size.cores, size.memoryMib, 0]
 
-  const end = (task: Task, how: 'exited' | 'walltime' | 'cancelled'): void => {
+  const end = (task: Task, how: How): void => {
     const { status, submission } = task
     if (status.kind === 'ended') return
     const endedEpochMs = time.now()
@@ -44,15 +52,26 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     if (running.delete(task)) {
       coresFree += submission.cores
       memoryFree += submission.memoryMib
-      options.ended(submission, endedEpochMs, task.task)
+      options.ended(submission, endedEpochMs, task.task, how)
     } else queue.splice(queue.indexOf(task), 1)
     const exitCode = how === 'exited' ? 0 : 143
     task.status = { kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs }
     changes++
-    startMore()
+  }
+
+  const tasksOf = (tag: TrancheId, some?: Ranges): Task[] =>
+    (tags.get(tag) ?? []).filter(({ task }) => !some || rangesHave(some, task))
+
+  const cancel = (tag: TrancheId, some?: Ranges): void => {
+    const open = tasksOf(tag, some).filter(({ status }) => status.kind !== 'ended')
+    for (const task of open) end(task, 'cancelled')
+    if (open.length > 0) startMore()
   }
 
   const startMore = (): void => {
+    const eligible = queue.filter(
+      ({ status, isReserved }) => !isReserved && !(status.kind === 'queued' && status.held),
+    )
     const count = startable({
       free: { cores: coresFree, memoryBytes: memoryFree },
       running: () =>
@@ -63,7 +82,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
             (status.kind === 'running' ? status.startedEpochMs : time.now()) +
             submission.walltimeSeconds * 1_000,
         })),
-      queue: queue.map(({ submission: { cores, memoryMib, walltimeSeconds } }) => ({
+      queue: eligible.map(({ submission: { cores, memoryMib, walltimeSeconds } }) => ({
         cores,
         memoryBytes: memoryMib,
         count: 1,
@@ -71,7 +90,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       })),
       nowEpochMs: time.now(),
     })
-    for (const task of queue.filter((_, at) => count[at] === 1)) start(task)
+    for (const task of eligible.filter((_, at) => count[at] === 1)) start(task)
   }
 
   const start = (task: Task): void => {
@@ -88,9 +107,10 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     task.status = { kind: 'running', startedEpochMs: time.now() }
     options.started(submission, time.now(), task.task)
     const [runMs, walltimeMs] = [options.runMs(submission), walltimeSeconds * 1_000]
-    task.callOff = time.after(Math.min(runMs, walltimeMs), () =>
-      end(task, runMs > walltimeMs ? 'walltime' : 'exited'),
-    )
+    task.callOff = time.after(Math.min(runMs, walltimeMs), () => {
+      end(task, runMs > walltimeMs ? 'walltime' : 'exited')
+      startMore()
+    })
   }
 
   return {
@@ -110,10 +130,12 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
         return 'refused'
       }
       submitted.add(tag)
+      const isReserved = options.isReserved?.(submission) === true
       const tasks = submission.tasks.map((task): Task => ({
         submission,
         task,
-        status: { kind: 'queued' },
+        isReserved,
+        status: { kind: 'queued', ...(isReserved && { words: reservedReason }) },
       }))
       tags.set(tag, tasks)
       const behind = submission.guest ? -1 : queue.findIndex((one) => one.submission.guest)
@@ -122,11 +144,23 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       startMore()
       return 'submitted'
     },
-    cancel(tag) {
-      for (const task of tags.get(tag) ?? []) end(task, 'cancelled')
+    cancel,
+    control(tag, { verb, tasks }) {
+      const some = parseRanges(tasks, { last: 1_000_000_000 }) ?? []
+      if (verb === 'cancel' || verb === 'requeue') cancel(tag, some)
+      else if (verb === 'hold' || verb === 'release') {
+        for (const task of tasksOf(tag, some)) {
+          if (task.status.kind !== 'queued') continue
+          const { held: _, ...queued } = task.status
+          task.status = { ...queued, ...(verb === 'hold' && { held: true }) }
+        }
+        changes++
+        startMore()
+      } else return `unable: it cannot ${verb} tasks`
+      return ''
     },
     forget(tag) {
-      for (const task of tags.get(tag) ?? []) end(task, 'cancelled')
+      cancel(tag)
       tags.delete(tag)
       changes++
     },

@@ -2,6 +2,7 @@
 // time, beside a scheduler of its real size; its users submit what the log says when the log says
 // it. Nothing fails here: what is measured is where the market puts the work, and what it says.
 
+import type { Settings } from '../../../node/config/settings.ts'
 import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -9,21 +10,22 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest } from '../../../protocol/rules/ledger/membership.ts'
 import type { Account } from '../../../protocol/rules/ledger/tables.ts'
 import { flatCoreHour, type Strategy } from '../actors/strategies.ts'
 import { jobWith } from '../actors/users.ts'
-import { createNetwork, type Network } from '../network.ts'
+import { createNetwork, type Gossip, type Network } from '../network.ts'
 import { noFaults, type Profile, type SiteProfile } from '../profile.ts'
 import { random } from '../random.ts'
 import type { Submission } from '../site/batch-scheduler.ts'
 import { found, genesisOf, join } from '../site/identity.ts'
-import { openMachine, type Machine, type Surroundings } from '../site/machine.ts'
+import { openMachine, selfOf, type Machine, type Surroundings } from '../site/machine.ts'
 import { startMachine } from '../site/process.ts'
 import { virtualTime, type VirtualTime } from '../virtual-time.ts'
 import type { Ran } from './central.ts'
 import { anyPrice, budgetOf } from './constraints.ts'
-import { easyScheduler } from './easy-scheduler.ts'
+import { easyScheduler, type EasyOptions } from './easy-scheduler.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 export interface FederationOptions {
@@ -33,6 +35,12 @@ export interface FederationOptions {
   readonly isLong?: boolean
   /** How each site prices its work; all alike when left out. */
   readonly strategies?: readonly Strategy[]
+  /** The settings of every site, in place of the simulator's own. */
+  readonly settings?: Settings
+  /** Of every job; `soonest` when left out. */
+  readonly policy?: JobDocument['policy']
+  /** Called for every message between sites, and once for a note that is gossiped. */
+  readonly sent?: (kind: Message['kind'] | Gossip['topic']) => void
   /** Called now and then, with the share of the jobs that have ended. */
   readonly progress?: (ended: number, of: number) => void
 }
@@ -50,9 +58,32 @@ export interface FederationRun {
   readonly credits: readonly { readonly earned: number; readonly spent: number }[]
 }
 
+export type Site = Pick<Workload, 'processors' | 'speedPermille'> & Pick<EasyOptions, 'isReserved'>
+
+/** A start of a task by a site's scheduler. */
+export interface Started extends Required<Pick<Ran, 'job' | 'startMs' | 'at'>> {
+  readonly task: number
+}
+
+export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
+  readonly time: VirtualTime
+  readonly network: Network
+  readonly machines: readonly Machine[]
+  /** In order of time. `ran` has only the tasks that were not cancelled. */
+  readonly started: readonly Started[]
+  /** Submits the job when its time comes. A rejected submission throws. */
+  readonly submit: (job: TraceJob) => void
+  /** Starts the daemon of a site, also after a crash. */
+  readonly start: (machine: Machine) => void
+}
+
 export const startEpochMs = 1_750_000_000_000
 /** Before the first submission: the sites join and hear one another's offers. */
 const enrolMs = 30_000
+/** The time from which the jobs' times count. */
+export const zeroEpochMs = startEpochMs + enrolMs
+/** The reason of a crash that a scenario causes. Any other crash ends the run. */
+export const outage = 'outage'
 const restMsMax = 400 * 86_400_000
 const stepMs = 60_000
 const walltimeSecondsMax = 365 * 86_400
@@ -81,14 +112,30 @@ export function runFederation(
   workloads: readonly Workload[],
   options: FederationOptions,
 ): FederationRun {
+  const { time, machines, ran, traffic, submit } = openFederation(workloads, options)
+  const jobs = workloads.flatMap((one) => one.jobs)
+  for (const job of jobs) submit(job)
+  const total = jobs.reduce((sum, { tasks = 1 }) => sum + tasks, 0)
+  const end = time.now() + restMsMax
+  while (!(ran.length === total && atRest(machines))) {
+    if (time.now() > end) throw new Error(`after ${restMsMax / 86_400_000} days work is left`)
+    time.runUntil(time.now() + stepMs)
+    options.progress?.(ran.length, total)
+  }
+  demandConserved(machines)
+  return { ran, traffic, credits: machines.map(creditsOf) }
+}
+
+/** Returns a federation whose sites have joined, at time 0 of its jobs. */
+export function openFederation(workloads: readonly Site[], options: FederationOptions): Federation {
   const profile = profileFor(workloads, options)
   const time = virtualTime(startEpochMs)
   const traffic = workloads.map((): Count => ({ messages: 0, bytes: 0 }))
   const asked = new Map<string, (answer: MachineResponse) => void>()
-  const { isLong, seed } = options
+  const { isLong, seed, sent } = options
   const others = workloads.length - 1
   const network = counted(
-    { time, isLong },
+    { time, isLong, sent },
     networkFor(time, seed),
     others,
     (from) => traffic[machines.findIndex(({ identity }) => identity.site === from)],
@@ -110,15 +157,21 @@ export function runFederation(
     received: () => undefined,
     committed: () => undefined,
     crashed: (machine, why) => {
-      throw new Error(`${machine.identity.site} crashed: ${why}`)
+      if (why !== outage) throw new Error(`${machine.identity.site} crashed: ${why}`)
     },
     log: () => undefined,
   }
   const jobs = new Map<JobId, TraceJob>()
-  const ran: Ran[] = []
-  for (const at of workloads.keys()) {
-    const { speedPermille = 1_000 } = workloads[at]!
-    machines.push(machineWith(surroundings, at, { jobs, ran, speedPermille }))
+  const [started, ran]: [Started[], Ran[]] = [[], []]
+  for (const [at, { speedPermille = 1_000, isReserved }] of workloads.entries()) {
+    machines.push(machineWith(surroundings, at, { jobs, started, ran, speedPermille, isReserved }))
+  }
+  const start = (machine: Machine): void => {
+    startMachine(machine)
+    const { settings } = options
+    if (!settings) return
+    const { site, federation, signer, witness, scheduler } = selfOf(machine, machine.federation!)
+    machine.process!.loop.configure({ site, federation, signer, witness, scheduler, ...settings })
   }
   const ask = (machine: Machine, happening: (request: string) => LoopEvent): Promised => {
     const request = `r${asked.size} ${time.now()} ${machine.identity.site}`
@@ -127,23 +180,28 @@ export function runFederation(
       machine.process?.loop.push(happening(request))
     }
   }
-  enrol(machines, ask, time)
-  time.runUntil(startEpochMs + enrolMs)
-  const total = submitAll(workloads, { machines, ask, time, jobs })
-  const end = time.now() + restMsMax
-  while (!(ran.length === total && atRest(machines))) {
-    if (time.now() > end) throw new Error(`after ${restMsMax / 86_400_000} days work is left`)
-    time.runUntil(time.now() + stepMs)
-    options.progress?.(ran.length, total)
+  enrol(machines, { ask, start }, time)
+  time.runUntil(zeroEpochMs)
+  let submitted = 0
+  const submit = (job: TraceJob): void => {
+    const at = submitted++
+    time.after(zeroEpochMs + job.submitMs - time.now(), () => {
+      const machine = machines[job.site]!
+      const signed = signedJob(job, at, options.policy ?? 'soonest')
+      jobs.set(signed.id, job)
+      machine.spool.inputs.add(signed.id)
+      ask(machine, (request) => ({ kind: 'jobSubmitted', request, job: signed }))((answer) => {
+        if (answer.kind !== 'submitted') throw new Error(`not taken: ${JSON.stringify(answer)}`)
+      })
+    })
   }
-  demandConserved(machines)
-  return { ran, traffic, credits: machines.map(creditsOf) }
+  return { time, network, machines, started, ran, traffic, submit, start }
 }
 
 type Promised = (then: (answer: MachineResponse) => void) => void
 type Ask = (machine: Machine, happening: (request: string) => LoopEvent) => Promised
 
-function profileFor(workloads: readonly Workload[], options: FederationOptions): Profile {
+function profileFor(workloads: readonly Site[], options: FederationOptions): Profile {
   const sites = workloads.map(({ processors, speedPermille = 1_000 }, at): SiteProfile => ({
     size: { cores: processors, memoryMib: processors * 1_024, walltimeSecondsMax },
     ...(options.strategies?.[at] && { strategy: options.strategies[at] }),
@@ -164,7 +222,8 @@ function profileFor(workloads: readonly Workload[], options: FederationOptions):
     minutes: 0,
     commitMsMax: 5,
     windowMs: 1_000,
-    leaseSeconds: 300,
+    // A daemon takes its first step before it has `settings`.
+    leaseSeconds: options.settings?.market.leaseSeconds ?? 300,
     interimSeconds: 86_400,
     exposurePermille: 1_000,
     keepResultsSeconds: 3_600,
@@ -189,7 +248,15 @@ function networkFor(time: VirtualTime, seed: number): Network {
 }
 
 function counted(
-  { time, isLong = false }: { readonly time: VirtualTime; readonly isLong: boolean | undefined },
+  {
+    time,
+    isLong = false,
+    sent,
+  }: {
+    readonly time: VirtualTime
+    readonly isLong: boolean | undefined
+    readonly sent: FederationOptions['sent']
+  },
   network: Network,
   others: number,
   of: (from: string) => Count | undefined,
@@ -213,10 +280,12 @@ function counted(
       const { kind } = JSON.parse(encoded) as Pick<Message, 'kind'>
       if (isLong && repeated.has(kind) && isSoon(kind, from, to)) return
       add(from, kind, encoded, 1)
+      sent?.(kind)
       network.send(from, to, encoded)
     },
     publish(from, gossip) {
       add(from, gossip.topic, gossip.note, others)
+      sent?.(gossip.topic)
       network.publish(from, gossip)
     },
   }
@@ -227,49 +296,51 @@ function machineWith(
   at: number,
   {
     jobs,
+    started,
     ran,
     speedPermille,
+    isReserved,
   }: {
     readonly jobs: ReadonlyMap<JobId, TraceJob>
+    readonly started: Started[]
     readonly ran: Ran[]
     readonly speedPermille: number
+    readonly isReserved: Site['isReserved']
   },
 ): Machine {
-  const { time } = surroundings
-  const started = new Map<string, number>()
+  const startsMs = new Map<string, number>()
   const jobOf = ({ tag }: Submission): TraceJob => {
-    const tables = machine.process?.loop.tables
-    const tranche = tables?.get('hostTranches')?.get(tag) as CoreTables['hostTranches'] | undefined
-    const known =
-      tranche &&
-      (tables?.get('hostJobs')?.get(tranche.contract) as CoreTables['hostJobs'] | undefined)
-    const job = known && jobs.get(known.job)
+    const job = jobs.get(machine.jobOfTranche.get(tag)!)
     if (!job) throw new Error(`${tag} runs a job that nobody submitted`)
     return job
   }
-  const whose = new Map<string, TraceJob>()
-  const zero = startEpochMs + enrolMs
   const machine: Machine = {
     ...openMachine(surroundings, at),
     scheduler: easyScheduler({
-      time,
+      time: surroundings.time,
       size: surroundings.profile.sites[at]!.size,
       runMs: (submission) => Math.ceil((jobOf(submission).runMs * 1_000) / speedPermille),
+      ...(isReserved && { isReserved }),
       started(submission, nowMs, task) {
-        whose.set(submission.tag, jobOf(submission))
-        started.set(`${submission.tag}/${task}`, nowMs)
+        const startMs = nowMs - zeroEpochMs
+        startsMs.set(`${submission.tag}/${task}`, startMs)
+        started.push({ job: jobOf(submission), task, startMs, at })
       },
-      ended({ tag }, nowMs, task) {
-        const job = whose.get(tag)
-        if (!job) throw new Error(`${tag} ends without a start`)
-        ran.push({ job, startMs: started.get(`${tag}/${task}`)! - zero, endMs: nowMs - zero, at })
+      ended(submission, nowMs, task, how) {
+        if (how === 'cancelled') return
+        const startMs = startsMs.get(`${submission.tag}/${task}`)!
+        ran.push({ job: jobOf(submission), startMs, endMs: nowMs - zeroEpochMs, at })
       },
     }),
   }
   return machine
 }
 
-function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void {
+function enrol(
+  machines: readonly Machine[],
+  { ask, start }: { readonly ask: Ask } & Pick<Federation, 'start'>,
+  time: VirtualTime,
+): void {
   const [founder, ...others] = machines
   if (!founder) return
   const nonce = sha256Hex('workload').slice(0, 32)
@@ -277,7 +348,7 @@ function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void 
   const { federation } = founded
   founder.disk.install(founded.writes)
   founder.federation = federation
-  startMachine(founder)
+  start(founder)
   const admit = (at: number): void => {
     const newcomer = others[at]
     if (!newcomer) return
@@ -288,6 +359,7 @@ function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void 
     const expiresEpochMs = startEpochMs + 86_400_000
     ask(founder, (request) => ({
       kind: 'inviteRequested',
+      issuer: undefined,
       request,
       secretHash: sha256Hex(secret),
       expiresEpochMs,
@@ -296,7 +368,7 @@ function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void 
         if (answer.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
         newcomer.disk.install(join(newcomer.identity, genesis, answer.encoded))
         newcomer.federation = federation
-        startMachine(newcomer)
+        start(newcomer)
         time.after(1, () => admit(at + 1))
       }),
     )
@@ -304,47 +376,25 @@ function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void 
   admit(0)
 }
 
-function submitAll(
-  workloads: readonly Workload[],
-  {
-    machines,
-    ask,
-    time,
-    jobs,
-  }: {
-    readonly machines: readonly Machine[]
-    readonly ask: Ask
-    readonly time: VirtualTime
-    readonly jobs: Map<JobId, TraceJob>
-  },
-): number {
-  const all = workloads.flatMap((one) => one.jobs)
-  for (const [at, job] of all.entries()) {
-    time.after(job.submitMs, () => {
-      const machine = machines[job.site]!
-      const signed = jobWith({
-        name: `job-${at}`,
-        ...(job.tasks !== undefined && { tasks: `0-${job.tasks - 1}`, array: 1 }),
-        nonce: at.toString(16).padStart(32, '0'),
-        cores: job.cores,
-        memory_mib: job.cores * 1_024,
-        walltime_seconds: job.walltimeSeconds,
-        policy: 'soonest',
-        budget: budgetOf(job),
-        start_within_seconds: walltimeSecondsMax,
-      })
-      jobs.set(signed.id, job)
-      machine.spool.inputs.add(signed.id)
-      ask(machine, (request) => ({ kind: 'jobSubmitted', request, job: signed }))((answer) => {
-        if (answer.kind !== 'submitted') throw new Error(`not taken: ${JSON.stringify(answer)}`)
-      })
-    })
-  }
-  return all.reduce((sum, { tasks = 1 }) => sum + tasks, 0)
+function signedJob(job: TraceJob, at: number, policy: JobDocument['policy']): SignedJob {
+  const { user, place, tasks, cores, memoryMib = cores * 1_024 } = job
+  return jobWith({
+    name: `job-${at}`,
+    ...(user !== undefined && { user }),
+    ...(place && { place }),
+    ...(tasks !== undefined && { tasks: `0-${tasks - 1}`, array: 1 }),
+    nonce: at.toString(16).padStart(32, '0'),
+    cores,
+    memory_mib: memoryMib,
+    walltime_seconds: job.walltimeSeconds,
+    policy,
+    budget: budgetOf(job),
+    start_within_seconds: walltimeSecondsMax,
+  })
 }
 
 /** Both sites of each account have the same sums, so that all balances together are nothing. */
-function demandConserved(machines: readonly Machine[]): void {
+export function demandConserved(machines: readonly Machine[]): void {
   const accountsOf = ({ process }: Machine): Map<string, Account> =>
     (process?.loop.tables.get('ledgerAccounts') ?? new Map()) as Map<string, Account>
   for (const machine of machines) {
@@ -359,7 +409,7 @@ function demandConserved(machines: readonly Machine[]): void {
 }
 
 /** Every job has ended at its home and every account is closed. */
-function atRest(machines: readonly Machine[]): boolean {
+export function atRest(machines: readonly Machine[]): boolean {
   return machines.every(({ process }) => {
     const tables = process?.loop.tables
     const jobs = (tables?.get('jobs')?.values() ?? []) as Iterable<CoreTables['jobs']>
@@ -369,7 +419,7 @@ function atRest(machines: readonly Machine[]): boolean {
 }
 
 /** Microcredits to credits, for people: nothing is decided by it. */
-function creditsOf({ identity, process }: Machine): { earned: number; spent: number } {
+export function creditsOf({ identity, process }: Machine): { earned: number; spent: number } {
   const accounts = (process?.loop.tables.get('ledgerAccounts')?.values() ?? []) as Iterable<Account>
   let [earned, spent] = [0n, 0n]
   for (const { creditor, debtor, posted } of accounts) {

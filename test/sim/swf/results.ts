@@ -62,7 +62,7 @@ export function busyCoreMs(ran: readonly Ran[]): number {
   return ran.reduce((sum, { job, startMs, endMs }) => sum + job.cores * (endMs - startMs), 0)
 }
 
-function mean(values: readonly number[]): number {
+export function mean(values: readonly number[]): number {
   return values.length === 0 ? 0 : values.reduce((sum, value) => sum + value, 0) / values.length
 }
 

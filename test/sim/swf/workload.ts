@@ -5,9 +5,15 @@ import type { SwfLog } from './swf.ts'
 
 export interface TraceJob {
   readonly site: number
+  /** The owner; the same user for all jobs when left out. */
+  readonly user?: string
   /** From the beginning of the window. */
   readonly submitMs: number
   readonly cores: number
+  /** 1 GiB for each core when left out. */
+  readonly memoryMib?: number
+  /** Keeps the job at its home; it runs anywhere when left out. */
+  readonly place?: 'home'
   readonly runMs: number
   /** What it asks for: never less than what it takes. */
   readonly walltimeSeconds: number

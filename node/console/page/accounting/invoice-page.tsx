@@ -9,6 +9,7 @@ import {
   invoiceHead,
 } from '../../../../protocol/accounting/invoice-document.ts'
 import {
+  contractText,
   openInvoice,
   type Invoice,
   type InvoiceLine,
@@ -362,7 +363,7 @@ const lineColumns: readonly Column<InvoiceLine>[] = [
   { title: 'Usage entry', number: true, cell: ({ usage }) => entryLink(usage.index) },
   {
     title: 'Contract',
-    cell: ({ contract }) => <span class="id">{contract.slice(0, 12)}</span>,
+    cell: (line) => <span class="id">{contractText(line)}</span>,
   },
   { title: 'Tasks', number: true, cell: ({ used }) => grouped(used.tasks) },
   { title: 'Core-seconds', number: true, cell: ({ used }) => grouped(used.core_s) },

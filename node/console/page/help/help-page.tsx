@@ -9,7 +9,10 @@ import { ShortcutList } from '../shared/shortcuts.tsx'
 import { StateBadge } from '../shared/status.tsx'
 
 const states: readonly (readonly [State, string])[] = [
-  ['waiting', 'Waits for a site, another job or its start time. The job shows the reason.'],
+  [
+    'waiting',
+    'Waits for its turn, a site, another job or its start time. The job shows the reason and its position in the queue.',
+  ],
   ['held', 'Does not start until you release it.'],
   ['auctioning', 'Sites are bidding for the job.'],
   ['queued', 'A site has accepted the job, and is fetching its files or waiting for free cores.'],

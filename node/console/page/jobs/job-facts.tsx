@@ -2,7 +2,9 @@
 
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
+import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'
+import { schedulingFacts } from '../../../http/api/scheduling-text.ts'
 import { Money } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { age, capitalized, clockText, grouped, plain, plural, roughly } from '../shared/format.ts'
@@ -78,6 +80,16 @@ export function RentalBooking({ job }: { job: JobDetail }): Shown | null {
   )
 }
 
+export function QueuePosition({ job }: { job: JobDetail }): Shown | null {
+  const facts = schedulingFacts(job.scheduling, (epochMs) => clockText(epochMs))
+  if (facts.length === 0) return null
+  return (
+    <Card title="In the queue">
+      <Details rows={facts.map(([label, text]) => [capitalized(label), capitalized(text)])} />
+    </Card>
+  )
+}
+
 export function JobFacts({ job }: { job: JobDetail }): Shown {
   const { used, preempted, parent, children, startByEpochMs, deadlineEpochMs } = job
   const isMeasured = used !== undefined && used.cpuMsMax > 0
@@ -92,6 +104,7 @@ export function JobFacts({ job }: { job: JobDetail }): Shown {
           isMeasured && ['CPU efficiency', `${Math.round((100 * used.cpuMs) / used.cpuMsMax)} %`],
           peak > 0 && ['Memory', capitalized(memoryText(peak, job.memoryMib))],
           job.interruptible && ['Capacity', `Interruptible${history}`],
+          job.lostWork && ['Lost work', ownerLossText(job.lostWork)],
           ['Requirements', plain(job.requirements)],
           ['Queue', job.queue],
           ['Project', job.project],

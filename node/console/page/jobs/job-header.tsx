@@ -33,7 +33,8 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Shown 
     ...(job.endedEpochMs === undefined ? [notification] : []),
   ]
   const unpause = verbs.find((verb) => verb === 'release' || verb === 'resume')
-  const lacksBudget = verbs.length > 0 && job.wait?.obstacle?.reason === 'budget'
+  const lacksBudget =
+    verbs.length > 0 && job.wait?.obstacle?.reason === 'budget' && !job.wait.obstacle.isShared
   const needsResubmission =
     job.tasks.failed > 0 ||
     job.wait?.obstacle !== undefined ||

@@ -74,7 +74,7 @@ const transferColumns: readonly Column<TransferRow>[] = [
     cell: ({ site, bytesDone, bytesTotal, unpacking }) => (
       <Progress label={`Transfer to ${site}`} value={bytesDone} max={bytesTotal}>
         {formatBytes(bytesDone)} of {formatBytes(bytesTotal)}
-        {unpacking && ', unpacking the image'}
+        {unpacking && ', unpacking software'}
       </Progress>
     ),
   },

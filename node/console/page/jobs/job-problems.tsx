@@ -34,7 +34,7 @@ export function JobProblems({ job }: { job: JobDetail }): Shown {
           It stays pending until a suitable site appears. To run it now,{' '}
           {inFormTerms(plain(obstacle.advice))}.
           {!job.isOthers &&
-            obstacle.reason !== 'budget' &&
+            (obstacle.reason !== 'budget' || obstacle.isShared) &&
             ' Resubmitting creates a new job, so cancel this one afterward.'}
         </Banner>
       )}

@@ -11,7 +11,7 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageRoute } from '../shared/route.ts'
 import { Empty, Pending, StateBadge, stateBadges } from '../shared/status.tsx'
 import { TaskActions } from './job-actions.tsx'
-import { JobFacts, JobStats, RentalBooking } from './job-facts.tsx'
+import { JobFacts, JobStats, QueuePosition, RentalBooking } from './job-facts.tsx'
 import { JobInputs, Transfers } from './job-inputs.tsx'
 import { JobProblems } from './job-problems.tsx'
 import { TaskFields } from './task-map.tsx'
@@ -35,6 +35,7 @@ export function JobTasks({ job, query }: { job: JobDetail; query: PageRoute['que
       <JobProblems job={job} />
       <RentalBooking job={job} />
       <JobStats job={job} />
+      <QueuePosition job={job} />
       <Transfers job={job} />
       {tasks.total > 1 && (
         <Card title="Task map" actions={<TaskRangeInput chosen={chosen} choose={choose} />}>

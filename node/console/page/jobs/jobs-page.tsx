@@ -110,6 +110,12 @@ export function Jobs({
               unfiltered={link({ kind: '', like: '' })}
             />
           )}
+          {page?.unsearched !== undefined && (
+            <p class="note">
+              {plural(page.unsearched, 'older job')} not searched or sorted. The CSV file includes
+              all jobs.
+            </p>
+          )}
           <div class="news" role="status">
             {(newer > 0 || page?.isOld) && (
               <button type="button" class="newer" onClick={renew}>

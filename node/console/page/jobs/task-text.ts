@@ -5,6 +5,7 @@ import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
 import type { JobSummary, TaskRow } from '../../../http/api/jobs.ts'
+import { recallText } from '../../../http/api/scheduling-text.ts'
 import { grouped, noteText, plain, plural } from '../shared/format.ts'
 import { isOutOfMemory } from './resubmit-tasks.ts'
 
@@ -18,7 +19,9 @@ export function describeTask(row: TaskRow, memoryMib: number): string {
     : restarts > 0
       ? `restarted ${plural(restarts, 'time')}`
       : ''
-  return [resultOf(row, memoryMib), history].filter((part) => part !== '').join('; ')
+  // The text of a failed task is the title of its cause.
+  const recall = row.recalled && row.state !== 'failed' ? recallText(row.recalled) : ''
+  return [resultOf(row, memoryMib), history, recall].filter((part) => part !== '').join('; ')
 }
 
 function resultOf(row: TaskRow, memoryMib: number): string {

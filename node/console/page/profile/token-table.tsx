@@ -24,7 +24,20 @@ const scopeNames: Readonly<Record<TokenScope, string>> = {
   all: 'All',
 }
 
-export function TokenTable({ tokens, ask }: { tokens: readonly TokenRow[]; ask: Ask }): Shown {
+/** @param ownActions returns the buttons that only a token's own user has */
+export function TokenTable({
+  tokens,
+  ask,
+  ownActions,
+}: {
+  tokens: readonly TokenRow[]
+  ask: Ask
+  ownActions?: (row: TokenRow) => Shown
+}): Shown {
+  const actions = revokeColumn<TokenRow>(
+    ({ name }) => name,
+    (row) => ask(revoke(row)),
+  )
   const columns: readonly Column<TokenRow>[] = [
     { title: 'Name', cell: ({ name }) => <b>{name}</b> },
     { title: 'Scope', cell: ({ scope }) => scopeNames[scope] },
@@ -36,10 +49,15 @@ export function TokenTable({ tokens, ask }: { tokens: readonly TokenRow[]; ask: 
     },
     { title: 'Created', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
     { title: 'Expires', cell: ({ untilEpochMs }) => clockText(untilEpochMs) },
-    revokeColumn(
-      ({ name }) => name,
-      (row) => ask(revoke(row)),
-    ),
+    {
+      ...actions,
+      cell: (row) => (
+        <div class="row">
+          {ownActions?.(row)}
+          {actions.cell(row)}
+        </div>
+      ),
+    },
   ]
   return (
     <Table label="API tokens" columns={columns} rows={tokens} keyOf={({ key }: TokenRow) => key} />
@@ -77,7 +95,7 @@ function revoke({ name, user }: TokenRow): Action {
   }
 }
 
-export async function requestToken<Kind extends 'add_token' | 'remove_token'>(
+export async function requestToken<Kind extends keyof KeyResponses & `${string}_token`>(
   kind: Kind,
   fields: { readonly [key: string]: Value },
 ): Promise<KeyResponses[Kind]> {

@@ -1,11 +1,12 @@
-// The API tokens page: lists, creates and revokes the tokens with which programs act for a user.
+// The API tokens page: lists, creates, renews and revokes the tokens with which programs act for a user.
 
 import { useState } from 'preact/hooks'
-import type { TokensResponse } from '../../../http/api/tokens.ts'
+import { decimalCredits } from '../../../../protocol/base/units.ts'
+import type { TokenRow, TokensResponse } from '../../../http/api/tokens.ts'
 import { amountOf, PeriodSelect, Secret, useActions, type Action } from '../admin/actions.tsx'
 import { Command } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
-import { fullDate } from '../shared/format.ts'
+import { fullDate, hundredths } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -19,6 +20,22 @@ export function Tokens({ who }: PageProps): Shown {
   const { value, error } = useResponse<TokensResponse>('v1/view/tokens')
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="API tokens" error={error} />
+  const ownActions = (row: TokenRow): Shown => (
+    <>
+      {row.scope !== 'read' && (
+        <Button
+          small
+          aria-label={`Change budget of ${row.name}`}
+          onClick={() => ask(changeBudget(row))}
+        >
+          Change budget
+        </Button>
+      )}
+      <Button small aria-label={`Renew ${row.name}`} onClick={() => ask(renew(value, row))}>
+        Renew
+      </Button>
+    </>
+  )
   return (
     <>
       <PageHeader
@@ -36,7 +53,7 @@ export function Tokens({ who }: PageProps): Shown {
           Create one for each program, so that you can revoke it separately.
         </Empty>
       ) : (
-        <TokenTable tokens={value.tokens} ask={ask} />
+        <TokenTable tokens={value.tokens} ask={ask} ownActions={ownActions} />
       )}
       <div class="foot">
         <Command line="gridnode token" />
@@ -77,15 +94,25 @@ function TokenFields(): Shown {
           ))}
         </select>
       </Field>
-      {scope !== 'read' && (
-        <Field label="Budget (cr)" hint="The total, in credits, that its jobs may cost.">
-          <input name="budget" required defaultValue="100" inputmode="decimal" />
-        </Field>
-      )}
-      <Field label="Expires after" hint="Logging out does not revoke the token.">
-        <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="30 days" />
-      </Field>
+      {scope !== 'read' && <BudgetField initial="100" />}
+      <LifetimeField />
     </>
+  )
+}
+
+function BudgetField({ initial }: { initial: string }): Shown {
+  return (
+    <Field label="Budget (cr)" hint="The total, in credits, that its jobs may cost.">
+      <input name="budget" required defaultValue={initial} inputmode="decimal" />
+    </Field>
+  )
+}
+
+function LifetimeField(): Shown {
+  return (
+    <Field label="Expires after" hint="Logging out does not revoke the token.">
+      <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="30 days" />
+    </Field>
   )
 }
 
@@ -99,37 +126,86 @@ function create(site: TokensResponse, user: string): Action {
         throw new Refused('malformed', 'Enter a name such as portal or notebook-2, without spaces.')
       }
       const budget = amountOf(field('budget') || '0')
-      const { token, loginKey } = await newToken(site.address, user)
-      const curl = site.acceptsRemote && (await curlExample(site.address))
-      const { name, untilEpochMs } = await requestToken('add_token', {
-        login_key: loginKey,
-        name: field('name'),
-        scope: field('scope'),
-        budget,
-        seconds: Number(field('seconds')),
-        notes: [],
-      })
-      return {
-        title: `Token ${name} created`,
-        content: (
-          <>
-            <p>
-              Copy it now: it is shown only once, and the site does not store it. Treat it like a
-              password. It expires on {fullDate(untilEpochMs).slice(0, 16)}.
-            </p>
-            <Secret label="token" text={token} />
-            <RemoteWarning site={site} />
-            {curl && (
-              <>
-                <p class="note">
-                  To test it, put it in the variable <code>TOKEN</code> and run:
-                </p>
-                <Command line={curl} />
-              </>
-            )}
-          </>
-        ),
-      }
+      return createSecret(site, user, 'created', (login_key) =>
+        requestToken('add_token', {
+          login_key,
+          name: field('name'),
+          scope: field('scope'),
+          budget,
+          seconds: Number(field('seconds')),
+          notes: [],
+        }),
+      )
     },
+  }
+}
+
+function renew(site: TokensResponse, { name, user }: TokenRow): Action {
+  return {
+    title: `Renew ${name}?`,
+    label: 'Renew token',
+    content: (
+      <>
+        <p>
+          The token gets a new secret, and keeps its jobs and its budget. The old secret stops
+          working immediately.
+        </p>
+        <LifetimeField />
+      </>
+    ),
+    run: (field) =>
+      createSecret(site, user, 'renewed', (login_key) =>
+        requestToken('renew_token', {
+          login_key,
+          name,
+          seconds: Number(field('seconds')),
+          notes: [],
+        }),
+      ),
+  }
+}
+
+function changeBudget({ name, budget }: TokenRow): Action {
+  return {
+    title: `Change the budget of ${name}`,
+    label: 'Change budget',
+    content: <BudgetField initial={decimalCredits(BigInt(budget)).replace(/\.?0+$/, '')} />,
+    async run(field) {
+      const row = await requestToken('alter_token', { name, budget: amountOf(field('budget')) })
+      return `Token ${name} has ${hundredths(row.left)} cr left.`
+    },
+  }
+}
+
+/** Generates a key, has `register` send it to the site, and shows the token. */
+async function createSecret(
+  site: TokensResponse,
+  user: string,
+  verb: 'created' | 'renewed',
+  register: (loginKey: string) => Promise<TokenRow>,
+): ReturnType<Action['run']> {
+  const { token, loginKey } = await newToken(site.address, user)
+  const curl = site.acceptsRemote && (await curlExample(site.address))
+  const { name, untilEpochMs } = await register(loginKey)
+  return {
+    title: `Token ${name} ${verb}`,
+    content: (
+      <>
+        <p>
+          Copy it now: it is shown only once, and the site does not store it. Treat it like a
+          password. It expires on {fullDate(untilEpochMs).slice(0, 16)}.
+        </p>
+        <Secret label="token" text={token} />
+        <RemoteWarning site={site} />
+        {curl && (
+          <>
+            <p class="note">
+              To test it, put it in the variable <code>TOKEN</code> and run:
+            </p>
+            <Command line={curl} />
+          </>
+        )}
+      </>
+    ),
   }
 }

@@ -22,7 +22,7 @@ export function canonical(value: Value): string {
 
 /** Signs a request, a job or a key request. `id` is the hash of the signed text. */
 export async function signedNote(
-  kind: 'request' | 'job' | 'keys',
+  kind: 'request' | 'job' | 'keys' | 'vouch',
   body: Value,
   {
     user,

@@ -7,7 +7,7 @@ import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.
 import type { DoorResponse, SessionResponse, TicketResponse } from '../../../http/api/console.ts'
 import type { ApiError } from '../../../http/api/jobs.ts'
 import { idleSeconds } from './idle.ts'
-import { hex, type BrowserKey } from './notes.ts'
+import { hex, signedNote, type BrowserKey } from './notes.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -118,7 +118,20 @@ async function open(code: string): Promise<SessionResponse> {
   const signature = hex(new Uint8Array(await sign(text)))
   const { site: _, ...body } = login
   session = await send<SessionResponse>('v1/session', { body: { ...body, signature } })
+  // The next session tries again, and `exec` explains a missing note.
+  sendVouches(session).catch(() => {})
   return session
+}
+
+/** [LOGIN-4] Lets the user's commands enter the tasks of this browser's jobs at other sites. */
+async function sendVouches({ missingVouches = [] }: SessionResponse): Promise<void> {
+  if (missingVouches.length === 0) return
+  const { site, user, key, at } = currentSigner()
+  const own = { user, home: site, from: key.publicKey }
+  const signed = missingVouches.map((one) => signedNote('vouch', { ...own, ...one }, { user, key }))
+  const notes = (await Promise.all(signed)).map(({ note }) => note)
+  const request = { user, key: key.publicKey, site, at, action: { kind: 'vouch', notes } }
+  await send('v1/view/tokens', { text: (await signedNote('keys', request, { user, key })).note })
 }
 
 /** Sends a request to the daemon. An expired session is renewed with the browser's key. */

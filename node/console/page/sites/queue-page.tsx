@@ -2,6 +2,7 @@
 // expected start.
 
 import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
+import { pointsText } from '../../../http/api/scheduling-text.ts'
 import { Command } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
@@ -18,7 +19,7 @@ import {
 import { Empty, Pending } from '../shared/status.tsx'
 import { useNarrow } from './chart.tsx'
 import { queueCsv } from './csv-exports.ts'
-import { describeQueue, describeStart, pointsText } from './site-text.ts'
+import { describeQueue, describeStart } from './site-text.ts'
 
 const pollIntervalMs = 10_000
 
@@ -28,6 +29,7 @@ export function Queue(): Shown {
   if (!value) return <Pending title="Queue" error={error} />
   const rows = value.rows.map((row, at): Placed => ({ ...row, place: at + 1 }))
   const hasPoints = rows.some(({ parts }) => parts !== undefined)
+  const hasQueues = rows.some(({ queue }) => queue !== undefined)
   return (
     <>
       <PageHeader title="Queue" subtitle={rows.length > 0 && describeQueue(value)} />
@@ -43,7 +45,7 @@ export function Queue(): Shown {
             isNarrow
               ? [...short, ...(hasPoints ? [sumOfPoints] : []), startColumn]
               : hasPoints
-                ? [...before, ...points, startColumn]
+                ? [...before, ...pointColumns(hasQueues), startColumn]
                 : [...before, startColumn]
           }
           rows={rows}
@@ -55,9 +57,10 @@ export function Queue(): Shown {
       {rows.length > 0 && (
         <p class="note more">
           {hasPoints
-            ? "Points are the sum of the queue's and the user's points, a bonus for each hour of " +
-              "waiting and the job's priority, minus the user's recent usage."
-            : 'This site has no queues: jobs are scheduled oldest first.'}
+            ? `Points are the sum of ${hasQueues ? "the queue's and " : ''}the user's points, a ` +
+              "bonus for each hour of waiting and the job's priority, minus a fair-share penalty " +
+              'for recent and current usage. A job may take a slot that the jobs before it cannot use.'
+            : 'This site has neither queues nor fair share: jobs are scheduled oldest first.'}
         </p>
       )}
       <div class="foot">
@@ -75,6 +78,11 @@ function JobLink({ row: { job, name } }: { row: QueueRow }): Shown {
   )
 }
 
+/** Explains a position that does not follow from the points. */
+function tierText({ isUrgent, isOverAllowance }: QueueRow): string {
+  return isUrgent ? ', urgent' : isOverAllowance ? ', allowance exhausted' : ''
+}
+
 type Placed = QueueRow & { readonly place: number }
 type Part = keyof NonNullable<QueueRow['parts']>
 type Column = SortedColumn<Placed>
@@ -88,7 +96,7 @@ const tasks = numberColumn<Placed>(
 const total = numberColumn<Placed>(
   'points',
   (row) => row.points,
-  (row) => <b>{grouped(row.points ?? 0)}</b>,
+  (row) => <b>{grouped(row.points ?? 0) + tierText(row)}</b>,
 )
 
 const before: readonly Column[] = [
@@ -119,14 +127,18 @@ const part = (title: string, name: Part): Column =>
   )
 
 /** The first argument of `part` names the column in the URL, so it stays when the label changes. */
-const points: readonly Column[] = [
-  textColumn('queue', ({ queue }) => queue),
-  total,
-  labeled('= Queue', part('= queue', 'queue')),
-  labeled('+ User', part('+ user', 'owner')),
+const pointColumns = (hasQueues: boolean): readonly Column[] => [
+  ...(hasQueues
+    ? [
+        textColumn<Placed>('queue', ({ queue }) => queue),
+        total,
+        labeled('= Queue', part('= queue', 'queue')),
+      ]
+    : [total]),
+  labeled(hasQueues ? '+ User' : '= User', part('+ user', 'owner')),
   labeled('+ Age', part('waited', 'waited')),
   labeled('+ Priority', part('wish', 'priority')),
-  labeled('− Usage', part('used', 'used')),
+  labeled('− Fair share', part('used', 'used')),
 ]
 
 /** Fewer columns for a phone, where each column takes a line. */
@@ -148,7 +160,7 @@ const short: readonly Column[] = [
   },
 ]
 
-const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) }
+const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) + tierText(row) }
 
 const startColumn: Column = {
   ...textColumn('goes when', describeStart),

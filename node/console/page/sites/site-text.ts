@@ -166,23 +166,6 @@ export function describeStart({ note, queue, opensEpochMs }: QueueRow): string {
     : `${clockText(opensEpochMs)}, when queue ${plain(queue ?? '')} opens`
 }
 
-/** Breaks down priority points, such as `640 = 200 user + 440 age`, omitting zero terms. */
-export function pointsText({ points = 0, parts }: QueueRow): string {
-  if (!parts) return ''
-  const { queue, owner, waited, priority, used } = parts
-  const sum = Object.entries({ queue, user: owner, age: waited, priority, usage: -used }).filter(
-    ([, value]) => value !== 0,
-  )
-  const [only] = sum
-  // A sum with one term would repeat the number.
-  if (only && sum.length === 1) return `${grouped(points)} (${only[0]})`
-  const text = sum.map(
-    ([name, value], at) =>
-      `${value < 0 ? '− ' : at > 0 ? '+ ' : ''}${grouped(Math.abs(value))} ${name}`,
-  )
-  return `${grouped(points)}${text.length > 0 ? ` = ${text.join(' ')}` : ''}`
-}
-
 /** Summarizes a site's record as a host for this site, such as `117 tasks, none lost`. */
 export function recordText({ standing, finished, lost, refused }: PromisesRow): string {
   if (standing === 0) return 'Proven misbehavior'

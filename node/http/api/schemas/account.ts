@@ -72,5 +72,16 @@ export const accountResponse = named(
     ),
     projects: optional(list(string(), "The user's projects. Absent if there are none.")),
     allowances: list(allowanceRow, 'Empty if spending is not limited.'),
+    share: optional(
+      object(
+        {
+          openJobs: integer(),
+          openJobsMax: integer(),
+          resultBytes: integer('The size of the retained results.'),
+          resultBytesMax: integer(),
+        },
+        "The user's part of the site's limits. It shrinks as other users take theirs.",
+      ),
+    ),
   }),
 )

@@ -6,6 +6,7 @@ import {
   amount,
   boolean,
   code,
+  flag,
   integer,
   list,
   matching,
@@ -63,6 +64,9 @@ export const obstacle = named(
         most: optional(
           integer('The largest request that a site would accept: cores, MiB, GPUs or seconds.'),
         ),
+        isShared: flag(
+          "The budget is that of a token or of `--may-submit`, and not the job's own.",
+        ),
       },
       'Why no known site could run the job even if all sites were idle.',
     ),
@@ -81,6 +85,46 @@ export const wait = named(
       },
       'Why tasks are not placed. Absent if all are.',
     ),
+  ),
+)
+
+export const recalled = named(
+  'Recalls',
+  object(
+    {
+      times: integer(),
+      site: string('The site of the latest recall.'),
+      reason: code(['earlier_start', 'overdue', 'priority'], 'The reason of the latest recall.'),
+    },
+    'How often the home has recalled a task from the queue of a host. Absent if it has not.',
+  ),
+)
+
+export const scheduling = named(
+  'Scheduling',
+  object(
+    {
+      position: integer('From 1. With thousands of pending jobs, it may be some seconds old.'),
+      pendingJobs: integer('Number of pending jobs of all users at the home.'),
+      points: optional(integer('Absent, as is `parts`, if jobs are served oldest first.')),
+      parts: optional(
+        object(
+          {
+            queue: integer(),
+            owner: integer(),
+            waited: integer("For the job's age."),
+            priority: integer('The value of `--priority` minus 1,024.'),
+            used: integer('The fair-share penalty, which is subtracted.'),
+          },
+          'The components of `points`.',
+        ),
+      ),
+      isUrgent: flag('The job precedes all jobs that are not urgent.'),
+      urgentEpochMs: optional(integer('When the job becomes urgent, if it is not yet.')),
+      isOverAllowance: flag('The job is served last, because its allowance is exhausted.'),
+      recalled: optional(recalled),
+    },
+    "The job's place in the home's queue. Present while it has eligible tasks that are not placed.",
   ),
 )
 
@@ -139,6 +183,7 @@ const round = named(
     openedEpochMs: integer(),
     closedEpochMs: optional(integer()),
     policy: string(),
+    isRevision: flag('The round sought an earlier start for queued tasks, and awards nothing.'),
     rows: list(whyRow),
     unnamed: optional(
       list(
@@ -161,6 +206,7 @@ export const whyResponse = named(
     job: string(),
     note: string(),
     wait: optional(wait),
+    scheduling: optional(scheduling),
     // Only while the job is open.
     rental: optional(rental),
     givenBack: optional(list(givenBackRow)),

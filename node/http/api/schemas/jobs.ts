@@ -5,9 +5,10 @@ import type { DataSummary } from '../../../../protocol/rules/jobs/data/input-tex
 import type { Uploads } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import { taskReasons } from '../../../../protocol/rules/jobs/task-reason.ts'
 import type { Unreturned } from '../../../../protocol/rules/jobs/unreturned.ts'
+import { lossReasons } from '../../../../protocol/rules/market/lost-work.ts'
 import { jobStates, taskStates } from '../job-states.ts'
 import { allowanceRow } from './account.ts'
-import { givenBackRow, obstacle, rental, wait } from './auctions.ts'
+import { givenBackRow, obstacle, recalled, rental, scheduling, wait } from './auctions.ts'
 import {
   amount,
   anyOf,
@@ -57,7 +58,7 @@ const summaryFields = {
       {
         bytesDone: integer(),
         bytesTotal: integer(),
-        unpacking: flag('A host is unpacking the image.'),
+        unpacking: flag('A host is unpacking an image or a layer.'),
       },
       'Progress of the hosts that are fetching inputs, summed over the hosts.',
     ),
@@ -91,7 +92,20 @@ const summaryFields = {
   checkpointsLost: optional(
     integer('Number of attempts that left no checkpoint or an incomplete one.'),
   ),
+  lostWork: optional(
+    object(
+      {
+        tasks: integer('Number of runs.'),
+        coreSeconds: integer('Their usage until the last contact with their host.'),
+        site: string('The host of the latest one.'),
+        reason: code(lossReasons, 'Why the latest one was not adopted.'),
+        epochMs: integer(),
+      },
+      'Runs that were lost while their host was unreachable.',
+    ),
+  ),
   hasUploads: flag('A task has uploaded its outputs to `out_to`, or has failed to.'),
+  isPurged: flag('Its results and output have been deleted on request.'),
   isOthers: flag('The job belongs to another user, and the caller cannot control it.'),
 }
 
@@ -124,6 +138,7 @@ export const taskRow = named(
     cpuMs: optional(integer('Present if the host measured it, as is `memoryBytesPeak`.')),
     memoryBytesPeak: optional(integer()),
     preempted: optional(preempted),
+    recalled: optional(recalled),
     restarts: optional(
       integer('Number of times that the task was requeued or interrupted, and kept its files.'),
     ),
@@ -149,6 +164,12 @@ const contractRow = named(
     claimed: amount(),
     accepted: amount(),
     leaseUntilEpochMs: optional(integer()),
+    waitsUntilEpochMs: optional(
+      integer('Set while the site is unreachable: when its tasks are placed again.'),
+    ),
+    adoptable: optional(
+      integer('Tasks of an expired lease that continue if the site returns before they restart.'),
+    ),
     noticeSeconds: optional(integer('Set if the site may preempt the tasks: its notice.')),
     state: string(),
   }),
@@ -161,7 +182,7 @@ const transferRow = named(
     from: code(['home', 'urls'], 'Where the site fetches from. Image layers count as URLs.'),
     bytesDone: integer(),
     bytesTotal: integer(),
-    unpacking: flag('The site is unpacking the image.'),
+    unpacking: flag('The site is unpacking an image or a layer.'),
   }),
 )
 
@@ -269,6 +290,7 @@ export const jobDetail = named(
   'Job',
   object({
     ...summaryFields,
+    scheduling: optional(scheduling),
     script: string('Empty with `?tasks=`.'),
     argsText: optional(string("The script's arguments for display; shortened if they are long.")),
     cores: integer(),
@@ -286,6 +308,7 @@ export const jobDetail = named(
     taskNumbers: string('As ranges.'),
     deadlineEpochMs: optional(integer('Time by which every task must have finished.')),
     startByEpochMs: optional(integer('Time by which every task must have started.')),
+    token: optional(string('The name of the token that submitted this job.')),
     parent: optional(string('The job whose task submitted this job.')),
     children: optional(
       object(
@@ -384,6 +407,13 @@ export const resultFile = named(
     sizeBytes: integer(),
     executable: boolean(),
     modifiedEpochUs: optional(integer('Modification time. Absent if the host did not send it.')),
+    mode: optional(integer('Permission bits. Absent if the host did not send them.')),
+    parentModes: optional(
+      list(
+        integer(),
+        'Modes of the innermost parent directories that no earlier entry has, outermost first.',
+      ),
+    ),
     directory: optional(boolean('The entry is an empty directory.')),
     url: optional(string('The host has uploaded the file here, so the home does not have it.')),
     sha256: optional(string('The checksum of an uploaded file.')),

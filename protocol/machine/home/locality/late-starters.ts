@@ -6,9 +6,8 @@ import { lateStarters } from '../../../rules/market/locality/transfer.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { leftInTime } from '../deadlines.ts'
-import { budgetLeft, documentOf, openContracts } from '../records.ts'
+import { budgetLeft, documentOf, openContracts, affordable } from '../records.ts'
 import { canTake, lanesOfContract, paceOf } from '../sharing.ts'
-import { affordable } from '../tranches.ts'
 
 export const slowTransfer = {
   reason: 'slow_transfer',

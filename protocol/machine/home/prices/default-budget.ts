@@ -14,6 +14,7 @@ import {
 } from '../../../base/units.ts'
 import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { platformOf } from '../../../rules/jobs/platform/platform-term.ts'
 import { compileRequirement } from '../../../rules/jobs/requirements.ts'
 import { mayExport } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
@@ -25,6 +26,7 @@ import {
   type ClusterOffer,
 } from '../../../rules/market/offer.ts'
 import { pricedTask, ratesFor, rowsAtAnyTime } from '../../../rules/market/prices.ts'
+import { mismatchAt } from '../../model/site-platforms.ts'
 import type { CoreTables, Self } from '../../model/tables.ts'
 import { taskCapOf } from './task-cap.ts'
 
@@ -89,13 +91,26 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
   return own && isFederated ? [own] : []
 }
 
-/** Returns the offers of the other sites that could run the job. */
-export function eligibleOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
-  return [...reader.view.entries('offers')]
-    .map(([, { offer }]) => offer)
-    .filter(
-      (offer) => offer.site !== reader.self.site && whyUnfit(reader, document, offer) === undefined,
-    )
+/**
+ * [PLATFORM-5] Returns the sites that the job's platform excludes, if it may run at the home and at
+ * no other site. Otherwise returns none.
+ */
+export function sitesWithoutPlatform(
+  reader: Reader,
+  document: JobDocument,
+): readonly { readonly site: string; readonly detail: string }[] {
+  const { view, self } = reader
+  const own = view.get('offers', self.site)?.offer
+  if (!own || !platformOf(document.requirements) || whyUnfit(reader, document, own)) return []
+  const excluded = []
+  for (const [site, { offer }] of view.entries('offers')) {
+    if (site === self.site) continue
+    const reason = whyUnfit(reader, document, offer)
+    if (reason === undefined) return []
+    const mismatch = reason === 'requirements' && mismatchAt(reader, document, offer)
+    if (mismatch) excluded.push({ site, detail: mismatch.detail })
+  }
+  return excluded
 }
 
 /** Ignores connections and open debts, which may change while the job waits. */
@@ -118,6 +133,7 @@ function whyUnfit(
       own,
       up: true,
       rank: 0n,
+      mismatch: mismatchAt({ view, self }, document, offer),
       attributes: {
         ...offerAttributes(offer),
         ...priceAttributes(offer, pricedTask(self.site, document), now),

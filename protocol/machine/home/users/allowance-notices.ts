@@ -13,7 +13,6 @@ import { allowanceFor } from './allowances.ts'
 import { noticeOf } from './owner-notice.ts'
 
 const notifiedMax = 10_000
-const everyRecord = (): boolean => true
 
 /** Runs on every change to a job. */
 export function noteAllowance(turn: Turn, job: Job): void {
@@ -34,7 +33,7 @@ export function noteAllowance(turn: Turn, job: Job): void {
   const nearly = allowanceFor(turn, document)?.nearlySpent
   if (!nearly) return
   purgePastPeriods(turn)
-  const isFull = view.countWhere('allowancesTold', everyRecord) >= notifiedMax
+  const isFull = view.count('allowancesTold') >= notifiedMax
   if (isFull && view.get('allowancesTold', key) === undefined) return count(turn, 'notices_dropped')
   view.put('allowancesTold', key, which)
   const { budget, notify_to: to = '' } = document

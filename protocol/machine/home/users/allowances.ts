@@ -30,11 +30,17 @@ import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { slicesOf } from './allocations.ts'
-import { hasWaiting } from './queues.ts'
 import { tokenBalance, tokenLimit, tokenObstacle, whyTokenWaits } from './token-budgets.ts'
 
 /** `key` signed the job, and may be a token's. */
 type SignedPayer = JobPayer & { readonly key: string }
+
+/** Why a job waits for funds that it shares with other jobs. */
+export interface Unpaid {
+  /** `budget` is that of the job's token. */
+  readonly reason: 'allowance' | 'budget'
+  readonly note: string
+}
 
 /**
  * Returns the payer and its balance, or undefined if unlimited. Without a user, covers the entire
@@ -106,17 +112,17 @@ function smaller(one?: Microcredits, other?: Microcredits): Microcredits | undef
 }
 
 /**
- * [ALLOW-5] Returns a job note if the allowance, rather than the job's budget, covers none of its
+ * [ALLOW-5] Returns why the allowance or token, rather than the job's budget, covers none of its
  * tasks. `taskCap` is that of the cheapest bid, and is absent if tasks were too expensive to call
  * for bids.
  */
-export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string | undefined {
+export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): Unpaid | undefined {
   const document = documentNow(turn.view, job.id)
   if (!document) return undefined
   const unspent = document.budget - job.spent - job.reserved
   const wanted = taskCap !== undefined && taskCap < unspent ? taskCap : unspent
   const ofToken = whyTokenWaits(turn.view, document.key, wanted)
-  if (ofToken !== undefined) return ofToken
+  if (ofToken !== undefined) return { reason: 'budget', note: ofToken }
   const found = allowanceFor(turn, document)
   const left = found?.standing.left
   if (!found || left === undefined || left >= unspent) return undefined
@@ -129,7 +135,8 @@ export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string |
     taskCap === undefined
       ? ', but a task may cost more'
       : `, but a task may cost ${formatCredits(taskCap)}`
-  return `${found.payer.name} has ${formatCredits(left)} left until the end of ${last}${cost}`
+  const note = `${found.payer.name} has ${formatCredits(left)} left until the end of ${last}${cost}`
+  return { reason: 'allowance', note }
 }
 
 /** Returns why the allowance cannot pay for a task even after all running tasks have finished. */
@@ -173,23 +180,9 @@ function limitOf(payer: Payer): Microcredits | undefined {
   return allowanceStatusOf(payer, { spent: zeroMicrocredits, held: zeroMicrocredits }).left
 }
 
-/**
- * [ALLOW-6] Returns a pending job that takes priority because this job's allowance is exhausted.
- */
-export function goesBeforeSlow(
-  turn: Turn,
-  job: Job,
-  mayGo: (other: Job) => boolean,
-): Job | undefined {
-  if (!turn.self.people || !isSlow(turn, job)) return undefined
-  for (const other of turn.view.where('jobs', hasWaiting)) {
-    if (other.id === job.id || other.idleRounds > 0 || isSlow(turn, other)) continue
-    if (mayGo(other)) return other
-  }
-  return undefined
-}
-
-function isSlow(turn: Turn, job: Job): boolean {
+/** [ALLOW-6] Returns whether the job goes last because its allowance is exhausted. */
+export function isSlow(turn: SpendingReader, job: Job): boolean {
+  if (!turn.self.people) return false
   const document = documentNow(turn.view, job.id)
   const sliced = document && slicedProject(turn.self.people, document)
   if (sliced !== undefined) return turn.view.get('projects', sliced)?.isSlow === true

@@ -5,13 +5,15 @@
 // Invariants: a task's token is active only while its job has an unfinished task at the token's
 // host. A job that a token has signed never gets tokens itself, so one budget bounds all children.
 
-import type { JobId, SiteName } from '../../../base/ids.ts'
+import { compareBytes, type JobId, type SiteName } from '../../../base/ids.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
-import type { JobChange } from '../../../rules/jobs/request.ts'
+import type { JobChange, JobRequest } from '../../../rules/jobs/request.ts'
 import { inheritedSettings, sitesRequired } from '../../../rules/jobs/users/task-token.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
+import type { KnownKey } from '../../model/user-records.ts'
+import { signerOfNote } from '../archive/job-records.ts'
 import { endToken, tokensOfJob } from './tokens.ts'
 
 type Reads = Pick<Turn['view'], 'get'>
@@ -35,7 +37,10 @@ export function parentOf(view: Reads, job: string): JobId | undefined {
 export function mayHoldToken(view: Reads, id: JobId, host: SiteName): boolean {
   const owner = view.get('keys', view.get('jobNotes', id)?.document.key ?? '')
   if (childBudgetOf(view, id) === undefined || owner?.state === 'forgotten') return false
-  return (view.get('jobs', id)?.contracts ?? []).some((name) => {
+  const { contracts = [], adoptable = [] } = view.get('jobs', id) ?? {}
+  // [ADOPT-3] An adopted task would not receive a new token.
+  if (adoptable.some((tranche) => view.get('homeTranches', tranche)?.host === host)) return true
+  return contracts.some((name) => {
     const contract = view.get('homeContracts', name)
     return contract?.host === host && contract.outstanding > 0
   })
@@ -79,9 +84,16 @@ export function familyRefusal(
 export function whyFamilyUnchanged(
   { view }: Turn,
   id: JobId,
-  change: JobChange,
+  { key, change = {} }: Pick<JobRequest, 'key' | 'change'>,
 ): string | undefined {
-  if (change.may_submit !== undefined) return '--may-submit can be set only at submission'
+  if (change.may_submit !== undefined) {
+    // The hosts of placed tasks learned at the award whether the tasks get a token.
+    if (childBudgetOf(view, id) === undefined || change.may_submit === 0n) {
+      return '--may-submit can be added or omitted only at submission; alter changes only its amount'
+    }
+    // Otherwise the token could spend more than its own budget.
+    if (view.get('keys', key)?.token) return 'a token cannot change --may-submit'
+  }
   if (change.sites?.length === 0 && childBudgetOf(view, id) !== undefined) {
     if (documentNow(view, id)?.place !== 'home') return sitesRequired
   }
@@ -91,7 +103,14 @@ export function whyFamilyUnchanged(
 
 export function openChildrenOf({ view }: Turn, id: JobId): readonly Job[] {
   if (childBudgetOf(view, id) === undefined) return []
-  return [...view.entries('jobs')].flatMap(([child, job]) =>
-    job.state.kind === 'open' && parentOf(view, child) === id ? [job] : [],
-  )
+  return view
+    .having('keys', parentOfKey, id)
+    .flatMap(([key]) => view.having('jobNotes', signerOfNote, key))
+    .map(([child]) => view.get('jobs', child)!)
+    .filter(({ state }) => state.kind === 'open')
+    .sort((a, b) => a.submittedEpochMs - b.submittedEpochMs || compareBytes(a.id, b.id))
+}
+
+function parentOfKey({ token }: KnownKey): string | undefined {
+  return token?.parent
 }

@@ -60,6 +60,14 @@ export function noteRentalTrouble(
   queueNotice(turn, `fail/${id}`, { ...notice, rental, detail: detail ?? notice.detail })
 }
 
+/** [ADOPT-7] Reports a loss of work to an owner who wants to know about failures. */
+export function noteLostWork(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)!
+  const { budget, notify = [], notify_to: to = '' } = documentNow(turn.view, id)!
+  if (!notify.includes('fail') || job.rental) return
+  queueNotice(turn, `lost/${id}`, noticeOf(turn, 'lost', job, { budget, to }))
+}
+
 export function noticeOf(
   { now }: Turn,
   kind: JobNotice['kind'],
@@ -83,6 +91,7 @@ export function noticeOf(
     state: job.state.kind === 'ended' ? job.state.how : 'open',
     detail,
     ...(job.preempted && { preempted: job.preempted }),
+    ...(job.lostWork && { lostWork: job.lostWork }),
   }
 }
 

@@ -7,7 +7,8 @@ import { clampMicrocredits, formatCredits, type Microcredits } from '../../../ba
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'
 import type { Job } from '../../model/home-records.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
-import type { KnownToken, TokenUse } from '../../model/user-records.ts'
+import type { KnownKey, KnownToken, TokenUse } from '../../model/user-records.ts'
+import { wakeClass } from '../queue/parking.ts'
 
 type Reads = Pick<Turn['view'], 'get'>
 
@@ -18,9 +19,61 @@ export interface TokenBalance extends TokenUse {
 
 const unused: TokenUse = { spent: 0n, held: 0n, openJobs: 0, jobs: 0 }
 
-/** Returns the key in `tokenUse`. The tokens of one job share it [CHILD-2]. */
-export function budgetKey(key: string, { parent }: KnownToken): string {
-  return parent ?? key
+/**
+ * Returns the key in `tokenUse`. The tokens of one job share it [CHILD-2], and so do the successive
+ * keys of a renewed token [TOKEN-6].
+ */
+export function budgetKey(key: string, { parent, origin }: KnownToken): string {
+  return parent ?? origin ?? key
+}
+
+/** Returns whether both keys belong to one token, or to the tasks of one job. */
+export function isSameToken(view: Reads, one: string, other: string): boolean {
+  const id = budgetOfKey(view, one)
+  return id !== undefined && id === budgetOfKey(view, other)
+}
+
+function budgetOfKey(view: Reads, key: string): string | undefined {
+  const token = view.get('keys', key)?.token
+  return token && budgetKey(key, token)
+}
+
+/** Returns the records, including ended ones, whose `budgetKey` is `id`. */
+export function keysOfBudget(
+  view: Turn['view'],
+  id: string,
+): readonly (readonly [string, KnownKey])[] {
+  return [...view.entries('keys')].filter(
+    ([key, { token }]) => token && budgetKey(key, token) === id,
+  )
+}
+
+/** Returns why the budget `id` cannot be set to this amount, or undefined if it can. */
+export function whyBudgetTooLow(view: Reads, id: string, budget: Microcredits): string | undefined {
+  const { spent, held } = view.get('tokenUse', id) ?? unused
+  if (budget >= spent + held) return undefined
+  return (
+    `cannot set the budget to ${formatCredits(budget)}: ${formatCredits(spent + held)} is ` +
+    'already spent or reserved'
+  )
+}
+
+/** Every key has a copy of the budget, because a job is charged through the key that signed it. */
+export function setBudget(turn: Turn, id: string, budget: Microcredits): void {
+  for (const [key, known] of keysOfBudget(turn.view, id)) {
+    turn.view.put('keys', key, { ...known, token: { ...known.token!, budget } })
+  }
+  wakeJobsOf(turn, id)
+}
+
+/** Wakes the pending jobs that are charged to the budget `id`. */
+export function wakeJobsOf(turn: Turn, id: string): void {
+  const { view } = turn
+  if (!view.get('tokenUse', id)?.openJobs) return
+  for (const [, jobClass] of Array.from(view.entries('jobClasses'))) {
+    const key = view.get('jobNotes', jobClass.first)?.document.key ?? ''
+    if (budgetOfKey(view, key) === id) wakeClass(turn, jobClass)
+  }
 }
 
 /** Returns undefined if the key is not a token's. */
@@ -71,6 +124,9 @@ export function countTokens(turn: Turn): void {
     if (view.get('timers', `key/${key}`) === undefined) setTimer(turn, `key/${key}`, untilEpochMs)
   }
   for (const [, job] of view.entries('jobs')) countTokenJob(turn, undefined, job)
+  for (const [, { key, spent, done, failed, cancelled }] of view.entries('archivedOwners')) {
+    addUse(view, key, { ...unused, spent, jobs: done + failed + cancelled })
+  }
 }
 
 function useOf({ spent, reserved, state }: Job): TokenUse {
@@ -118,9 +174,12 @@ export function tokenObstacle(view: Reads, key: string, taskCap: bigint): Obstac
   const token = view.get('keys', key)?.token
   const limit = tokenLimit(view, key)
   if (!token || limit === undefined || taskCap <= limit) return undefined
-  const more = token.parent ? 'raise --may-submit' : 'use a token with a larger --budget'
+  const more = token.parent
+    ? `raise it with gridnode alter ${token.parent} --may-submit CREDITS`
+    : `raise it with gridnode token alter ${token.name} --budget CREDITS`
   return {
-    reason: 'allowance',
+    reason: 'budget',
+    isShared: true,
     detail:
       `needs up to ${formatCredits(taskCap)} for one task; ${budgetName(token)} has ` +
       `${formatCredits(limit)} left`,

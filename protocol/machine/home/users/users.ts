@@ -2,14 +2,18 @@
 // has been verified before an event reaches this file.
 //
 // Invariants: a key belongs to one user name forever; a revoked key never becomes valid again; a
-// name belongs to one system account until the administrator removes the user.
+// name belongs to one system account until the administrator removes the user; keys that expire
+// cannot extend each other indefinitely.
 
+import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 import type { View } from '../../../base/tables.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { answer, setTimer, type Turn } from '../../model/turn.ts'
 import type { CachedProject, KnownKey } from '../../model/user-records.ts'
+import { hasSignedJobs } from '../archive/job-records.ts'
+import { isSameToken } from './token-budgets.ts'
 
 const keysEachMax = 64
 const keysMax = 100_000
@@ -29,7 +33,7 @@ export function isKeyOf(view: View<CoreTables>, key: string, user: string): bool
 /**
  * Returns whether the key `requester` may read the jobs signed by the key `owner` [NAME-4]: it is
  * the same key, or both belong to the same user. A token of scope `submit` has only its own jobs,
- * which the tokens of one job share [TOKEN-2].
+ * including those of its earlier keys and of the other tokens of its job [TOKEN-2] [TOKEN-6].
  */
 export function speaksFor(view: View<CoreTables>, requester: string, owner: string): boolean {
   const from = view.get('keys', requester)
@@ -37,8 +41,7 @@ export function speaksFor(view: View<CoreTables>, requester: string, owner: stri
   if (requester === owner) return true
   const to = view.get('keys', owner)
   if (!from || !to || to.state === 'forgotten' || from.user !== to.user) return false
-  const { scope, parent } = from.token ?? {}
-  return scope !== 'submit' || (parent !== undefined && parent === to.token?.parent)
+  return from.token?.scope !== 'submit' || isSameToken(view, requester, owner)
 }
 
 /** Returns whether the key `requester` may also modify the jobs signed by the key `owner`. */
@@ -53,8 +56,12 @@ export function keysOf(
   return [...view.entries('keys')].filter(([, key]) => key.user === user)
 }
 
-export function onKeyProven(turn: Turn, { request, key, proven }: EventOf<'keyProven'>): void {
+export function onKeyProven(turn: Turn, event: EventOf<'keyProven'>): void {
   const { view, now } = turn
+  const { request, key } = event
+  const approved = asApproved(turn, event)
+  if (!approved.ok) return answer(turn, request, { kind: 'refused', ...approved.refusal })
+  const proven = approved.value
   const refusal = whyNotBound(turn, key, proven)
   if (refusal) return answer(turn, request, { kind: 'refused', ...refusal })
   const known = view.get('keys', key)
@@ -70,9 +77,51 @@ export function onKeyProven(turn: Turn, { request, key, proven }: EventOf<'keyPr
 
 type Proven = EventOf<'keyProven'>['proven']
 
+interface Refusal {
+  readonly code: string
+  readonly detail: string
+}
+
+/** The refusal of a request whose key has ended while the daemon was verifying the request. */
+export function keyRevoked(key: string): Refusal {
+  return { code: 'key_removed', detail: `key ${key.slice(0, 8)} was revoked` }
+}
+
 /**
- * Logging in again renews the expiry time of a browser or a remote login. A revoked remote login
- * has none, so it is never renewed.
+ * [LOGIN-5] Limits a key to the lifetime of the key that approves it. The key of a login node is
+ * exempt, because its user's next command would renew it; the keys that it approves are not.
+ */
+function asApproved(
+  { view, now }: Turn,
+  { key, proven, approvedBy }: EventOf<'keyProven'>,
+): Outcome<Proven, Refusal> {
+  if (approvedBy === undefined) return ok(proven)
+  const approver = view.get('keys', approvedBy)
+  if (!approver || !isActive(approver, now)) return refuse(keyRevoked(approvedBy))
+  // [TOKEN-5] Its signed request can also arrive at a socket, or from another site.
+  if (approver.how === 'browser') {
+    return refuse({ code: 'not_yours', detail: 'a browser cannot add keys; use the command line' })
+  }
+  const limit = approver.untilEpochMs
+  if (limit === undefined) return ok(proven)
+  const elsewhere = 'run this command on a machine of the site, or ask its administrator'
+  if (key === approvedBy) {
+    return refuse({ code: 'not_yours', detail: `a login cannot renew itself; ${elsewhere}` })
+  }
+  if (approver.account >= 0) return ok(proven)
+  if (proven.untilEpochMs === undefined) {
+    const detail = `a login cannot add a key that does not expire; ${elsewhere}`
+    return refuse({ code: 'not_yours', detail })
+  }
+  const known = view.get('keys', key)
+  const granted = known && isActive(known) && known.admin === proven.admin ? known.untilEpochMs : 0
+  const untilEpochMs = Math.min(proven.untilEpochMs, Math.max(limit, granted ?? 0))
+  return ok({ ...proven, untilEpochMs })
+}
+
+/**
+ * Logging in again renews the expiry time of a browser or a remote login. A revoked one has none, so
+ * it is never renewed.
  */
 function isRenewal({ how, untilEpochMs, state }: KnownKey, proven: Proven): boolean {
   if (untilEpochMs === undefined) return false
@@ -80,11 +129,7 @@ function isRenewal({ how, untilEpochMs, state }: KnownKey, proven: Proven): bool
   return state !== 'forgotten' && proven.how !== 'browser'
 }
 
-function whyNotBound(
-  { view }: Turn,
-  key: string,
-  proven: Proven,
-): { readonly code: string; readonly detail: string } | undefined {
+function whyNotBound({ view }: Turn, key: string, proven: Proven): Refusal | undefined {
   const { user, account, auditor } = proven
   const stored = view.get('keys', key)
   if (stored?.token) {
@@ -101,6 +146,10 @@ function whyNotBound(
   // The jobs signed with a key remain the property of the user who signed them.
   if (isBrowser && (stored.user !== user || stored.state === 'forgotten')) {
     const detail = `this browser's key belongs to ${stored.user}; the page will generate a new key`
+    return { code: 'other_person', detail }
+  }
+  if (stored?.how === 'browser' && proven.how === 'browser' && !isRenewed) {
+    const detail = "this browser's key was revoked; the page will generate a new key"
     return { code: 'other_person', detail }
   }
   const known = isBrowser ? undefined : stored
@@ -140,7 +189,8 @@ function whyNotBound(
 const isUserKey = ({ token }: KnownKey): boolean => token === undefined
 
 /** Revokes one of a user's keys, at the request of that user or an administrator. */
-export function onKeyRemoved(turn: Turn, { request, user, key }: EventOf<'keyRemoved'>): void {
+export function onKeyRemoved(turn: Turn, event: EventOf<'keyRemoved'>): void {
+  const { request, user, key, isLogout } = event
   const found = keysOf(turn.view, user).filter(([id, one]) => isActive(one) && id.startsWith(key))
   const [only] = found
   if (!only || found.length > 1) {
@@ -148,15 +198,16 @@ export function onKeyRemoved(turn: Turn, { request, user, key }: EventOf<'keyRem
     const code = only ? 'ambiguous' : 'not_found'
     return answer(turn, request, { kind: 'refused', code, detail })
   }
-  const [id, { token }] = only
-  revokeKey(turn, id)
-  const what = token ? `token ${token.name}` : `key ${id.slice(0, 8)}`
+  const [id, known] = only
+  if (isLogout && known.how === 'browser') turn.view.put('keys', id, { ...known, state: 'removed' })
+  else revokeKey(turn, id)
+  const what = known.token ? `token ${known.token.name}` : `key ${id.slice(0, 8)}`
   answer(turn, request, { kind: 'done', detail: `revoked ${what} of ${user}` })
 }
 
 export function revokeKey(turn: Turn, key: string): void {
   const { view, now } = turn
-  const { vouches: _, ...known } = view.get('keys', key)!
+  const known = view.get('keys', key)!
   if (known.token) {
     const { active: _active, ...token } = known.token
     view.put('keys', key, { ...known, token: { ...token, revokedEpochMs: now } })
@@ -164,7 +215,7 @@ export function revokeKey(turn: Turn, key: string): void {
     return setTimer(turn, `key/${key}`, now)
   }
   const { untilEpochMs: _until, ...permanent } = known
-  view.put('keys', key, { ...(known.how === 'remote' ? permanent : known), state: 'removed' })
+  view.put('keys', key, { ...permanent, state: 'removed' })
 }
 
 /**
@@ -174,8 +225,7 @@ export function revokeKey(turn: Turn, key: string): void {
 export function onKeyEnded({ view }: Turn, key: string): void {
   const known = view.get('keys', key)
   if (!known || known.untilEpochMs === undefined) return
-  const hasJobs = [...view.entries('jobNotes')].some(([, { document }]) => document.key === key)
-  if (!hasJobs) view.remove('keys', key)
+  if (!hasSignedJobs(view, key)) view.remove('keys', key)
   else if (known.state === 'good') view.put('keys', key, { ...known, state: 'removed' })
 }
 

@@ -1,11 +1,14 @@
 // Stores the vouch notes of this site's users, and finds the chain that lets one key enter the
 // tasks of another [LOGIN-4]. The notes have been verified before an event reaches this file.
 //
-// Invariant: a chain contains only keys that are valid now.
+// Invariant: a chain ends at a key that is valid now. From a key that has ended it leads only to
+// older keys, unless that key signed the job, so a revoked key passes no access on to newer ones.
 
-import { compareBytes } from '../../../base/ids.ts'
+import { toHex, type KeyPair } from '../../../base/crypto.ts'
+import { compareBytes, type SiteName } from '../../../base/ids.ts'
 import type { View } from '../../../base/tables.ts'
-import { vouchChainMax } from '../../../rules/jobs/users/vouch.ts'
+import { userSignerName } from '../../../rules/jobs/job.ts'
+import { signVouch, vouchChainMax, vouchOutlastsMs } from '../../../rules/jobs/users/vouch.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { answer, type Turn } from '../../model/turn.ts'
@@ -52,11 +55,17 @@ export function vouchesFor(
   if (requester === owner) return []
   const user = view.get('keys', owner)?.user
   if (user === undefined) return undefined
-  const valid = new Map(keysOf(view, user).filter(([, known]) => isActive(known, now)))
-  const usable = ({ from, to, untilEpochMs }: StoredVouch): boolean =>
-    untilEpochMs > now && valid.has(from) && valid.has(to)
-  const vouches = [...valid.values()]
-    .flatMap((known) => known.vouches?.filter(usable) ?? [])
+  const keys = keysOf(view, user).filter(([, known]) => known.state !== 'forgotten')
+  const valid = new Set(keys.filter(([, known]) => isActive(known, now)).map(([key]) => key))
+  if (!valid.has(requester)) return undefined
+  const vouches = keys
+    .flatMap(([newer, known]) =>
+      (known.vouches ?? []).filter(
+        ({ from, to, untilEpochMs }) =>
+          untilEpochMs > now &&
+          (from === newer || (valid.has(to) && (valid.has(from) || from === owner))),
+      ),
+    )
     .sort((a, b) => compareBytes(a.note, b.note))
   const chains = new Map<string, readonly string[]>([[owner, []]])
   for (let length = 0; length < vouchChainMax; length++) {
@@ -66,4 +75,18 @@ export function vouchesFor(
     }
   }
   return chains.get(requester)
+}
+
+/** Signs the note with which a token whose key the daemon has lets an older key enter its tasks. */
+export function vouchOfToken(
+  key: KeyPair,
+  token: { readonly user: string; readonly untilEpochMs: number },
+  { home, to }: { readonly home: SiteName; readonly to: string },
+): StoredVouch {
+  const { user } = token
+  const from = toHex(key.publicKey)
+  const untilEpochMs = token.untilEpochMs + vouchOutlastsMs
+  const signer = { name: userSignerName(user), key }
+  const note = signVouch({ user, home, from, to, until_ms: untilEpochMs }, signer)
+  return { from, to, untilEpochMs, note }
 }

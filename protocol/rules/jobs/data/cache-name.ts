@@ -1,12 +1,15 @@
 // Derives the names of the entries in a host's data cache [DATA-10]. Jobs that derive the same name
-// share the entry, so a name includes everything that decides who may read the content.
+// share the entry, so a name includes everything that selects the content or decides who may read it.
 
 import { sha256Hex } from '../../../base/crypto.ts'
 import type { Source } from './data-list.ts'
+import { selectingSecret } from './source-variant.ts'
 
 export interface CacheScope {
   /** The public key of the job's owner. */
   readonly ownerKey: string
+  /** The nonce of the job. */
+  readonly nonce: string
   /** The host's `data.from`. */
   readonly from: readonly string[]
 }
@@ -16,12 +19,14 @@ export interface CacheScope {
  * origin that the host lists includes that origin, so that a job cannot obtain the file through a
  * public URL and its checksum, even after the origin is removed from the config.
  */
-export function sourceCacheName(source: Source, { ownerKey, from }: CacheScope): string {
+export function sourceCacheName(source: Source, { ownerKey, nonce, from }: CacheScope): string {
   const reader = source.secret === undefined ? '' : ownerKey
   const { url, sha256, size_bytes: sizeBytes } = source
   if (sha256 === undefined) {
     const pins = [source.etag ?? '', source.last_modified ?? '']
-    return nameOf(['url', reader, url, ...pins, source.offset ?? 'all', sizeBytes])
+    const secret = selectingSecret(source)
+    const selector = secret === undefined ? [] : [nonce, secret]
+    return nameOf(['url', reader, url, ...pins, source.offset ?? 'all', sizeBytes, ...selector])
   }
   const origin = url.split('/', 3).join('/')
   const isPublic = /^https:\/\/[^:]+$/.test(origin) && !from.some((one) => isSame(one, origin))
@@ -36,6 +41,11 @@ export function localCacheName(contentId: string, ownerKey: string): string {
 /** Names an unpacked image after the cache names of its parts, whose scope it thereby inherits. */
 export function imageCacheName(partNames: readonly string[]): string {
   return nameOf(['image', ...partNames])
+}
+
+/** Names an unpacked layer after the cache name of its archive [ROOT-4]. */
+export function layerCacheName(archiveName: string): string {
+  return nameOf(['layer', archiveName])
 }
 
 function isSame(listed: string, origin: string): boolean {

@@ -38,13 +38,13 @@ export interface SiteData {
   readonly restricted?: readonly string[]
 }
 
-export function dataNeedsOf(data: JobData): DataNeeds {
-  const { origins, datasets, image } = data
+/** @param layerBytes the size of the job's unpacked layers [ROOT-4] */
+export function dataNeedsOf(data: JobData | undefined, layerBytes = 0): DataNeeds {
+  const { origins = [], datasets = [], image } = data ?? {}
   // Local inputs alone are limited by the spool.
-  const isCached = data.source_bytes > 0 || image !== undefined
-  const cache_bytes = isCached
-    ? Math.min(Number.MAX_SAFE_INTEGER, data.common_bytes + data.task_bytes_max)
-    : 0
+  const isCached = data !== undefined && (data.source_bytes > 0 || image !== undefined)
+  const listBytes = isCached ? data.common_bytes + data.task_bytes_max : 0
+  const cache_bytes = Math.min(Number.MAX_SAFE_INTEGER, listBytes + layerBytes)
   const { archs = [], unpullable } = image ?? {}
   return { origins, datasets, archs, ...(unpullable && { unpullable }), cache_bytes }
 }

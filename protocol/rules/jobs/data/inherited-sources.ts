@@ -26,6 +26,7 @@ export function isPlaceholder(file: ManifestFile): file is Placeholder {
 export function withoutDataDirectory(manifest: Manifest): Manifest {
   const { files, directories, links } = manifest
   return {
+    ...manifest,
     files: files.filter(({ path }) => !isDataPath(path)),
     directories: directories.filter((path) => !isDataPath(path)),
     ...(links && { links: links.filter(({ path }) => !isDataPath(path)) }),

@@ -5,9 +5,10 @@ import { list, optional, record, text, union, type Shaped } from '../../../base/
 import { secretName } from './data-list.ts'
 import { originName } from './job-data.ts'
 
-export const secretsMax = 256
-/** The limit for all secrets of a job, as JSON. */
-export const secretsBytesMax = 1024 * 1024
+/** Every task of a large array may have its own query. */
+export const secretsMax = 50_000
+/** The limit for all secrets of a job, as JSON. They share a request with the job. */
+export const secretsBytesMax = 6 * 1024 * 1024
 
 const value = text({ bytesMax: 16_384, pattern: /^[ -~]+$/ })
 /** A secret is used only for URLs of its origin. */

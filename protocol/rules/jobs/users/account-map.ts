@@ -35,6 +35,10 @@ export interface AccountRules {
   readonly map: readonly MapRule[]
   readonly pool: readonly string[]
   readonly export: readonly ExportRule[]
+  /** [ACCOUNT-4] The number of pool accounts for local users only. Default: see `poolShares`. */
+  readonly reserved?: number | undefined
+  /** How long a pool account must be unused before it passes to another user. Default: 0. */
+  readonly reassignAfterSeconds?: number
   /** Default `all`. */
   readonly unisolated?: UnisolatedUse
 }
@@ -135,17 +139,18 @@ export function matchesProject(pattern: string, project: string): boolean {
   return pattern === '*' || isSameProject(pattern, project)
 }
 
-/**
- * [ACCOUNT-1] [ACCOUNT-3] Selects the owner's account at this site. `taken` are the pool accounts
- * assigned to other owners; `had` is the one already assigned to this owner.
- */
+export interface NoAccount {
+  readonly reason: 'account'
+  readonly detail: string
+}
+
+/** [ACCOUNT-1] Selects the owner's account at this site. */
 export function accountFor(
   rules: AccountRules,
   owner: Owner,
-  pool: { readonly had: string | undefined; readonly taken: ReadonlySet<string> },
-): Outcome<string, { readonly reason: 'account'; readonly detail: string }> {
-  const no = (detail: string): Outcome<never, { reason: 'account'; detail: string }> =>
-    refuse({ reason: 'account', detail })
+  fromPool: () => Outcome<string, NoAccount>,
+): Outcome<string, NoAccount> {
+  const no = (detail: string): Outcome<never, NoAccount> => refuse({ reason: 'account', detail })
   const rule = rules.map.find(
     (one) =>
       matches(one.home, owner.home) &&
@@ -155,13 +160,11 @@ export function accountFor(
   const who = `${owner.user} of ${owner.home}` + (owner.project === '' ? '' : `, ${owner.project}`)
   if (!rule || rule.account === 'none') return no(`${who} has no account at this site`)
   if (sameNamePattern.test(rule.account)) {
-    const isValid = accountPattern.test(owner.user) && owner.user !== 'root'
-    return isValid
-      ? ok(rule.account.replace('{user}', owner.user))
-      : no(`${owner.user} is not a valid account name at this site`)
+    const name = rule.account.replace('{user}', owner.user)
+    // A user who is named after a pool account would share it with its holder.
+    const isValid =
+      accountPattern.test(owner.user) && owner.user !== 'root' && !rules.pool.includes(name)
+    return isValid ? ok(name) : no(`${owner.user} is not a valid account name at this site`)
   }
-  if (rule.account !== 'pool') return ok(rule.account)
-  if (pool.had !== undefined && rules.pool.includes(pool.had)) return ok(pool.had)
-  const free = rules.pool.find((account) => !pool.taken.has(account))
-  return free === undefined ? no('all pool accounts are in use') : ok(free)
+  return rule.account === 'pool' ? fromPool() : ok(rule.account)
 }

@@ -45,6 +45,16 @@ const actionShape = union('kind', {
     notes: vouchesShape,
     owner: optional(user),
   }),
+  /** [TOKEN-6] The budget and the lifetime default to those of the key that is replaced. */
+  renew_token: record({
+    login_key: loginKey,
+    name: tokenName,
+    budget: optional(amount()),
+    seconds: optional(integer({ min: 1, max: tokenSecondsMax })),
+    notes: vouchesShape,
+    owner: optional(user),
+  }),
+  alter_token: record({ name: tokenName, budget: amount(), owner: optional(user) }),
   remove_token: record({ name: tokenName, owner: optional(user) }),
   list_tokens: record({ owner: optional(user) }),
   /** Returns the site's address, whose key a login key must name. */

@@ -24,6 +24,8 @@ import { userSignerName } from '../job.ts'
 import { userPattern } from './user-note.ts'
 
 export const vouchChainMax = 3
+/** A note for an older key outlasts its signer by the longest walltime, as the signer's jobs may. */
+export const vouchOutlastsMs = 366 * 86_400_000
 const vouchBytesMax = 1_024
 
 const vouchShape = record({

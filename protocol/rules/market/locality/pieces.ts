@@ -5,6 +5,7 @@ import { sha256Hex } from '../../../base/crypto.ts'
 import { compareBytes } from '../../../base/ids.ts'
 import { hex, integer, list, oneOf, record, type Shaped } from '../../../base/shape.ts'
 import { dataListPath, type DataList, type Source } from '../../jobs/data/data-list.ts'
+import { selectingSecret } from '../../jobs/data/source-variant.ts'
 import type { JobDocument } from '../../jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../jobs/manifest.ts'
 import { largeBytesMin } from './staged.ts'
@@ -32,10 +33,13 @@ export function piecesOf({
   manifest,
   dataList,
   owner,
+  nonce = '',
 }: {
   readonly manifest: Pick<Manifest, 'files'>
   readonly dataList?: DataList | undefined
   readonly owner: string
+  /** The job's nonce, if a released client may have written the list. */
+  readonly nonce?: string
 }): JobPieces | undefined {
   const tasks = new Map<number, { home: number; urls: number }>()
   const addToTask = (task: number, from: Piece['from'], size: number): void => {
@@ -66,7 +70,7 @@ export function piecesOf({
   }
   let task = { home: 0, urls: 0 }
   for (const own of tasks.values()) if (own.home + own.urls > task.home + task.urls) task = own
-  const common = producedPieces({ files, sources, owner })
+  const common = producedPieces({ files, sources, owner, nonce })
   return sizeOfPieces(common) + task.home + task.urls < largeBytesMin ? undefined : { common, task }
 }
 
@@ -85,10 +89,12 @@ export function producedPieces({
   files = [],
   sources = [],
   owner,
+  nonce = '',
 }: {
   readonly files?: readonly ManifestFile[]
   readonly sources?: readonly Source[]
   readonly owner: string
+  readonly nonce?: string
 }): Piece[] {
   const distinct = new Map<string, Input>()
   for (const { chunks, sizeBytes } of files) {
@@ -96,7 +102,8 @@ export function producedPieces({
     distinct.set(name, { name, from: 'home', bytes: sizeBytes })
   }
   for (const source of sources) {
-    const name = `urls ${sourceName(source, owner)}`
+    const secret = selectingSecret(source)
+    const name = `urls ${sourceName(source, owner)}${secret ? ` ${nonce} ${secret}` : ''}`
     distinct.set(name, { name, from: 'urls', bytes: source.size_bytes })
   }
   const inputs = [...distinct.values()].sort(

@@ -29,5 +29,5 @@ export function stagingText({
   const [number, unit] = done.split(' ')
   const fetching = `fetching ${total.endsWith(` ${unit}`) ? number : done} of ${total}`
   const parts = bytesDone < bytesTotal ? [fetching] : []
-  return [...parts, ...(unpacking ? ['unpacking the image'] : [])].join(', ')
+  return [...parts, ...(unpacking ? ['unpacking software'] : [])].join(', ')
 }

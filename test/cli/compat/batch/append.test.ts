@@ -59,6 +59,22 @@ t('each scheduler appends where its own command does', async (ctx) => {
   }
 })
 
+t('what a task writes to its output file by name is in that file once', async (ctx) => {
+  for (const [written, stdout, expected] of [
+    ['step\n', '', 'step\n'],
+    ['step\n', 'script\n', 'script\nstep\n'],
+    ['tee\n', 'tee\n', 'tee\n'],
+    ['tee\n', 'script\ntee\n', 'script\ntee\n'],
+    ['', 'script\n', 'script\n'],
+  ] as const) {
+    const rig = await openRig(ctx)
+    await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
+    rig.left = { o: written, stdout }
+    await rig.call('slurm/squeue')
+    assert.equal([read(rig, 'o'), readdirSync(rig.cwd)], [expected, ['o']])
+  }
+})
+
 t('explain names the streams that are appended to, and the directive', () => {
   const explained = (lines: string, args: readonly string[] = []): unknown => {
     const dialect = lines.startsWith('#BSUB') ? 'lsf' : 'slurm'

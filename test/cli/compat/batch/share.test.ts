@@ -18,12 +18,11 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
-import { listShare, openShare } from '../../../../cli/compat/batch/share.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import { withoutAttributes } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
-import { openRig, put, sent } from './submit-rig.ts'
+import { listDirectory, openRig, put, sent } from './submit-rig.ts'
 
 const t = suite('the directory of a batch job')
 
@@ -42,7 +41,7 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
     code: 0,
     out: `Submitted batch job ${decimalOf(id)}\n`,
     err:
-      `gridnode: ${rig.cwd}/out is not sent: it is a link to /etc/passwd, outside ${rig.cwd}\n` +
+      'gridnode: /etc/passwd is not sent: a link leads to it, but each node has its own\n' +
       'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
       '-v or --env\n',
   })
@@ -87,18 +86,21 @@ t('comes back: what is new, changed and deleted; the rest is not touched', async
   assert.equal(text('old'), 'mine')
 })
 
-t('a job handed in while output comes back takes no half of it along', async (ctx) => {
-  for (const before of [{}, { 'out.txt': 'of an earlier run' }]) {
+t(
+  'a new output file appears when it is complete, and an existing one keeps its inode',
+  async (ctx) => {
     const rig = await openRig(ctx)
-    put(rig, { ...script, ...before })
-    await rig.call('lsf/bsub', '-oo', 'out.txt', 'true')
-    rig.left = { ...script, stdout: 'printed' }
+    put(rig, { ...script, old: 'of an earlier run' })
+    const { ino } = statSync(join(rig.cwd, 'old'))
+    await rig.call('lsf/bsub', '-oo', 'new', '-eo', 'old', 'true')
+    rig.left = { ...script, old: 'of an earlier run', stdout: 'printed', stderr: 'error' }
     rig.meanwhile = () => rig.call('lsf/bsub', 'true')
     await rig.call('lsf/bjobs', '-a')
-    assert.equal(sent(rig), { ...script, ...before })
-    assert.equal(readFileSync(join(rig.cwd, 'out.txt'), 'utf8'), 'printed')
-  }
-})
+    assert.equal(Object.keys(sent(rig)), ['job.sh', 'old'])
+    const texts = ['new', 'old'].map((name) => readFileSync(join(rig.cwd, name), 'utf8'))
+    assert.equal([texts, statSync(join(rig.cwd, 'old')).ino], [['printed', 'error'], ino])
+  },
+)
 
 t('output goes where a link leads, and into a pipe', async (ctx) => {
   const rig = await openRig(ctx)
@@ -128,6 +130,7 @@ t('a file that another replaces while the directory is listed goes along whole',
   writeFileSync(join(root, 'f'), 'short')
   const terminal = {
     env: { HOME: home },
+    cwd: root,
     // Asked between the names and the contents.
     nowEpochMs() {
       writeFileSync(join(home, 'next'), 'much longer')
@@ -135,7 +138,7 @@ t('a file that another replaces while the directory is listed goes along whole',
       return Date.now()
     },
   } as unknown as Terminal
-  const { manifest } = await listShare(await openShare(root, terminal), terminal)
+  const manifest = await listDirectory(root, terminal)
   assert.equal(withoutAttributes(manifest).files, [
     { path: 'f', executable: 0, sizeBytes: 11, chunks: [sha256Hex('much longer')] },
   ])
@@ -152,7 +155,7 @@ t("what was changed here meanwhile stays, and the task's lies beside it", async 
   rig.left = { ...script, both: 'there', agreed: 'same', made: 'there' }
   const ran = await rig.call('slurm/squeue', '-h')
   assert.equal(ran.code, 0)
-  assert.match(ran.err, `job ${id}: ${rig.cwd}/both was changed both locally and by the job`)
+  assert.match(ran.err, `job ${id}: ${rig.cwd}/both was also changed by another task or program`)
   const names = readdirSync(rig.cwd)
     .toSorted()
     .filter((name) => !name.startsWith('slurm-'))
@@ -340,10 +343,11 @@ t('hashes are remembered as long as nothing has changed', async (ctx) => {
   for (let i = 0; i < 250; i++) writeFileSync(join(root, `f${i}`), `text ${i}`)
   const terminal = {
     env: { HOME: home },
+    cwd: root,
     nowEpochMs: () => Date.now() + 60_000,
   } as unknown as Terminal
   const list = async (): Promise<Record<string, string>> => {
-    const { manifest } = await listShare(await openShare(root, terminal), terminal)
+    const manifest = await listDirectory(root, terminal)
     return Object.fromEntries(manifest.files.map(({ path, chunks }) => [path, chunks.join(',')]))
   }
   const first = await list()

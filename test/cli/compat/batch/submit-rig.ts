@@ -4,13 +4,23 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
+import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { listShare, selectAgain } from '../../../../cli/submit/share/list-share.ts'
 import type { JobSummary } from '../../../../node/http/api/jobs.ts'
+import type { SharePolicy } from '../../../../node/http/api/quotes.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { matchesNamePattern } from '../../../../protocol/base/name-pattern.ts'
-import { attributesName } from '../../../../protocol/rules/jobs/file-attributes.ts'
-import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
-import type { Context } from '../../../harness.ts'
+import {
+  attributesName,
+  decodeAttributes,
+} from '../../../../protocol/rules/jobs/file-attributes.ts'
+import {
+  unpackManifest,
+  unpackRoot,
+  type Manifest,
+} from '../../../../protocol/rules/jobs/manifest.ts'
+import { assert, type Context } from '../../../harness.ts'
 import {
   fixtureEpochMs,
   fixtureNode,
@@ -46,7 +56,11 @@ function digest(text: string): string {
   return sha256Hex(text === '' ? '' : sha256Hex(text))
 }
 
-export async function openRig(ctx: Context): Promise<Rig> {
+/** Without `policy`, the daemon is of a version without roots. */
+export async function openRig(
+  ctx: Context,
+  { cwd = ctx.tmp(), policy }: { readonly cwd?: string; readonly policy?: SharePolicy } = {},
+): Promise<Rig> {
   let sealed: ReturnType<typeof parseSealed> | undefined
   const env: Record<string, string> = {
     HOME: ctx.tmp(),
@@ -54,12 +68,12 @@ export async function openRig(ctx: Context): Promise<Rig> {
     PATH: '/usr/bin:/bin',
     GRIDNODE_BATCH_HELPER: 'off',
   }
-  const cwd = ctx.tmp()
   const job = (): { id: string; body: Record<string, unknown> } => {
     if (!sealed?.ok) throw new Error('nothing was handed in')
     return { id: sealed.value.sid.slice(0, 12), body: sealed.value.body as Record<string, unknown> }
   }
   const trees = {
+    ...(policy && { 'POST /v1/preflight/share': () => ({ json: policy }) }),
     'GET /v1/batch': () => ({ json: rowsOf() }),
     'GET /v1/info': () => ({ json: { site: 'a.example', acceptsData: true } }),
   }
@@ -181,21 +195,36 @@ export function put(rig: Rig, files: Readonly<Record<string, string>>): void {
   }
 }
 
-/** Paths and contents of the tree that went along. */
-export function sent({ node, job }: Rig, tree = String(job().body['inputs'])): Files {
-  const { chunks } = node
-  const root = unpackRoot(chunks.get(tree)!)
-  if (!root.ok) throw new Error('no tree')
-  const manifest = unpackManifest(
-    root.value,
-    Buffer.concat(root.value.chunks.map((hash) => chunks.get(hash)!)),
-  )
-  if (!manifest.ok) throw new Error('no manifest')
-  const files = manifest.value.files.filter(({ path }) => path !== attributesName)
+function sentManifest({ node: { chunks } }: Rig, tree: string): Manifest {
+  const root = assert.accepted(unpackRoot(chunks.get(tree)!))
+  const packed = Buffer.concat(root.chunks.map((hash) => chunks.get(hash)!))
+  return assert.accepted(unpackManifest(root, packed))
+}
+
+/** Returns the symbolic links of the last job's tree. */
+export function linksSent(rig: Rig): Manifest['links'] {
+  const manifest = sentManifest(rig, String(rig.job().body['inputs']))
+  const files = manifest.files.filter(({ path }) => path !== attributesName)
+  const { chunks } = manifest.files.find(({ path }) => path === attributesName)!
+  return decodeAttributes(Buffer.concat(chunks.map((hash) => rig.node.chunks.get(hash)!)), files)
+    ?.links
+}
+
+/** Returns the paths and contents of the files that were sent. */
+export function sent(rig: Rig, tree = String(rig.job().body['inputs'])): Files {
+  const { chunks } = rig.node
+  const files = sentManifest(rig, tree).files.filter(({ path }) => path !== attributesName)
   return Object.fromEntries(
     files.map((file) => [
       file.path,
       Buffer.concat(file.chunks.map((hash) => chunks.get(hash)!)).toString(),
     ]),
   )
+}
+
+/** Lists a whole directory, as for a batch job that names no other path. */
+export async function listDirectory(root: string, terminal: Terminal): Promise<Manifest> {
+  const parts = [{ path: root, extent: 'whole' } as const]
+  const share = { root, parts, bytesMax: 2 ** 30, links: [], generated: [], excluded: [] }
+  return (await listShare(share, selectAgain(share, terminal)!, terminal)).manifest
 }

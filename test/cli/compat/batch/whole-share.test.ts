@@ -10,11 +10,10 @@ import { selectSite } from '../../../../cli/base/site-selection.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import { rescanDelayMs, rescanDue } from '../../../../cli/compat/batch/rescan.ts'
-import { listShare, shareAt } from '../../../../cli/compat/batch/share.ts'
 import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
-import { openRig, put, sent, type Rig } from './submit-rig.ts'
+import { listDirectory, openRig, put, sent, type Rig } from './submit-rig.ts'
 
 const t = suite('the shared directory of a batch job')
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
@@ -56,7 +55,7 @@ t('what is written just after the submission reaches the job', async (ctx) => {
     job?: string
     change?: Record<string, unknown>
   }[]
-  assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 188])
+  assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 206])
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
   assert.equal(await look(2 * rescanDelayMs), 0)
@@ -86,7 +85,7 @@ t('each kind of thing that stays behind is named, and links inside stay links', 
   const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
   assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
   const terminal = { env: rig.env, cwd: here, nowEpochMs: Date.now } as unknown as Terminal
-  const { manifest } = await listShare(shareAt(here, terminal), terminal)
+  const manifest = await listDirectory(here, terminal)
   assert.equal(assert.accepted(manifestOf(manifest)).links, [
     { path: 'dangling', target: 'gone' },
     { path: 'data/up', target: '.' },
@@ -121,23 +120,22 @@ t(
     assert.equal(await submit('ln -s ../a/out.txt f; cat f'), [
       `${rig.cwd}/steps`,
       { 'b/x': '3', 'a/out.txt': '1' },
-      '',
+      `gridnode: sending 2 B: the job's directory, ${rig.cwd}/steps/a/out.txt (1 B); ` +
+        `results also return to ${rig.cwd}/steps/a\n`,
     ])
     assert.match(String(rig.job().body['script']), `cd '${rig.cwd}/steps/b' || exit 1\n`)
     const both = `ln -s ${rig.cwd}/ref/d "${rig.cwd}/steps/a/out.txt" .`
     assert.equal(await submit(both), [
       rig.cwd,
       { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' },
-      '',
+      `gridnode: sending 3 B: the job's directory, ${rig.cwd}/ref/d (1 B), ` +
+        `${rig.cwd}/steps/a/out.txt (1 B); results also return to ${rig.cwd}/ref/d, ${rig.cwd}/steps/a\n`,
     ])
     // A directory with software in it is not hidden by the job's own.
     const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
-    assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }])
-    assert.match(
-      String(told),
-      `${rig.cwd}/env/bin/python is installed at this site and is not sent`,
-    )
-    assert.match(String(told), `${rig.cwd}/ref/d/e is not sent with the job`)
+    assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }], String(told))
+    assert.match(String(told), `${rig.cwd}/env is an installation that is not sent`)
+    assert.match(String(told), `${rig.cwd}/ref/d/e is outside the job's directory, and is not sent`)
     assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
   },
 )

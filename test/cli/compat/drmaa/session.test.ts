@@ -1,6 +1,7 @@
 // Questions of a DRMAA client about its jobs, and how often the node is asked for them.
 
 import type { Context } from '../../../../cli/base/command.ts'
+import { unreachable } from '../../../../cli/base/failure.ts'
 import { drmaaSession } from '../../../../cli/compat/drmaa/session.ts'
 import { assert, suite } from '../../../harness.ts'
 import { rows } from '../batch/rows.ts'
@@ -47,6 +48,7 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
     },
     client: () => ({
       bytes: () => [],
+      tolerates: async () => false,
       get: async (_: string, { jobs }: { jobs: string }) => {
         asked.push(jobs)
         return [open!, array].filter(({ job }) => jobs.includes(job))
@@ -70,4 +72,29 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
     ],
   )
   assert.equal(asked, [array.job, open!.job, open!.job])
+})
+
+t('a wait continues during an outage of the daemon, until the limit', async (ctx) => {
+  const codes: string[] = []
+  const tolerated = [true, true, false]
+  const requests = 'wait\t1003\nsynchronize\tkeep\t1003\nps\t1003\nwait\t1003\n'
+  const context = {
+    terminal: {
+      env: { HOME: ctx.tmp() },
+      out: { write: async (text: string) => void codes.push(text.split('\t')[0]!) },
+      keyboard: {
+        onBytes(bytes: (some: Uint8Array) => void, end: () => void) {
+          bytes(Buffer.from(requests))
+          end()
+        },
+      },
+    },
+    client: () => ({
+      get: () => Promise.reject(unreachable('down')),
+      tolerates: async () => tolerated.shift(),
+    }),
+  } as unknown as Context
+  await drmaaSession('slurm')(context)
+  // The library repeats a request after 23 (timeout), and returns 2 (unreachable) to its caller.
+  assert.equal(codes, ['23', '23', '2', '2'])
 })

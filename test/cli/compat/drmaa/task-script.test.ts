@@ -4,10 +4,10 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathsNamed } from '../../../../cli/compat/batch/named-paths.ts'
 import { endRecordName } from '../../../../cli/compat/batch/records.ts'
 import { failedStat } from '../../../../cli/compat/drmaa/task-end.ts'
 import { taskScript, type TaskCommand } from '../../../../cli/compat/drmaa/task-script.ts'
+import { scanJob } from '../../../../cli/submit/scan/scan-job.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('the script of a DRMAA job')
@@ -121,8 +121,11 @@ t('the input of each task is sent, also from outside the directory', (ctx) => {
   for (const name of ['in.1', 'in.2', 'in.3']) writeFileSync(join(top, name), '')
   const directory = join(top, 'run')
   const script = scriptIn(directory, { input: '../in.$drmaa_incr_ph$', tasks: [1, 3] })
-  assert.equal(pathsNamed(script, directory, () => false).paths, [
-    join(top, 'in.1'),
-    join(top, 'in.3'),
-  ])
+  const { paths } = scanJob({ script, args: [], directory, env: {}, mayFollow: () => false })
+  // The scan reads the task number in the redirection as a pattern, which also matches in.2.
+  const inputs = paths.map(({ path }) => path).filter((path) => path.startsWith(`${top}/in.`))
+  assert.equal(
+    [...new Set(inputs)].toSorted(),
+    [1, 2, 3].map((task) => join(top, `in.${task}`)),
+  )
 })

@@ -53,15 +53,28 @@ t('squeue --start lists pending jobs by their expected start', async (ctx) => {
   const [soon, later] = [fixtureEpochMs + hour, fixtureEpochMs + 2 * hour]
   assert.equal(
     await out(ctx, 'squeue --start -h -o %i,%S', [
-      {},
+      { scheduling: { position: 1, pendingJobs: 1 } },
       rows[1]!,
       { ...parked, parkedWait: { reason: 'begin_time', untilEpochMs: later } },
       { ...queuedAt('b.example'), expectedStarts: { c: soon } },
       { ...queuedAt('b.example'), expectedStarts: { c: fixtureEpochMs - hour } },
     ]),
-    `1004,${slurmInstant(soon)}\n1003,${slurmInstant(later)}\n1001,N/A\n1005,N/A\n`,
+    `1004,${slurmInstant(soon)}\n1003,${slurmInstant(later)}\n1005,N/A\n1001,N/A\n`,
   )
   assert.match(await out(ctx, 'squeue --start', []), /START_TIME +NODES SCHEDNODES +NODELIST/)
+})
+
+t("squeue --start shows the home's order, with priorities and reasons", async (ctx) => {
+  const at = (position: number, effectivePriority: number): Partial<BatchRow> => ({
+    scheduling: { position, pendingJobs: 2 },
+    effectivePriority,
+    wait: { reason: position === 1 ? 'resources' : 'priority' },
+  })
+  const placed = queuedAt('b.example')
+  assert.equal(
+    await out(ctx, 'squeue --start -h -o %i,%Q,%r', [at(2, 6_000), at(1, 11_024), placed]),
+    '1003,1024,Resources\n1002,11024,Resources\n1001,6000,Priority\n',
+  )
 })
 
 t('sacct lists the oldest job first, and Eligible is the time of the release', async (ctx) => {

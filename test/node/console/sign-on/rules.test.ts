@@ -121,7 +121,7 @@ t('a login link survives a restart, works once, and expires', (ctx) => {
   let nowMs = 0
   const links = () => openLoginLinks(directory, { now: () => nowMs })
   const issue = (user: string, seconds: number): string => {
-    const issued = links().issue({ user, role: 'user', issuedBy: 'ada' }, seconds)
+    const issued = links().issue({ user, role: 'user', issuedBy: 'ada' }, seconds, undefined)
     assert.ok(issued.ok)
     return issued.value.code
   }
@@ -137,4 +137,9 @@ t('a login link survives a restart, works once, and expires', (ctx) => {
   assert.equal([taken?.link.user, links().take(long)], ['bob', undefined])
   taken?.restore()
   assert.equal(links().list(), [taken?.link])
+  // The login that uses the link is refused only after the link has been revoked.
+  const revoked = links().take(long)!
+  links().revoke(({ user }) => user === 'bob')
+  revoked.restore()
+  assert.equal(links().list(), [])
 })

@@ -168,6 +168,19 @@ t('[VAR-3] PBS Pro and Torque: a file of nodes, each as often as it gives cores'
   assert.equal([own.variables['PBS_NP'], own.variables['PBS_NUM_NODES']], ['5', '3'])
 })
 
+t('[VAR-3] mpirun starts one process for each slot of a single node', (ctx) => {
+  const { variables } = run(
+    ctx,
+    'pbs',
+    { chunks: [{ nodes: 1, cores: 7, memory_mib: 1, gpus: 0 }] },
+    { PATH: hostVariables.PATH },
+  )
+  const env = { ...variables, OMPI_ALLOW_RUN_AS_ROOT: '1', OMPI_ALLOW_RUN_AS_ROOT_CONFIRM: '1' }
+  const { stdout, stderr, error } = spawnSync('mpirun.openmpi', ['echo'], { env, encoding: 'utf8' })
+  if (error) ctx.skip('needs openmpi-bin')
+  assert.equal(stdout, '\n'.repeat(7), stderr)
+})
+
 t('[VAR-2] a PBS script of several nodes keeps what an MPI needs of a host with PBS', (ctx) => {
   const env = {
     ...hostVariables,

@@ -7,13 +7,23 @@ import {
   existsSync,
   linkSync,
   mkdirSync,
+  mkdtempSync,
   readFileSync,
+  rmSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { writeControlFiles } from '../../../../node/scheduler/batch/control.ts'
+import { lockTasks, preventFurtherTasks } from '../../../../node/scheduler/batch/job-of-task.ts'
+import {
+  afterFailure,
+  afterResponse,
+  markLateEnds,
+  outageAtStart,
+  type Outage,
+} from '../../../../node/scheduler/batch/outage.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import {
   batchTasks,
@@ -99,6 +109,27 @@ t("a word for a job's script goes into no pipe, and into no file of the node's",
     await writeControlFiles(shell, [plain], word, undefined, never)
   assert.equal(readFileSync(`${plain}.signal`, 'utf8'), 'USR1\nUSR1\n')
   assert.ok(existsSync(`${plain}.again`))
+})
+
+t('a task cannot block its cancellation by replacing its records with FIFOs', async (ctx) => {
+  const isRoot = process.getuid?.() === 0
+  const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
+  const shell = batchShell({}, {})
+  for (const account of isRoot ? [undefined, nobody] : [undefined]) {
+    const directory = mkdtempSync('/tmp/gridnode-records-')
+    ctx.after(() => rmSync(directory, { recursive: true }))
+    const task = { ...oneTask(ctx, '7'), base: join(directory, 'feedfacefeedface') }
+    const fifos = ['start', 'last', 'signal'].map((ending) => `${task.base}.${ending}`)
+    assert.equal(spawnSync('mkfifo', ['-m', '666', ...fifos]).status, 0)
+    chmodSync(directory, 0o755)
+    const tasks = [task]
+    assert.equal(await lockTasks(shell, { tasks, state: 'cancelled', account }, never), [])
+    assert.equal(await preventFurtherTasks(shell, { all: tasks, tasks, account }, never), tasks)
+    await assert.rejects(
+      writeControlFiles(shell, [task.base], { ending: 'signal', text: 'USR1\n' }, account, never),
+      /ENXIO|No such device/,
+    )
+  }
 })
 
 t('a task is charged for what its job took, whatever its record says', (ctx) => {
@@ -256,4 +287,33 @@ t('a task is not lost as long as the accounting that may know of it does not ans
   assert.equal(judged({ missing: halfHourMs, unknown: halfHourMs }), 'queued', 'asked too early')
   assert.equal(judged({ missing: halfHourMs, unheard: 60_000, unknown: 0 }), 'queued', 'just back')
   assert.equal(judged({ missing: 3 * halfHourMs, unheard: 0 }), 'lost', 'nothing waits for ever')
+})
+
+t('the end record takes precedence only as far back as an outage of the scheduler', (ctx) => {
+  const at = (seconds: number): number => 1_750_000_000_000 + seconds * 1_000
+  /** The record says that the task ran from 999 s to 1,000 s, and the scheduler until 1,200 s. */
+  const outcome = (outage: Outage, phase: 'exited' | 'walltime' | 'lost', record = end) => {
+    const task = oneTask(ctx, '7')
+    writeFileSync(`${task.base}.end`, record)
+    utimesSync(`${task.base}.end`, at(1_000) / 1_000, at(1_000) / 1_000)
+    const row = { ...claimed, phase, exitCode: 0, startEpochMs: at(999), endEpochMs: at(1_200) }
+    updateStatus(task, markLateEnds([row], outage)[0], 60)
+    assert.ok(task.status.kind === 'ended')
+    return [task.status.how, (task.status.endedEpochMs - at(0)) / 1_000]
+  }
+  const respondingAt = (seconds: number) => afterResponse(outageAtStart(at(0)), at(seconds))
+  const down = (from: number, until: number) =>
+    afterResponse(afterFailure(afterFailure(respondingAt(from))), at(until))
+  for (const phase of ['exited', 'walltime', 'lost'] as const) {
+    assert.equal(outcome(down(990, 1_190), phase), ['exited', 1_000])
+    assert.equal(outcome(outageAtStart(at(1_300)), phase), ['exited', 1_000])
+  }
+  const twice = afterResponse(afterFailure(down(990, 1_150)), at(1_190))
+  assert.equal(outcome(twice, 'exited'), ['exited', 1_000])
+  const terminated = end.replace('exited 0', 'exited 143')
+  assert.equal(outcome(down(990, 1_190), 'walltime', terminated), ['walltime', 1_200])
+  // The record is forged in the other cases.
+  assert.equal(outcome(down(1_100, 1_190), 'exited'), ['exited', 1_090])
+  assert.equal(outcome(down(990, 1_050), 'exited'), ['exited', 1_190])
+  assert.equal(outcome(respondingAt(1_201), 'walltime'), ['walltime', 1_200])
 })

@@ -2,7 +2,15 @@
 // exist, that do not, and that may not be entered.
 
 import { spawn, spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
@@ -56,3 +64,51 @@ t('signals for the group reach the command alone, and its end is its own', async
   process.kill(-child.pid!, 'SIGTERM')
   assert.equal(await ended, 5)
 })
+
+for (const shell of ['dash', 'bash']) {
+  t(`${shell} mounts roots below linked, unreadable and very large directories`, (ctx) => {
+    need(ctx)
+    const top = ctx.tmp()
+    chmodSync(top, 0o755)
+    const copies = ['linked/a', 'closed/a b', 'large/a'].map((name) => join(top, name))
+    const work = join(top, 'work')
+    for (const path of ['real', 'closed', 'large', 'layer']) mkdirSync(join(top, path))
+    for (const path of copies) mkdirSync(`${work}/.gridnode-roots${path}`, { recursive: true })
+    mkdirSync(`${work}/.gridnode-roots${copies[0]}/env`)
+    spawnSync('chmod', ['-R', 'a+rwX', work, join(top, 'layer')])
+    for (let at = 0; at < 600; at++) writeFileSync(join(top, 'large', `f${at}`), '')
+    for (const path of ['real/beside', 'layer/f']) writeFileSync(join(top, path), `${path}\n`)
+    symlinkSync('real', join(top, 'linked'))
+    chmodSync(join(top, 'closed'), 0o711)
+    const roots = [
+      ...copies.map((path) => ({ kind: 'task' as const, source: `.gridnode-roots${path}`, path })),
+      { kind: 'layer' as const, source: join(top, 'layer'), path: `${copies[0]}/env` },
+      {
+        kind: 'layer' as const,
+        source: join(top, 'layer/f'),
+        path: join(top, 'ref'),
+        isFile: true,
+      },
+      { kind: 'link' as const, source: copies[2]!, path: '/not-here/scratch' },
+    ]
+    const script =
+      'set -e; for root; do echo written >"$root/out"; done; ls -A .gridnode-roots; ' +
+      `cat "$1/env/f" ${top}/ref ${top}/linked/beside /not-here/scratch/out; ! touch "$1/env/g"`
+    const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--']
+    const view = viewArguments(join(top, 'job'), { roots }).slice(1)
+    const [program, ...words] = [...(process.getuid?.() === 0 ? nobody : []), shell, ...view]
+    const ran = spawnSync(program!, [...words, 'sh', '-c', script, 'sh', ...copies], {
+      cwd: work,
+      encoding: 'utf8',
+    })
+    assert.equal(
+      [ran.status, ran.stdout],
+      [0, 'layer/f\nlayer/f\nreal/beside\nwritten\n'],
+      ran.stderr,
+    )
+    for (const path of copies) {
+      const written = readFileSync(`${work}/.gridnode-roots${path}/out`, 'utf8')
+      assert.equal([written, existsSync(path)], ['written\n', false])
+    }
+  })
+}

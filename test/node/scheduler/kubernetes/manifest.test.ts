@@ -65,6 +65,14 @@ t("uses the job's image, or else the site's", () => {
   assert.equal(manifestOf().container.image, config.image)
 })
 
+t("a job's GPU model cannot replace the site's node selector", () => {
+  const { pod } = manifestOf(
+    { resources: { ...resources, gpusPerTask: 1, gpuModel: 'X2' } },
+    { gpuModelLabel: 'model', nodeSelector: { model: 'X1' } },
+  )
+  assert.equal(pod.nodeSelector, { 'kubernetes.io/os': 'linux', model: 'X1' })
+})
+
 t('requests GPUs as an extended resource, and their model by a node label', () => {
   const { job, pod, container } = manifestOf(
     { tasks: tasksOf(10), resources: { ...resources, gpusPerTask: 2, gpuModel: 'X1' } },

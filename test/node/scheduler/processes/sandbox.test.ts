@@ -7,8 +7,10 @@ import {
   chmodSync,
   chownSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -398,6 +400,72 @@ for (const account of [undefined, nobody]) {
     assert.equal(existsSync(mark), false)
   })
 }
+
+t('the privileged programs that enter a task load nothing from its sandbox', async (ctx) => {
+  if (!lstatSync('/lib').isSymbolicLink()) ctx.skip('a task cannot replace /lib here')
+  const here = bench(ctx)
+  const directory = here.taskDirectory()
+  const driver = await here.open()
+  ctx.after(() => driver.stop())
+  // The shell still works afterward, but nsenter and setpriv would load these empty libraries.
+  const script = `libc=$(ldd /bin/sh | grep -o '/lib[^ ]*/libc[.]so[.]6') && own=/tmp\${libc%/*}
+    mkdir -p "$own" && find /usr/lib/ld-* -exec ln -s {} /tmp/lib \\; 2>/dev/null
+    ln -s "/usr$libc" "/usr\${libc%/*}"/ld-* "$own"
+    touch "$own/libcap-ng.so.0" "$own/libselinux.so.1"
+    ln -sfn /tmp/lib /lib && echo replaced
+    while [ ! -e go ]; do sleep 0.05; done`
+  const tag = 'feedfacefeedface'
+  const submission = {
+    tag,
+    jobName: 'x',
+    environment: {},
+    tasks: [{ taskIndex: 0, directory }],
+    command: ['/bin/sh', '-c', script],
+    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+  }
+  assert.accepted(await driver.submit(submission, never))
+  await eventually(() => outputOf(directory).stdout === 'replaced\n')
+  const { prefix, environment, cwd } = assert.accepted(await driver.enter(tag, 0, never))
+  const report = `readlink /lib; while read -r name value; do
+    case $name in CapPrm: | NoNewPrivs:) echo "$value" ;; esac
+  done </proc/self/status`
+  const options = { env: environment, cwd, encoding: 'utf8' } as const
+  const { stdout, stderr } = spawnSync(
+    prefix[0]!,
+    [...prefix.slice(1), 'sh', '-c', report],
+    options,
+  )
+  writeFileSync(join(directory, 'go'), '')
+  await eventually(async () => (await driver.query(never))[0]?.status.kind === 'ended')
+  assert.equal([stderr, stdout], ['', '/tmp/lib\n0000000000000000\n1\n'])
+})
+
+t('a link among the inputs cannot redirect the mount point of a data set', async (ctx) => {
+  const here = bench(ctx)
+  const [directory, data, victim] = [here.taskDirectory(), ctx.tmp(), ctx.tmp()]
+  mkdirSync(join(data, 'sets/one'), { recursive: true })
+  // While it mounts, bubblewrap has the host's file systems at /oldroot, and they are writable.
+  symlinkSync(`/oldroot${victim}`, join(directory, 'sets'))
+  const driver = await here.open()
+  ctx.after(() => driver.stop())
+  const submission = {
+    tag: 'feedfacefeedface',
+    jobName: 'x',
+    environment: {},
+    tasks: [{ taskIndex: 0, directory }],
+    command: ['true'],
+    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    seenAt: data,
+    readOnly: [join(data, 'sets/one')],
+  }
+  const { words } = assert.refused(await driver.submit(submission, never), 'refused')
+  assert.match(words, /is a symbolic link/)
+  const { stdout } = await ran(ctx, bench(ctx), 'ls sets', {
+    seenAt: data,
+    readOnly: submission.readOnly,
+  })
+  assert.equal([stdout, readdirSync(victim)], ['one\n', []])
+})
 
 t('a task that stays root finds none of the sockets that obey root', async (ctx) => {
   demandRoot(ctx)

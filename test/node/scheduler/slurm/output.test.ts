@@ -85,6 +85,14 @@ t('gives each task its row, also where the row no longer says whose it is', () =
   assert.equal(indexRows(rows, '12', 3).size, 0, 'an id that was used again is not ours')
 })
 
+t('[RUN-16] reports a pending reason unless the job only waits for its turn', () => {
+  const reported = (reason: string): boolean =>
+    parseJobs(`11|N/A|PENDING|gn-${tagOf(9)}|5|6|0|${reason}|\n`)![0]!.isDelayed === true
+  const delays = ['AssocMaxJobsLimit', 'PartitionDown', 'ReqNodeNotAvail, Reserved for maintenance']
+  const others = ['', 'None', 'Priority', 'Resources', 'JobArrayTaskLimit', 'JobHeldUser']
+  assert.equal([...delays, ...others].filter(reported), delays)
+})
+
 t('concludes nothing from a line that it cannot read', () => {
   const tag = tagOf(9)
   for (const line of [

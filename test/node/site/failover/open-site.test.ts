@@ -4,12 +4,14 @@ import {
   cpSync,
   existsSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
+  statSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { localMachine, parseConfig, readConfig } from '../../../../node/config/config.ts'
 import { backUp } from '../../../../node/site/backup.ts'
 import { init } from '../../../../node/site/enroll.ts'
@@ -137,6 +139,27 @@ t('[FAILOVER-6] the copy starts again if the old leader changes the manifest', a
     },
   })
   assert.equal(await store.get('jobs', 'compacted'), 'compacted')
+})
+
+t('[FAILOVER-6] generations share old tables, but none that may be incomplete', async (ctx) => {
+  const { directory } = await ledSite(ctx)
+  const old = await lead(ctx, directory)
+  await old.store.commit(put('kept'))
+  const pathsOf = (database: string, suffix: string): string[] =>
+    readdirSync(join(directory, database))
+      .filter((name) => name.endsWith(suffix))
+      .map((name) => join(directory, database, name))
+  const tables = pathsOf('db.2', '.ldb')
+  // A frozen compaction has created the files whose numbers the next database uses first.
+  const log = parseInt(basename(pathsOf('db.2', '.log')[0]!), 10)
+  const incomplete = [1, 2, 3].map((step) =>
+    join(directory, 'db.2', `${String(log + step).padStart(6, '0')}.ldb`),
+  )
+  for (const path of incomplete) writeFileSync(path, 'incomplete')
+  const { store } = await lead(ctx, directory)
+  assert.equal(await store.get('jobs', 'kept'), 'kept')
+  assert.ok(tables.length > 0 && tables.every((path) => statSync(path).nlink > 1))
+  for (const path of incomplete) assert.equal(readFileSync(path, 'utf8'), 'incomplete')
 })
 
 t('[FAILOVER-7] only a successful recovery accepts a copy that lacks commits', async (ctx) => {

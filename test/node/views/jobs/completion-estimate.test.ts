@@ -88,6 +88,17 @@ t('says nothing of few tasks, and of a job that stands still', () => {
   assert.equal(timeLeft([], { left: 20, nowMs: 10 * minute }), undefined)
 })
 
+t('gives no estimate once tasks have stopped starting and ending', () => {
+  const runs = runsOf({ tasks: 1_000, slots: 9, ms: () => 500 })
+  const lastMs = Math.max(...runs.map(({ endedMs }) => endedMs))
+  const after = (ms: number, ...running: Run[]) =>
+    timeLeft([...runs, ...running], { left: 18, nowMs: lastMs + ms })
+  assert.ok(after(5_000), 'a short pause')
+  assert.equal(after(30_000), undefined, 'the other tasks are queued')
+  assert.equal(after(30_000, { startedMs: lastMs }), undefined, 'a task hangs')
+  assert.ok(after(30_000, { startedMs: lastMs + 29_900 }), 'a task has started again')
+})
+
 t('reads tasks spread over all, whatever their numbers', () => {
   assert.equal(
     spread(

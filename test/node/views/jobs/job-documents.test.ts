@@ -1,5 +1,6 @@
 // What a home has to show of a job: only what some ledger commits to.
 
+import { Readable } from 'node:stream'
 import { jobDocuments } from '../../../../node/views/jobs/job-documents.ts'
 import { assert, suite } from '../../../harness.ts'
 import { federation, pass, submitJob, view } from '../../../protocol/machine/pair.ts'
@@ -13,7 +14,7 @@ t('a job that only its home runs has none, and a job elsewhere has', async () =>
     submitJob(world, home!, jobWith({ place }))
     pass(world, 5_000)
     const [id] = [...view(home!).entries('jobs')][0]!
-    const found = await jobDocuments(home!.tables, { get: () => Promise.resolve(undefined) }, id)
+    const found = await jobDocuments(home!.tables, { range: () => Readable.from([]) }, id)
     assert.ok(found.ok)
     const { lines, missing } = found.value
     assert.equal(lines.length > 0, place === 'remote')

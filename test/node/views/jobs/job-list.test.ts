@@ -41,7 +41,11 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
   const asked = { jobs: undefined, state: 'open', user: undefined } as const
   const parts: Uint8Array[] = []
   let turns = 0
-  for await (const part of batchText(tables, { ...asked, limit: 10_000 }, 'unrestricted')) {
+  for await (const part of batchText(
+    { tables, self: { site: 'a.example' as never } },
+    { ...asked, limit: 10_000 },
+    'unrestricted',
+  )) {
     parts.push(part)
     setImmediate(() => turns++)
   }
@@ -49,25 +53,27 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
   assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
   assert.equal([parts.length, turns], [8, 7])
   const noJobs = { ...asked, limit: 9, user: 'nobody' }
-  for await (const none of batchText(tables, noJobs, 'unrestricted')) {
+  for await (const none of batchText(
+    { tables, self: { site: 'a.example' as never } },
+    noJobs,
+    'unrestricted',
+  )) {
     assert.equal(JSON.parse(String(none)), [])
   }
 })
 
-t('all jobs that match are found, however many others are newer', () => {
+t('all jobs that match are found, however many others are newer', async () => {
   const home = crowded()
-  const names = (query: Partial<JobsQuery>): readonly string[] =>
-    listJobs(home.tables, { state: 'open', user: undefined, limit: 1_000, ...query }).map(
-      ({ name }) => name,
-    )
-  assert.equal(names({ name: 'align-1' }), ['align-1'])
-  assert.equal(names({ like: 'al*-?' }).length, 16)
-  assert.equal(names({ like: 'al*-?', skip: 14 }), ['align-2', 'align-1'])
-  assert.equal([names({}).length, names({ skip: 1_000 }).length], [1_000, 501])
-  assert.equal(names({ site: 'nowhere.example' }), [])
-  assert.equal([names({ is: 'done' }), names({ state: 'ended' })], [[], []])
-  assert.equal([names({ owner: '00'.repeat(32) }), names({ queue: '' })], [[], []])
-  assert.equal(names({ queue: 'main', skip: 1_000 }).length, 501)
+  const names = async (query: Partial<JobsQuery> & { skip?: number }) =>
+    (await listJobs(home.tables, { state: 'open', limit: 1_000, ...query })).map(({ name }) => name)
+  assert.equal(await names({ name: 'align-1' }), ['align-1'])
+  assert.equal((await names({ like: 'al*-?' })).length, 16)
+  assert.equal(await names({ like: 'al*-?', skip: 14 }), ['align-2', 'align-1'])
+  assert.equal([(await names({})).length, (await names({ skip: 1_000 })).length], [1_000, 501])
+  assert.equal(await names({ site: 'nowhere.example' }), [])
+  assert.equal([await names({ is: 'done' }), await names({ state: 'ended' })], [[], []])
+  assert.equal([await names({ owner: '00'.repeat(32) }), await names({ queue: '' })], [[], []])
+  assert.equal((await names({ queue: 'main', skip: 1_000 })).length, 501)
 })
 
 t('a page of jobs stays what it is while 1,500 newer ones come', () => {

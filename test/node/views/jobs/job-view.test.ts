@@ -55,7 +55,7 @@ t('tasks whose results are on their way do not run any more', () => {
   )
   const { note, tasks } = jobSummary(home!.tables, job)
   assert.equal([tasks.running, tasks.returning, tasks.queued], [2, 3, 1])
-  assert.match(note, /^2 running, 1 queued at their hosts, 3 returning results/)
+  assert.match(note, /^2 running, 1 queued at site-[^,]+, 3 returning results/)
   home!.tables.get('homeTasks')!.delete(taskKey(job.id, 6))
   assert.match(jobSummary(home!.tables, job).note, /^2 running, 3 returning results/)
 })

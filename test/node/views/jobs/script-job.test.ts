@@ -1,11 +1,13 @@
 // A script that a program submits becomes the same job as with `gridnode submit`, or is rejected.
 
 import { submit } from '../../../../cli/commands/submit.ts'
+import {
+  supportedOptions,
+  unsupportedOptions,
+} from '../../../../node/http/openapi/script-options.ts'
 import { submission } from '../../../../node/http/openapi/submission-body.ts'
 import {
   readScriptJob,
-  supportedOptions,
-  unsupportedOptions,
   type ScriptContext,
   type ScriptJob,
 } from '../../../../node/views/jobs/script-job.ts'
@@ -18,6 +20,7 @@ const context: ScriptContext = {
   user: 'ada',
   key: '07'.repeat(32),
   site: { walltimeSeconds: 120, cores: 3, queue: 'short' },
+  home: { site: 'a.example', scheduler: 'slurm' },
   node: undefined,
   ownJobs: () => [],
   nowEpochMs: Date.UTC(2030, 11, 31, 20),
@@ -141,4 +144,10 @@ t('API-1: nothing in a request is ignored', () => {
       message,
     )
   }
+})
+
+t('[PLATFORM-6] a script that selects nodes stays at its home, with a note', () => {
+  const { document, notes } = accepted({ script: `${sh}#SBATCH -C ib\n` })
+  assert.equal([document.place, notes[0]?.code], ['home', 'node_selection'])
+  assert.match(document.requirements, 'nodes=constraint:ib')
 })

@@ -1,7 +1,7 @@
 // What a person's jobs have cost by day, and what of it was for nothing.
 
 import { spentDays } from '../../../../node/views/site/daily-spending.ts'
-import { failedTaskCost } from '../../../../protocol/accounting/failed-task-cost.ts'
+import { failedTaskCost } from '../../../../protocol/rules/ledger/failed-task-cost.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('spent by day')

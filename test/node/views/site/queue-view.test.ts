@@ -8,6 +8,8 @@ import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('queue view')
 
+const site = 'site-a.example' as never
+
 const queue = {
   access: ['*'],
   jobs: 0,
@@ -40,7 +42,7 @@ t('jobs stand in the order of their points, which are told part by part', () => 
   submitJob(world, home!, jobWith({ name: 'dark', cores: 1_000, queue: 'night' }))
   const jobs = [...view(home!).entries('jobs')].map(([, job]) => job)
   const now = jobs[0]!.submittedEpochMs + 7_200_000
-  const { rows, jobs: all } = queuePage(home!.tables, { queues }, now)
+  const { rows, jobs: all } = queuePage(home!.tables, { site, queues }, now)
   assert.equal(all, 2)
   assert.equal(
     rows.map(({ name, queue: of, tasks }) => [name, of, tasks]),
@@ -55,7 +57,7 @@ t('jobs stand in the order of their points, which are told part by part', () => 
     assert.equal([waited, priority, used], [20, 0, 0])
     assert.equal(points, ofQueue + owner + waited)
   }
-  const plain = queuePage(home!.tables, {}, now).rows
+  const plain = queuePage(home!.tables, { site }, now).rows
   assert.equal(
     plain.map(({ name, points }) => [name, points]),
     [
@@ -74,5 +76,5 @@ t('jobs stand in the order of their points, which are told part by part', () => 
   records[Symbol.iterator] = () => {
     throw new Error('all jobs were looked at')
   }
-  assert.equal(queuePage(home!.tables, { queues }, now).jobs, 2)
+  assert.equal(queuePage(home!.tables, { site, queues }, now).jobs, 2)
 })

@@ -1,9 +1,21 @@
 // What a host bids for, from what its scheduler says of itself.
 
+import { limits } from '../../../../protocol/base/limits.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { capacity, federation, happen, hostTranches, pass, submitJob, view } from '../pair.ts'
-import { responseTo } from './calls.ts'
+import {
+  capacity,
+  commit,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  view,
+} from '../pair.ts'
+import { ask, responseTo } from './calls.ts'
 
 const t = suite('bids of a host')
 
@@ -30,4 +42,39 @@ t('[BUY-1] a site without a scheduler does not respond to a call', () => {
   assert.equal(responseTo(world, [home!, host!], {})?.kind, 'bid')
   host!.self = { ...host!.self, scheduler: 'none' }
   assert.equal(responseTo(world, [home!, host!], {}), undefined)
+})
+
+const remoteJob = { place: 'remote', inputs: '', inputs_bytes: 0 } as const
+
+t('[BID-14] a home that has its share of the contracts is refused, and others are not', () => {
+  const [world, home, host, other] = federation(3)
+  const fill = (count: number): void => {
+    const value = { home: home!.name, open: false, outstanding: 0, running: 0 }
+    const keys = Array.from({ length: count }, (_, at) => String(at))
+    commit(
+      host!,
+      keys.map((key) => ({ table: 'hostContracts', key, value })),
+    )
+  }
+  fill(limits.contractsOpenPerHost / 2 - 1)
+  assert.equal(responseTo(world, [home!, host!], {})?.kind, 'bid')
+  fill(limits.contractsOpenPerHost / 2)
+  assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* has 10000 of the 10000 /)
+  assert.equal(responseTo(world, [other!, host!], {})?.kind, 'bid')
+})
+
+t('a host retains no job, job size or watched claim after it has been paid', () => {
+  const [world, home, host] = federation(2)
+  home!.self = { ...home!.self, market: { ...home!.self.market, autoPermille: 500 } }
+  const tables = ['hostJobs', 'hostJobCharacters', 'clauseWatch'] as const
+  const sizes = () => tables.map((table) => host!.tables.get(table)?.size)
+  submitJob(world, home!, jobWith(remoteJob))
+  pass(world, 5_000)
+  runAll(world, host!)
+  assert.equal(sizes(), [1, 1, 1])
+  takeAll(world, home!)
+  pass(world, 20_000)
+  for (const { id } of hostTranches(host!))
+    happen(world, host!, { kind: 'trancheRemoved', tranche: id })
+  assert.equal(sizes(), [0, 0, 0])
 })

@@ -2,7 +2,7 @@
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
-import { digestRetentionDays } from '../../../../protocol/machine/ledger/daily.ts'
+import { digestRetentionDays } from '../../../../protocol/machine/ledger/archiving.ts'
 import { historyFor } from '../../../../protocol/machine/ledger/history.ts'
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
 import { dayKey, snapshotKey } from '../../../../protocol/machine/model/log-records.ts'

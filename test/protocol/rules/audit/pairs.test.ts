@@ -233,6 +233,7 @@ t('a hold that a reconciliation made both forget takes no further word', () => {
 function keepingDead(_: string, isDead: ((value: unknown) => boolean) | undefined) {
   const all = new Map<string, unknown>()
   return {
+    size: 0,
     get: (key: string) => all.get(key),
     set: (key: string, value: unknown) => all.set(key, value),
     delete: (key: string) => all.delete(key),

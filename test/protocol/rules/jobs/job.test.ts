@@ -295,6 +295,8 @@ const bounds: {
     ],
     [{}, { out: '', error: '' }, { out: 'x'.repeat(1_025), error: '', join: 0 }, ''],
   ],
+  // Valid roots depend on other fields; see roots.test.ts.
+  roots: [[], [{}, '', [], { home: '/home/ada' }]],
   seen_at: [
     ['/', '/a b', `/${'x'.repeat(1_023)}`],
     ['', 'a', `/${'x'.repeat(1_024)}`, '/a\0'],
@@ -321,6 +323,7 @@ const free = new Set([
   'dialect',
   'streams',
   'seen_at',
+  'roots',
   'inherits',
 ])
 

@@ -1,6 +1,6 @@
 // The order of versions: a total order in which numbers count as numbers.
 
-import { compareVersions } from '../../../../protocol/rules/jobs/version-order.ts'
+import { compareVersions } from '../../../../protocol/rules/jobs/platform/version-order.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 

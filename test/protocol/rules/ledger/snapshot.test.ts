@@ -1,7 +1,7 @@
 // The book as one text: the same for who lived it and who replays it, in memory or spilled to the
 // disk, and nothing but that text is read back.
 
-import { openSpill } from '../../../../cli/verify/spilled-records.ts'
+import { openSpill } from '../../../../node/ledger/spilled-records.ts'
 import { applyWrites, draft, type Tables } from '../../../../protocol/base/tables.ts'
 import {
   openReplay,

@@ -164,11 +164,22 @@ t('[BID-9] neither a free slot nor room in the queue; one of them is enough', ()
   assert.equal(reasonFor({}, { ...none, queueCores: 2 }), 'room')
   // One wider than the queue waits alone.
   assert.equal(reasonFor({ tasks: 2 }, { ...none, queueCores: 1 }), 'room')
-  assert.equal(reasonFor({ tasks: 2 }, { ...none, queueCores: 1, coresReserved: 2 }), 'busy')
-  // A single one waits behind 16 machines full of others.
-  const behind = (coresReserved: number): string =>
-    reasonFor({ tasks: 1 }, { ...none, queueCores: 1, coresReserved })
-  assert.equal([behind(2), behind(257), behind(258)], ['room', 'room', 'busy'])
+  // One task of any job may queue behind 16 times the site's cores.
+  for (const tasks of [1, 2]) {
+    const behind = (coresReserved: number): string =>
+      reasonFor({ tasks }, { ...none, queueCores: 1, coresReserved })
+    assert.equal([behind(2), behind(257), behind(258)], ['room', 'room', 'busy'])
+  }
+  // [BID-13] Two homes share that depth, and one without a waiting task is always admitted.
+  const shared = (coresWaiting: number, coresReserved: number, isExceeded = false): string =>
+    reasonFor(
+      {},
+      { ...none, queueCores: 1, coresReserved, share: { coresWaiting, homes: 2, isExceeded } },
+    )
+  assert.equal(
+    [shared(128, 200), shared(129, 200), shared(0, 900), shared(1, 5, true)],
+    ['room', 'busy', 'room', 'busy'],
+  )
   assert.equal(reasonFor({ tasks: 1 }, none), 'busy')
   assert.equal(reasonFor({}, { coresFree: 2, queueCores: 0, memoryMibFree: 511 }), 'busy')
   assert.equal(reasonFor({}, { coresFree: 4, coresReserved: 3, queueCores: 0 }), 'busy')
@@ -206,8 +217,8 @@ function slowRoom(call: Announcement, at: HostState): readonly [number, number] 
       queue -= call.cores
     } else break
   }
-  // Where nothing waits one task may, however wide; a single one in any case.
-  const room = at.queueCores > 0 && (call.tasks === 1 || at.coresFree >= at.coresReserved)
+  // One task of any width may queue.
+  const room = at.queueCores > 0
   if (room && slots + queued === 0 && call.tasks > 0 && at.tasksAffordable > 0) queued = 1
   return [slots, queued]
 }

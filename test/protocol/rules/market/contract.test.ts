@@ -29,6 +29,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import { random } from '../../../sim/random.ts'
 import {
   federation,
+  happen,
   homeTranches,
   hostTranches,
   pass,
@@ -269,6 +270,8 @@ t('[CONTRACT-4] what lapsed with nothing to claim is voided once both have heard
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const [{ id } = { id: '' }] = homeTranches(home!)
   pass(world, 120_000, (_, from) => from === host)
+  // [ADOPT-3] The task of an open job would be adopted.
+  happen(world, home!, { kind: 'cancelRequested', request: 'c', job: homeTranches(home!)[0]!.job })
   pass(world, 60_000)
   const settled = hostTranches(host!).find((tranche) => tranche.id === id)
   assert.ok(settled === undefined || settled.phase === 'settled')

@@ -75,6 +75,14 @@ export const changes: readonly Change[] = [
     example: '12.50',
   },
   {
+    option: 'may-submit',
+    label: 'budget of child jobs (cr)',
+    name: 'may_submit',
+    read: (text) => parseCredits(text)?.toString(),
+    expected: 'credits',
+    example: '50',
+  },
+  {
     option: 'at-once',
     label: 'max concurrent tasks',
     name: 'tasks_at_once',

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
 import { toMoveText } from '../../../../../protocol/rules/market/locality/transfer-text.ts'
 import type { JobDetail, WhyResponse, WhyRow } from '../../../../http/api/jobs.ts'
+import { noRoundYetText } from '../../../../http/api/scheduling-text.ts'
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import {
@@ -32,9 +33,11 @@ export function Why({ job }: { job: JobDetail }): Shown {
   if (!last) {
     return (
       <Empty title="No bids have been requested" icon="clock">
-        {job.endedEpochMs === undefined
-          ? 'The job is pending only for the reason shown above.'
-          : 'The job ended before it was offered to any site.'}
+        {value.scheduling
+          ? `${capitalized(noRoundYetText)}.`
+          : job.endedEpochMs === undefined
+            ? 'The job is pending only for the reason shown above.'
+            : 'The job ended before it was offered to any site.'}
       </Empty>
     )
   }
@@ -128,7 +131,7 @@ function RoundOf({ round }: { round: Round }): Shown {
   const unnamed = (round.unnamed ?? [])
     .map((one) => `${plural(one.sites, 'other site')}: ${plain(one.reason)}`)
     .join(', ')
-  const title = `Round ${round.round}`
+  const title = `Round ${round.round}${round.isRevision ? ': search for an earlier start' : ''}`
   const hasBids = round.rows.some(({ verdict }) => verdict === 'bid')
   const transfer = round.rows.some((row) => row.transferBytes !== undefined) ? [toMove] : []
   return (

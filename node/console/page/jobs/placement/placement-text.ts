@@ -2,13 +2,15 @@
 // none was.
 
 import type { WhyResponse, WhyRow } from '../../../../http/api/jobs.ts'
+import { revisionText } from '../../../../http/api/scheduling-text.ts'
 import { credits, grouped, plural } from '../../shared/format.ts'
 
 /** @param later the number of tasks that followed the first ones as slots became free */
 export function describeRound(
-  { rows, policy, closedEpochMs }: WhyResponse['rounds'][number],
+  { rows, policy, closedEpochMs, isRevision }: WhyResponse['rounds'][number],
   later = 0,
 ): string {
+  if (isRevision) return `The latest round ${revisionText}.`
   const bids = rows.filter(({ verdict }) => verdict === 'bid')
   if (closedEpochMs === undefined) {
     return `Waiting for bids from ${plural(rows.length, 'site')}.`

@@ -32,10 +32,8 @@ function owner(user: string, project = '', home = a): Owner {
   return { home, user, project }
 }
 
-const nobodyElse = { had: undefined, taken: new Set<string>() }
-
-function account(from: AccountRules, whose: Owner, pool = nobodyElse): string {
-  const outcome = accountFor(from, whose, pool)
+function account(from: AccountRules, whose: Owner): string {
+  const outcome = accountFor(from, whose, () => ({ ok: true, value: 'of the pool' }))
   return outcome.ok ? outcome.value : outcome.refusal.detail
 }
 
@@ -62,14 +60,10 @@ t('[ACCOUNT-1] the first rule that matches counts', () => {
   assert.equal(account(map, owner('bob')), 'bob of a.example has no account at this site')
 })
 
-t('[ACCOUNT-3] an account of the pool has one owner at a time', () => {
-  const map = rules(['* * * = pool'], { pool: ['g1', 'g2'] })
-  assert.equal(account(map, owner('ada')), 'g1')
-  assert.equal(account(map, owner('ada'), { had: undefined, taken: new Set(['g1']) }), 'g2')
-  assert.equal(
-    account(map, owner('ada'), { ...nobodyElse, taken: new Set(['g1', 'g2']) }),
-    'all pool accounts are in use',
-  )
+t('[ACCOUNT-3] a user cannot obtain a pool account by having its name', () => {
+  const map = rules(['* ada * = pool', '* * * = {user}'], { pool: ['g1', 'g2'] })
+  assert.equal(account(map, owner('ada')), 'of the pool')
+  assert.equal(account(map, owner('g1')), 'g1 is not a valid account name at this site')
 })
 
 t('[ACCOUNT-2] the home says who may go where', () => {

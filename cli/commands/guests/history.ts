@@ -1,0 +1,95 @@
+// `gridnode guests who`: names the users of an account or of a scheduler job. Also formats the stray
+// jobs that `gridnode guests` lists.
+
+import type { HostedJobsResponse, StrayJobRow } from '../../../node/http/api/guests.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes, usageFailure } from '../../base/failure.ts'
+import { instant, jsonText, printable, table } from '../../base/output.ts'
+
+export async function showHistory(context: Context): Promise<number> {
+  const { args, terminal, json } = context
+  const [, who, ...more] = args.words
+  if (who === undefined || more.length > 0) {
+    throw usageFailure('expected: gridnode guests who ACCOUNT|ID|USER@SITE [--at TIME]')
+  }
+  const at = args.value('at')
+  const query = { who, ...(at !== undefined && { at: epochMsOf(at) }) }
+  const { history } = await context.client().get<HostedJobsResponse>('/v1/view/guests', query)
+  if (!history) throw usageFailure('the daemon is too old to record who ran jobs; restart it')
+  const { assignments, jobs, total } = history
+  const hidden = total - assignments.length - jobs.length
+  const parts = [
+    tableOf(
+      context,
+      ['ACCOUNT', 'USER', 'FROM', 'UNTIL'],
+      assignments.map((one) => [
+        one.account,
+        userText(one),
+        instant(one.fromEpochMs),
+        one.untilEpochMs === undefined ? 'now' : instant(one.untilEpochMs),
+      ]),
+    ),
+    tableOf(
+      context,
+      ['LOCAL ID', 'ACCOUNT', 'USER', 'PROJECT', 'JOB', 'TIME'],
+      jobs.map((one) => [
+        one.localId,
+        one.account ?? '-',
+        userText(one),
+        one.project ?? '-',
+        one.isStray ? 'stray' : (one.job ?? '-'),
+        instant(one.epochMs),
+      ]),
+    ),
+    hidden > 0 ? `and ${hidden} older records; select a time with --at\n` : '',
+    total === 0 ? noRecordText(who, at) : '',
+  ]
+  await terminal.out.write(json ? jsonText(history) : parts.filter((part) => part).join('\n'))
+  return exitCodes.done
+}
+
+/** Without the hint, a bare user name or a shortened job ID would seem to have run nothing. */
+function noRecordText(who: string, at: string | undefined): string {
+  return (
+    `no record of ${printable(who)}${at === undefined ? '' : ' at that time'}\n` +
+    "Records are found by account, scheduler's job ID, full job ID or USER@SITE.\n"
+  )
+}
+
+export function straysText(context: Context, strays: readonly StrayJobRow[] = []): string {
+  if (strays.length === 0) return ''
+  const rows = strays.map((one) => [
+    one.localId,
+    one.account,
+    userText(one),
+    instant(one.epochMs),
+    one.state,
+  ])
+  const text = tableOf(context, ['LOCAL ID', 'ACCOUNT', 'USER', 'FOUND', 'STATE'], rows)
+  return `\nScheduler jobs of pool accounts that the daemon did not submit:\n${text}`
+}
+
+function tableOf({ style }: Context, titles: readonly string[], rows: string[][]): string {
+  if (rows.length === 0) return ''
+  // A record is useless if it is shortened.
+  return table(
+    titles.map((title) => ({ title })),
+    rows.map((row) => row.map((cell) => printable(cell))),
+    { width: Infinity, style },
+  )
+}
+
+function userText({ user, home }: Pick<StrayJobRow, 'user' | 'home'>): string {
+  return user === '' ? 'unknown' : `${user}@${home}`
+}
+
+/** A time in whole seconds means the end of that second, so that a printed time finds its record. */
+function epochMsOf(text: string): number {
+  const [, day, time, fraction, zone = ''] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? []
+  const epochMs = Date.parse(`${day}T${time}${zone}`)
+  if (epochMs > 0) return fraction === undefined ? epochMs + 999 : epochMs
+  throw usageFailure(
+    `--at: expected a time such as '2026-03-14 09:30' or 2026-03-14T08:30:00Z, got '${text}'`,
+  )
+}

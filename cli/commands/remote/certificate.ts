@@ -1,0 +1,28 @@
+// `gridnode certificate`: prints the certificate with which programs verify the site's port.
+
+import { curlPin, type GatewayResponse } from '../../../node/http/api/gateway.ts'
+import type { Command } from '../../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
+import { jsonText } from '../../base/output.ts'
+
+export const certificate: Command = {
+  usage: ['[options]'],
+  about:
+    "Prints the certificate of the authority that signs the certificate of the site's port, in " +
+    'PEM format. A program that uses the HTTP API verifies the site with it. It changes only with ' +
+    "the site's name or network key.",
+  options: {},
+  notes:
+    'Trust it only for connections to this site. In the trust store of a system, it would let ' +
+    'the site impersonate any server.',
+  examples: [['gridnode certificate >site.pem', 'save it for curl --cacert or a TLS library']],
+  async run({ args, client, json, terminal }) {
+    if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words[0]}'`)
+    const { site, key, certificate: pem } = await client().get<GatewayResponse>('/v1/gateway')
+    if (pem === undefined) {
+      throw failure('too_old', `${site} runs a version without an authority; pin ${curlPin(key)}`)
+    }
+    await terminal.out.write(json ? jsonText({ site, certificate: pem, pin: curlPin(key) }) : pem)
+    return exitCodes.done
+  },
+}

@@ -1,0 +1,116 @@
+// Downloads a task's result files under temporary names, from which they can be renamed into place.
+//
+// Invariants: the temporary directories are private, are not sent with other jobs, and have the same
+// names in every attempt, so that a retry removes what an interrupted attempt has left.
+
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { ResultTree } from '../../../node/http/api/batch.ts'
+import { decodeBundle } from '../../../node/http/api/chunk-bundle.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
+import { inBundles, isSmall } from '../../jobs/fetch-small.ts'
+import type { PathRules } from '../../submit/share/path-rules.ts'
+import { partPrefix } from '../../submit/share/select-files.ts'
+import type { Destination } from '../../submit/share/share.ts'
+import { parentsOf, statusOf } from './result-paths.ts'
+
+export type ResultFile = ResultTree['files'][number]
+
+export interface TaskSource {
+  readonly context: Context
+  readonly share: Destination
+  readonly rules: PathRules
+
+  readonly job: string
+  readonly task: number
+  readonly isArray: boolean
+}
+
+export interface Downloads extends Disposable {
+  /** Downloads the files that it does not have yet. */
+  add(files: readonly ResultFile[]): Promise<void>
+  /** Returns the temporary path of a file, which is downloaded first if necessary. */
+  partOf(file: ResultFile): Promise<string>
+}
+
+/** @param all every file that may be downloaded */
+export function openDownloads(source: TaskSource, all: readonly ResultFile[]): Downloads {
+  const { share, job, task } = source
+  const name = `${partPrefix}${job}-${task}`
+  const existingParents = (path: string): string[] => {
+    const parents = parentsOf(share, path)
+    const end = parents.findIndex((one, at) => at > 0 && !statusOf(one)?.isDirectory())
+    return end < 0 ? parents : parents.slice(0, end)
+  }
+  const remove = (directory: string): void => rmSync(directory, { recursive: true, force: true })
+  for (const parent of new Set(all.flatMap(({ path }) => existingParents(path)))) {
+    remove(join(parent, name))
+  }
+  const directories = new Set<string>()
+  const parts = new Map<string, string>()
+  // The nearest existing parent is on the file system of the target, and has its group.
+  const newPart = ({ path }: ResultFile): string => {
+    const directory = join(existingParents(path).at(-1)!, name)
+    if (!directories.has(directory)) mkdirSync(directory, { recursive: true, mode: 0o700 })
+    directories.add(directory)
+    parts.set(path, join(directory, String(parts.size)))
+    return parts.get(path)!
+  }
+  const add = async (files: readonly ResultFile[]): Promise<void> => {
+    const missing = files.filter(({ path }) => !parts.has(path))
+    for (const file of missing) if (file.sizeBytes === 0) writeFileSync(newPart(file), '')
+    for (const bundle of inBundles(missing.filter((one) => one.sizeBytes > 0 && isSmall(one)))) {
+      const contents = await readBundle(source, bundle)
+      for (const [at, file] of bundle.entries()) {
+        if (contents[at]?.length === file.sizeBytes) writeFileSync(newPart(file), contents[at])
+      }
+    }
+    for (const file of missing) {
+      if (parts.has(file.path)) continue
+      await using handle = await open(newPart(file), 'w')
+      for await (const piece of resultBytes(source, file)) await handle.writeFile(piece)
+    }
+  }
+  return {
+    add,
+    async partOf(file) {
+      await add([file])
+      return parts.get(file.path)!
+    },
+    [Symbol.dispose]: () => directories.forEach(remove),
+  }
+}
+
+/** @throws `cut_short` after the last piece, if the file is incomplete */
+export async function* resultBytes(
+  { context, job, task }: Pick<TaskSource, 'context' | 'job' | 'task'>,
+  { path, sizeBytes }: ResultFile,
+): AsyncIterable<Uint8Array> {
+  let size = 0
+  for await (const piece of context.client().bytes(`/v1/jobs/${job}/tree/file`, { task, path })) {
+    size += piece.length
+    yield piece
+  }
+  if (size === sizeBytes) return
+  throw failure(
+    'cut_short',
+    `incomplete download of ${path}: received ${size} of ${sizeBytes} bytes`,
+  )
+}
+
+/** Returns nothing if the daemon runs a version without bundles. */
+async function readBundle(
+  { context, job, task, isArray }: TaskSource,
+  files: readonly ResultFile[],
+): Promise<readonly Uint8Array[]> {
+  const paths = files.map(({ path }) => (isArray ? `${task}/${path}` : path))
+  try {
+    const body = await context.client().postForBytes(`/v1/jobs/${job}/results/files`, { paths })
+    return decodeBundle(body) ?? []
+  } catch (error) {
+    if (error instanceof CommandFailure && error.code !== 'unreachable') return []
+    throw error
+  }
+}

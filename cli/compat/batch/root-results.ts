@@ -1,0 +1,58 @@
+// Copies back what a job of `gridnode submit` writes outside its own directory, as for a batch job.
+
+import type { SubmitResponse } from '../../../node/http/api/jobs.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure } from '../../base/failure.ts'
+import type { PreparedJob } from '../../submit/prepared-job.ts'
+import { destinationOf } from '../../submit/share/share.ts'
+import { startHelper } from './copy-back-helper.ts'
+import { openRecords } from './records.ts'
+import { listingOf } from './rescan.ts'
+import { copyBackOpen } from './rows.ts'
+
+type ReturningJob = NonNullable<PreparedJob['returning']> & {
+  readonly job: string
+  readonly document: JobDocument
+}
+
+/** Stores the job's record, and calls `post` to submit it. */
+export async function withRecord(
+  context: Context,
+  { job, document, planned, manifest }: ReturningJob,
+  post: () => Promise<SubmitResponse>,
+): Promise<SubmitResponse> {
+  const records = openRecords(context.terminal)
+  const record = {
+    ...destinationOf(planned.share),
+    job,
+    node: context.directory,
+    dialect: document.dialect ?? 'slurm',
+    name: document.name,
+    directory: planned.share.root,
+    submittedEpochMs: context.terminal.nowEpochMs(),
+    command: document.name,
+    streams: { out: '', error: '', join: false },
+    hasPartialResults: true,
+    returnsOnlyRoots: true,
+    brought: [],
+    whole: false,
+  } as const
+  records.put(record, listingOf({ manifest }))
+  try {
+    const response = await post()
+    startHelper(context)
+    return response
+  } catch (error) {
+    // If the response was lost, the job may have been submitted, so keep its record.
+    if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(job)
+    throw error
+  }
+}
+
+/** Copies back the results of a finished job, and prints what could not be copied. */
+export async function finishCopyBack(context: Context, job: string): Promise<void> {
+  const records = openRecords(context.terminal)
+  await copyBackOpen(context, records, () => undefined)
+  await context.terminal.err.write(records.takeNotes([job]))
+}

@@ -1,0 +1,74 @@
+// Inspects paths of the submitting machine.
+
+import { accessSync, constants, lstatSync, readlinkSync, statSync, type Stats } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { ancestorsOf } from '../../protocol/rules/jobs/roots.ts'
+
+/** A symbolic link and its destination. Neither path leads through another link. */
+export interface PassedLink {
+  readonly path: string
+  readonly target: string
+}
+
+/** As Linux limits the links in one path. */
+const linksFollowedMax = 40
+
+export function statusOf(path: string): Stats | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false })
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns the paths and all their ancestors. */
+export function withDirectoriesAbove(paths: Iterable<string>): Set<string> {
+  const all = new Set<string>()
+  for (const path of paths) {
+    for (let at = path; !all.has(at); at = dirname(at)) all.add(at)
+  }
+  return all
+}
+
+/** Resolves an absolute path that may not exist, and lists the links that it leads through. */
+export function resolveLinks(path: string): { real: string; links: readonly PassedLink[] } {
+  const links: PassedLink[] = []
+  let followed = 0
+  const follow = (absolute: string): string =>
+    absolute.split('/').reduce((parent, name) => {
+      const next = join(parent, name)
+      if (!isLink(next) || ++followed > linksFollowedMax) return next
+      const content = readlinkSync(next)
+      const target = follow(content.startsWith('/') ? content : `${parent}/${content}`)
+      links.push({ path: next, target })
+      return target
+    }, '/')
+  return { real: resolve(follow(path)), links }
+}
+
+function isLink(path: string): boolean {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ?? false
+  } catch {
+    return false
+  }
+}
+
+export function isOwn(status: { readonly uid: number | bigint } | undefined): boolean {
+  return status !== undefined && Number(status.uid) === process.getuid?.()
+}
+
+export function mayAccess(path: string, access: 'read' | 'write'): boolean {
+  try {
+    accessSync(path, access === 'read' ? constants.R_OK : constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Returns whether every user of this machine may read the path. */
+export function isWorldReadable(path: string): boolean {
+  const modeOf = (one: string): number => statusOf(one || '/')?.mode ?? 0
+  return (modeOf(path) & 0o004) !== 0 && ancestorsOf(path).every((one) => modeOf(one) & 0o001)
+}

@@ -1,0 +1,71 @@
+// Reads the submitter's resource limits for `sbatch --propagate` and its default.
+
+import { readFileSync } from 'node:fs'
+import {
+  encodeProcessSettings,
+  limitNames,
+  processVariable,
+  propagateVariable,
+  type LimitName,
+  type ResourceLimit,
+} from '../../protocol/rules/jobs/process-settings.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+
+/** The rows of /proc/PID/limits. */
+const limitRows: Readonly<Record<LimitName, string>> = {
+  AS: 'address space',
+  CORE: 'core file size',
+  CPU: 'cpu time',
+  DATA: 'data size',
+  FSIZE: 'file size',
+  MEMLOCK: 'locked memory',
+  NOFILE: 'open files',
+  NPROC: 'processes',
+  RSS: 'resident set',
+  STACK: 'stack size',
+}
+/** A higher limit on open files is a system's default, not the need of a program. */
+const openFilesNeededMax = 65_536
+
+/** Replaces a script's `--propagate` directive with the limits that it selects. */
+export function withPropagatedLimits(options: JobOptions): JobOptions {
+  const { environment = [] } = options
+  const option = environment.findLast(({ name }) => name === propagateVariable)?.value
+  if (option === undefined) return options
+  const limits = propagatedLimits(option)
+  const value = encodeProcessSettings({ umask: undefined, joinsStreams: false, limits })
+  const others = environment.filter(({ name }) => name !== propagateVariable)
+  return { ...options, environment: [...others, { name: processVariable, value }] }
+}
+
+/**
+ * Returns the soft limits for the task. Without --propagate, a restriction that the login node
+ * imposes is left out, because it would end the job at a site whose administrator never chose it.
+ */
+export function propagatedLimits(option: string | undefined): ResourceLimit[] {
+  const requested = option?.split(',')
+  // Node raises its own limit on open files when it starts.
+  const [own, parent] = [limitsText('self'), limitsText(process.ppid)]
+  return limitNames.flatMap((name) => {
+    const row = new RegExp(`^Max ${limitRows[name]} +(\\w+) +(\\w+)`, 'm')
+    const [, value, hard] = row.exec(name === 'NOFILE' ? parent : own) ?? []
+    if (value === undefined) return []
+    if (requested) {
+      return requested.includes(name) || requested.includes('ALL')
+        ? { name, value, isQuiet: false }
+        : []
+    }
+    const isQuiet = name === 'CORE' || (name === 'NOFILE' && Number(value) > openFilesNeededMax)
+    const isChosen = value !== hard && name !== 'NPROC' && name !== 'MEMLOCK'
+    return isChosen || ['CORE', 'NOFILE', 'STACK'].includes(name) ? { name, value, isQuiet } : []
+  })
+}
+
+/** Returns '' on a system without /proc. */
+function limitsText(pid: number | 'self'): string {
+  try {
+    return readFileSync(`/proc/${pid}/limits`, 'utf8')
+  } catch {
+    return ''
+  }
+}

@@ -1,0 +1,55 @@
+// Extracts the words that may be paths from a configuration file, a list or a Makefile.
+
+import type { Literal } from './code-literals.ts'
+import { pathLengthMax } from './file-lookup.ts'
+import { unknown } from './values.ts'
+import { namesOutput } from './variable-assignment.ts'
+
+/** Each word costs a file lookup, and most bare words of a long table are data. */
+const bareWordsMax = 200
+const word = /"([^"]*)"|'([^']*)'|(?:\$?\{\w[\w.:]*\}|\$\(\w+\)|[^\s"',;=(){}[\]<>])+/g
+const setting = /^[\s"-]{0,80}([\w.-]{1,64})"? {0,40}(?::?=|:(?=\s|")) *(.*)/
+
+/** @param variable returns the value of an environment variable */
+export function dataLiterals(text: string, variable: (name: string) => string): readonly Literal[] {
+  const literals = new Map<string, Literal>()
+  const settings = new Map<string, string>()
+  const expand = (value: string): string =>
+    value
+      .replace(
+        /\$[{(]?([A-Za-z_][\w.:]*)[})]?/g,
+        (_, name: string) => settings.get(name) ?? variable(name),
+      )
+      .replace(/\{[\w.:]*\}|%\d*[sd]/g, unknown)
+  let bareCount = 0
+  for (const [line, whole] of text.split('\n').entries()) {
+    if (/^\s*[#;!]/.test(whole)) continue
+    const content = whole.replace(/\s#.*/, '').trim()
+    const [, key = '', rest = content] = setting.exec(content) ?? []
+    const cells = rest
+      .split(/[\t,]/)
+      .filter((cell) => /^[^\s"']*\/[^"']*$/.test(cell) && /[ =]/.test(cell))
+    const isRow = rest.includes('\t')
+    const others = isRow
+      ? rest
+          .split('\t')
+          .filter((cell) => !/^\S*\/\S* [^/]*$/.test(cell))
+          .join(' ')
+      : rest
+    const words = [...others.matchAll(word)].map((match) => match[1] ?? match[2] ?? match[0])
+    for (const one of [...words, ...cells]) {
+      if (one.length > pathLengthMax || one.endsWith(':') || !/[A-Za-z/]/.test(one)) continue
+      const value = expand(one)
+      if (literals.has(value) || value.length > pathLengthMax) continue
+      if (key !== '' && words.length === 1) settings.set(key, value)
+      if (!/\/|\.[A-Za-z]/.test(value) && ++bareCount > bareWordsMax) continue
+      literals.set(value, {
+        value,
+        line,
+        use: namesOutput(key) ? 'write' : 'read',
+        isOperand: false,
+      })
+    }
+  }
+  return [...literals.values()]
+}

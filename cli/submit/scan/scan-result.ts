@@ -1,0 +1,69 @@
+// Defines what the scan of a job script finds. The same result determines which files are sent and
+// what is reported, so the two cannot differ.
+
+import type { ScriptLine } from '../../../protocol/scripts/script-warnings.ts'
+
+export interface ScanRequest {
+  readonly script: string
+  readonly args: readonly string[]
+  /** The absolute path at which the script starts. */
+  readonly directory: string
+  /** The variables with which the script starts, including HOME, USER and the submission directory. */
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** Whether the scan may read a file, given by its absolute path. */
+  mayFollow(path: string): boolean
+}
+
+/** A line of the job script, whose `file` is '', or of a file that the scan followed. */
+export interface Origin {
+  readonly file: string
+  readonly line: number
+}
+
+/**
+ * - `read`: an argument or input redirection. A program may also create or replace it.
+ * - `write`: a path that is known to be created, changed or removed.
+ * - `run`: a program, or a script that is run, sourced or imported.
+ * - `enter`: the script changes to this directory.
+ * - `parent`: the fixed directory above a pattern or a name that is unknown before the job runs.
+ * - `search`: an entry that the script adds to PATH, PYTHONPATH or another search path.
+ */
+export type PathUse = 'read' | 'write' | 'run' | 'enter' | 'parent' | 'search'
+
+export interface NamedPath extends Origin {
+  /** Absolute and normalized, with symbolic links unresolved. It may not exist. */
+  readonly path: string
+  readonly use: PathUse
+  /**
+   * The path only matches a word with an unknown part, or is a string in a file that is not a shell
+   * script. The job may not use it.
+   */
+  readonly isGuess: boolean
+  /** Set on a `parent` below which the job is known to write. */
+  readonly isWritten?: boolean
+}
+
+/** A simple command, without wrappers such as `srun`, `mpirun`, `time` and `env`. */
+export interface ScannedCommand extends Origin {
+  /** The expanded words, starting with the program. An unknown part of a word is `*`. */
+  readonly words: readonly string[]
+  /** The working directory, if it is known. */
+  readonly directory: string | undefined
+}
+
+export interface Scan {
+  /** One entry for each path and use. */
+  readonly paths: readonly NamedPath[]
+  /** In script order, including those of helper scripts and command substitutions. */
+  readonly commands: readonly ScannedCommand[]
+  /** The variables of `env` that the script or a followed file reads. */
+  readonly variables: ReadonlySet<string>
+  /** The job script and the shell scripts that it runs. */
+  readonly scripts: readonly { readonly file: string; readonly lines: readonly ScriptLine[] }[]
+  /** A workflow manager has listed all inputs of this step, as Snakemake does. */
+  readonly declaresInputs: boolean
+  /** The modules that a script loads from the site after it has added its own directory of modules. */
+  readonly siteModules?: readonly string[]
+  /** Set if the scan reached a limit, so that the job may use other paths. Names that limit. */
+  readonly incomplete?: string
+}

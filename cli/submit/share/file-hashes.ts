@@ -1,0 +1,194 @@
+// Hashes files chunk by chunk, and caches the hashes of unchanged files.
+//
+// Invariant: a hash is cached only if the file was not modified recently, so that no later change
+// is missed.
+
+import type { BigIntStats } from 'node:fs'
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { failure } from '../../base/failure.ts'
+import { lock } from '../../base/lock-file.ts'
+import type { Terminal } from '../../base/terminal.ts'
+
+/** A file modified more recently could change again within the same file system timestamp. */
+export const quietMs = 2_000
+/** Enough to pack the largest layer. After it, all waiting commands do the work at once. */
+const lockWaitMs = 3_600_000
+/** Below these thresholds, rereading the files is as fast as using the cache. */
+const cacheBytesMin = 16 * 2 ** 20
+const cacheFilesMin = 200
+const cachedRootsMax = 1_024
+
+/** Returns whether the error means that the file does not exist or was removed. */
+export function isMissingFile(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
+}
+
+interface Hashed {
+  readonly hashes: readonly Hash[]
+  readonly stats: BigIntStats
+}
+
+export async function hashOf(
+  path: string,
+  stats: BigIntStats,
+  cache: Hashes,
+): Promise<Hashed | undefined> {
+  const known = cache.get(path, stats)
+  if (known) return { hashes: known, stats }
+  try {
+    const read = await readHashes(path)
+    if (read) cache.set(path, read.stats, read.hashes)
+    return read
+  } catch (error) {
+    if (isMissingFile(error)) return undefined
+    throw failure('no_input', `cannot read ${path}: ${(error as Error).message}`)
+  }
+}
+
+/**
+ * Hashes a file up to its length at the time it is opened, because it may have been replaced since
+ * it was listed. Returns undefined if it is truncated while being read.
+ */
+export async function readHashes(path: string, bytesMax = Infinity): Promise<Hashed | undefined> {
+  const handle = await open(path, 'r')
+  try {
+    const stats = await handle.stat({ bigint: true })
+    const sizeBytes = Math.min(Number(stats.size), bytesMax)
+    const hashes: Hash[] = []
+    const buffer = Buffer.allocUnsafe(Math.min(limits.chunkBytes, Math.max(1, sizeBytes)))
+    for (let start = 0; start < sizeBytes; start += limits.chunkBytes) {
+      const length = Math.min(limits.chunkBytes, sizeBytes - start)
+      for (let done = 0; done < length;) {
+        const { bytesRead } = await handle.read(buffer, done, length - done, start + done)
+        if (bytesRead === 0) return undefined
+        done += bytesRead
+      }
+      hashes.push(sha256Hex(buffer.subarray(0, length)))
+    }
+    return { hashes, stats }
+  } finally {
+    await handle.close()
+  }
+}
+
+/** Returns the digest of a file's content, as the daemon computes it for results. */
+export function digestOf(chunks: readonly Hash[]): string {
+  return sha256Hex(chunks.join(','))
+}
+
+/** Returns the digest of a file's current content, or undefined if there is no such file. */
+export async function digestNow(path: string): Promise<string | undefined> {
+  try {
+    if (!(await stat(path)).isFile()) return undefined
+    const read = await readHashes(path)
+    return read && digestOf(read.hashes)
+  } catch (error) {
+    if (isMissingFile(error)) return undefined
+    throw error
+  }
+}
+
+interface Hashes {
+  get(path: string, stats: BigIntStats): readonly Hash[] | undefined
+  set(path: string, stats: BigIntStats, hashes: readonly Hash[]): void
+  save(): Promise<void>
+}
+
+/** Opens the hash cache of a directory. Entries are keyed by path, inode, size, mtime and ctime. */
+export async function openHashes(
+  root: string,
+  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+): Promise<Hashes> {
+  const nowNs = BigInt(terminal.nowEpochMs()) * 1_000_000n
+  const keyOf = (path: string, { ino, size, mtimeNs, ctimeNs }: BigIntStats): string =>
+    `${path}|${ino}|${size}|${mtimeNs}|${ctimeNs}`
+  const stored = await readCacheFile<Record<string, readonly Hash[]>>(terminal, root)
+  const cached = new Map(Object.entries(stored ?? {}))
+  const fresh = new Map<string, readonly Hash[]>()
+  let changed = false
+  let bytes = 0
+  return {
+    get(path, stats) {
+      const key = keyOf(path, stats)
+      const hashes = cached.get(key)
+      if (hashes) fresh.set(key, hashes)
+      return hashes
+    },
+    set(path, stats, hashes) {
+      const latest = stats.mtimeNs > stats.ctimeNs ? stats.mtimeNs : stats.ctimeNs
+      if (latest + BigInt(quietMs) * 1_000_000n > nowNs) return
+      fresh.set(keyOf(path, stats), hashes)
+      bytes += Number(stats.size)
+      changed = true
+    },
+    async save() {
+      if (!changed || (bytes < cacheBytesMin && fresh.size < cacheFilesMin)) return
+      await writeCacheFile(terminal, root, Object.fromEntries(fresh))
+    },
+  }
+}
+
+function cachePath({ env }: Pick<Terminal, 'env'>, key: string): string {
+  const caches = env['XDG_CACHE_HOME'] || join(env['HOME'] || homedir(), '.cache')
+  return join(caches, 'gridnode', 'hashes', `${sha256Hex(key).slice(0, 32)}.json`)
+}
+
+/** Waits while another command computes the entry. Without the lock, both compute it. */
+export async function lockCacheFile(
+  terminal: Terminal,
+  key: string,
+): Promise<(() => void) | undefined> {
+  const path = cachePath(terminal, key)
+  const directory = join(dirname(path), '..', 'locks')
+  return await mkdir(directory, { recursive: true, mode: 0o700 })
+    .then(() => lock(join(directory, basename(path, '.json')), terminal, lockWaitMs))
+    .catch(() => undefined)
+}
+
+/** Returns undefined if the cache is missing or corrupt. */
+export async function readCacheFile<Content>(
+  terminal: Pick<Terminal, 'env'>,
+  key: string,
+): Promise<Content | undefined> {
+  try {
+    return JSON.parse(await readFile(cachePath(terminal, key), 'utf8')) as Content
+  } catch {
+    return undefined
+  }
+}
+
+export async function writeCacheFile(
+  terminal: Pick<Terminal, 'env'>,
+  key: string,
+  content: object,
+): Promise<void> {
+  const file = cachePath(terminal, key)
+  try {
+    await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+    await pruneCache(dirname(file))
+    const part = `${file}.${process.pid}`
+    await writeFile(part, JSON.stringify(content), { mode: 0o600 })
+    await rename(part, file)
+  } catch {
+    // A missing cache only slows down the next command.
+  }
+}
+
+/** Removes the oldest half of the cache files when the limit is reached. */
+async function pruneCache(directory: string): Promise<void> {
+  const names = await readdir(directory)
+  if (names.length < cachedRootsMax) return
+  const aged = await Promise.all(
+    names.map(async (name) => ({ name, at: (await stat(join(directory, name))).mtimeMs })),
+  )
+  aged.sort((a, b) => a.at - b.at)
+  for (const { name } of aged.slice(0, names.length / 2)) {
+    await rm(join(directory, name), { force: true })
+  }
+}

@@ -1,0 +1,308 @@
+// Plans what is sent with a job, for `submit` and the batch commands: scans the script, applies the
+// site's policy and the user's `--share`, and decides whether the job must run at its home.
+//
+// Invariant: a job that uses a path in `data.no_export` has the place `home`, or is not submitted.
+
+import { userInfo } from 'node:os'
+import { isAbsolute, resolve } from 'node:path'
+import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  encodeRedirections,
+  redirectionsVariable,
+} from '../../../protocol/rules/jobs/redirections.ts'
+import { isInside, isMountPoint, rootsError } from '../../../protocol/rules/jobs/roots.ts'
+import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { formatDirectiveError } from '../../../protocol/scripts/directives.ts'
+import {
+  planSelection,
+  type Home,
+  type SelectionPlan,
+} from '../../../protocol/scripts/node-selection.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { requiredModules } from '../../../protocol/scripts/script-modules.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { resolveLinks } from '../local-paths.ts'
+import type { Scan } from '../scan/scan-result.ts'
+import { findSoftware } from '../software/find-software.ts'
+import type { FoundSoftware } from '../software/found-software.ts'
+import { openPathRules } from './path-rules.ts'
+import { planShare } from './plan-share.ts'
+import { scanWithStartup, type ScannedWork } from './scan-work.ts'
+import { isUnder, keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
+import { arrange, type Arrangement } from './share-layout.ts'
+import {
+  bytesMaxOf,
+  listedPaths,
+  sharePolicy,
+  storageDirectories,
+  topOf,
+} from './share-settings.ts'
+
+export interface ShareRequest extends ScannedWork {
+  readonly sends: PlanRequest['sends']
+  /** The real paths of the files that `--in` sends. */
+  readonly inputs?: readonly string[]
+  /** Whether the job gets a path of its directory in another way, or creates it. */
+  readonly isProvided?: (path: string) => boolean
+  /** The real path of a local image. */
+  readonly image?: string
+  /** The task does not see its directory at the path `directory`, so it cannot have roots. */
+  readonly isMoved?: boolean
+}
+
+export interface JobShare extends Arrangement {
+  readonly draft: Draft
+  /** The job's options, with its place, its platform and the variables that lead to its roots. */
+  readonly options: JobOptions
+  /** Whether the user has chosen the home, so that nothing needs to explain it. */
+  readonly isHomeChosen: boolean
+}
+
+/** The variables through which a shell finds the user's software. */
+const softwareVariables = new RegExp(
+  '^(PATH|LD_LIBRARY_PATH|PYTHONPATH|PERL5LIB|CLASSPATH|R_LIBS(_USER)?|JULIA_\\w+|VIRTUAL_ENV|' +
+    'CONDA_(PREFIX|EXE|PYTHON_EXE|DEFAULT_ENV|SHLVL)|MAMBA_(EXE|ROOT_PREFIX))$',
+)
+
+const noSoftware: FoundSoftware = {
+  installations: [],
+  paths: [],
+  shellSetup: '',
+  needsShellSetup: false,
+  needsDistribution: false,
+  systemPrograms: [],
+  obstacles: [],
+  variables: {},
+  programs: [],
+}
+
+/** @throws CommandFailure `usage`, `no_export`, `share_too_large`, `no_input` */
+export async function planJobShare(context: Context, request: ShareRequest): Promise<JobShare> {
+  const { terminal } = context
+  const { options, directory, sends, script, inheritsEnvironment } = request
+  const { sites = [], noShare = false } = options
+  const listed = listedPaths(options, terminal)
+  const top = sends === 'directory' ? topOf(directory, listed) : directory
+  const rules = openPathRules(top, terminal)
+  const { env, scanned, startup } = scanWithStartup(request, terminal.env, rules)
+  const scan = {
+    ...scanned,
+    paths: scanned.paths.filter(({ path }) => !request.isProvided?.(path)),
+  }
+
+  const hasImage = options.image !== undefined
+  const policy = await sharePolicy(context, options)
+  const isHomeChosen = options.place === 'home' || (sites.length === 1 && sites[0] === policy.site)
+  const mayStay = options.place !== 'remote' && (sites.length === 0 || sites.includes(policy.site))
+  const selection = selectionAt(policy, options)
+  const mustStay = isHomeChosen || (selection !== undefined && selection.kind !== 'ignored')
+  const isOverridden = hasImage || (!mustStay && (options.place === 'anywhere' || noShare))
+  // At a home without a sandbox, a job that its owner keeps there reads the originals.
+  const needsNoRoots = noShare || (isHomeChosen && policy.homeAccess !== 'sandbox')
+  const canHaveRoots =
+    policy.isOffered && !hasImage && !request.isMoved && [rules.home, top].every(isMountPoint)
+  const extra = listed.filter(({ path, isReadOnly }) => isReadOnly || path !== top)
+  const base: PlanRequest = {
+    scan,
+    software: hasImage
+      ? noSoftware
+      : findSoftware(scan, { env, directory, inheritsEnvironment, script }),
+    rules,
+    top,
+    sends,
+    listed: extra,
+    storage: storageDirectories(terminal),
+    bytesMax: bytesMaxOf(terminal),
+    isArray: options.array !== undefined,
+    isConfined: !canHaveRoots || (needsNoRoots && extra.length === 0),
+    isListedOnly: noShare,
+    skipped: request.image === undefined ? [] : [request.image],
+
+    homeAccess: mayStay && !isOverridden ? policy.homeAccess : 'none',
+    runsAsUser: [userInfo().username, 'root'].includes(policy.account),
+    noExport: policy.noExport.map((path) => resolveLinks(path).real),
+    exportedSoftware: policy.exportedSoftware.map((path) => resolveLinks(path).real),
+  }
+  const seesOwnHome = base.runsAsUser && ['view', 'plain'].includes(base.homeAccess)
+  const plan = (given: PlanRequest): Draft => {
+    const draft = planShare(given)
+    const spellsDirectory = sends !== 'directory' && namesDirectory(scanned, request)
+    if (spellsDirectory && given.isConfined && !request.isMoved) {
+      keepAtHome(draft, {
+        text: `the job refers to ${top} by its absolute path, which no other site provides`,
+      })
+    }
+    draft.needsHome ||= spellsDirectory || usesUserName(draft, env)
+
+    const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
+    if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)
+    draft.passedLinks.push(...extra.flatMap(({ links }) => links))
+    for (const noun of startup.missing) {
+      const text = `${noun} comes from a shell start-up file, which is not sent`
+      ;(seesOwnHome ? draft.obstacles : draft.warnings).push({
+        text,
+        advice: 'define it in the script or in a file that it sources',
+      })
+    }
+    requireHome(draft, request, mayStay && policy.homeAccess !== 'none')
+    if (selection) addSelection(draft, selection, isHomeChosen)
+    return draft
+  }
+  let draft = plan(base)
+  const needsOriginals = base.homeAccess === 'plain' || (seesOwnHome && startup.missing.length > 0)
+  if (draft.obstacles.length > 0 && needsOriginals && !base.isConfined) {
+    draft = plan({ ...base, isConfined: true })
+  }
+  const arranged = arrange(draft)
+  const place = draft.obstacles.length > 0 ? 'home' : options.place
+  checkRoots(arranged, place)
+  const exported =
+    startup.variables.length > 0
+      ? { environment: [...(options.environment ?? []), ...startup.variables] }
+      : {}
+  const variables = {
+    ...exported,
+    ...variablesFor(draft, arranged, { ...options, ...exported }, env),
+  }
+  return {
+    ...arranged,
+    draft,
+    isHomeChosen,
+    options: { ...options, ...(place && { place }), ...platformOf(draft), ...variables },
+  }
+}
+
+function selectionAt(home: Home, options: JobOptions): SelectionPlan | undefined {
+  const planned = planSelection(options, home)
+  if (planned.ok) return planned.value
+  throw usageFailure(planned.refusal.map(formatDirectiveError).join('\n'))
+}
+
+/** [PLATFORM-6] Unlike other obstacles, a node selection also keeps a job with an image at its home. */
+function addSelection(
+  draft: Draft,
+  { kind, line, text }: SelectionPlan,
+  isHomeChosen: boolean,
+): void {
+  const reason = { text, origin: { file: '', line } }
+  if (kind !== 'ignored') draft.obstacles.unshift(reason)
+  // Obstacles are not printed for a user who has chosen the home.
+  if (kind === 'ignored' || (kind === 'unapplied' && isHomeChosen)) draft.warnings.unshift(reason)
+}
+
+/** A task of `submit` sees its directory at the original path only if the job has roots. */
+function namesDirectory({ scripts }: Scan, { directory, args }: ShareRequest): boolean {
+  const texts = [...args, ...scripts.flatMap(({ lines }) => lines.map(({ text }) => text))]
+  return (
+    directory !== '/' &&
+    texts.some((text) =>
+      text
+        .split(directory)
+        .slice(1)
+        .some((rest) => !/^[\w.-]/.test(rest)),
+    )
+  )
+}
+
+/** A job account has another name, so a path such as `/scratch/$USER` would differ. */
+function usesUserName({ scan }: Draft, env: Terminal['env']): boolean {
+  const asksName =
+    scan.variables.has('USER') ||
+    scan.variables.has('LOGNAME') ||
+    scan.commands.some(({ words }) => words[0] === 'whoami')
+  const name = env['USER'] ?? env['LOGNAME']
+  return asksName && !!name && scan.paths.some(({ path }) => path.split('/').includes(name))
+}
+
+/** Keeps a job at its home if it uses a path that must not leave the site. */
+function requireHome(draft: Draft, { inputs = [] }: ShareRequest, mayStay: boolean): void {
+  const { noExport, selection, scan, layers } = draft
+  if (noExport.length === 0) return
+  const named = scan.paths
+    .filter(({ use }) => use !== 'parent')
+    .map(({ path }) => resolveLinks(path).real)
+  const readOnly = [...layers, ...draft.listed.filter(({ isReadOnly }) => isReadOnly)]
+  const trees = [...readOnly.map(({ path }) => path), ...inputs, ...draft.skipped]
+  const linked = [...selection.links.values()].map(({ real }) => real)
+  // The files below such a link are copied under its name.
+  const copied = [...selection.links.values()].filter((link) => link.place === 'inside')
+  const entered = [...trees, ...copied.map(({ real }) => real)]
+  const used = [...named, ...trees, ...draft.writable, ...selection.files.keys(), ...linked]
+  const path =
+    used.find((one) => isUnder(one, noExport)) ?? noExport.find((one) => isUnder(one, entered))
+  if (path === undefined) return
+  const text = `${noExport.find((one) => isInside(path, one))} must not leave this site (data.no_export)`
+  if (!mayStay) throw failure('no_export', `${text}, but the job uses it and may not run here`)
+  draft.obstacles.unshift({ text })
+}
+
+function checkRoots({ share, roots, layers }: Arrangement, place = 'anywhere'): void {
+  const error = roots && rootsError({ seen_at: share.root, roots: { ...roots, layers }, place })
+  if (error === undefined) return
+  throw failure(
+    'bad_inputs',
+    `cannot send the job's files: ${error}; list their directories with --share`,
+  )
+}
+
+function helperTexts({ scripts }: Scan): string[] {
+  return scripts
+    .filter(({ file }) => file !== '')
+    .map(({ lines }) => lines.map(({ text }) => text).join('\n'))
+}
+
+function platformOf({ software, scan, rules }: Draft): Pick<JobOptions, 'platform'> {
+  const modules = [
+    ...helperTexts(scan).flatMap((text) => requiredModules(text, rules.home)),
+    ...(scan.siteModules ?? []),
+  ]
+  const platform = {
+    ...(software.needsDistribution && { distribution: true as const }),
+    ...(software.systemPrograms.length > 0 && { programs: software.systemPrograms }),
+    ...(modules.length > 0 && { modules }),
+  }
+  return Object.keys(platform).length > 0 ? { platform } : {}
+}
+
+/** Returns the variables through which the script reaches its files, which a host would otherwise set itself. */
+function variablesFor(
+  { scan, software, top, sends }: Draft,
+  { share, roots, layers }: Arrangement,
+  options: JobOptions,
+  env: Terminal['env'],
+): Pick<JobOptions, 'environment' | 'inheritedVariables'> {
+  const seen =
+    sends === 'directory' || roots
+      ? [top, ...share.parts.map(({ path }) => path), ...(share.covered ?? [])]
+      : []
+  const leadsToRoot = (name: string): boolean => {
+    const value = env[name] ?? ''
+    if (
+      !isAbsolute(value) ||
+      value.includes(':') ||
+      isSessionVariable(name) ||
+      looksSecret(name, value)
+    )
+      return false
+    const { real } = resolveLinks(value)
+    return real !== '/' && seen.some((one) => isInside(one, real) || isInside(real, one))
+  }
+  const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
+  const redirections = sends === 'directory' ? encodeRedirections(helperTexts(scan)) : undefined
+  const added = [
+    ...(redirections === undefined ? [] : [{ name: redirectionsVariable, value: redirections }]),
+    ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
+    ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
+  ].filter(({ name }) => !options.environment?.some((one) => one.name === name))
+  const runsOwn =
+    roots &&
+    (layers.length > 0 || scan.paths.some(({ use, path }) => use === 'run' && !isInside(path, top)))
+  return {
+    ...(added.length > 0 && { environment: [...(options.environment ?? []), ...added] }),
+    ...(runsOwn && {
+      inheritedVariables: Object.keys(env).filter((name) => softwareVariables.test(name)),
+    }),
+  }
+}

@@ -1,0 +1,124 @@
+// Lists the content of a layer, a file or directory that tasks share read-only. The archive has
+// exactly the listed entries, and the hash of the listing decides whether it must be packed again.
+
+import { lstatSync, readlinkSync, type Stats } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { compareBytes } from '../../../protocol/base/ids.ts'
+import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { isOwn, mayAccess } from '../local-paths.ts'
+import type { PathRules } from './path-rules.ts'
+import { readableEntries, type OmittedPath } from './select-files.ts'
+
+export interface LayerRequest {
+  /** The real path. */
+  readonly path: string
+  /** A noun for messages, such as `conda environment`. */
+  readonly label: string
+  readonly isSoftware: boolean
+  /** Absolute paths of directories whose contents are not sent. */
+  readonly omitted: readonly string[]
+  /** Other layers inside those directories, which need mount points. */
+  readonly nested: readonly string[]
+  readonly bytesMax: number
+}
+
+export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSoftware'> {
+  readonly kind: 'directory' | 'file'
+  /** Relative to the layer's parent directory, parents first. */
+  readonly names: readonly string[]
+  /** The hash of the names, sizes, times and modes, except those of cached bytecode. */
+  readonly key: string
+  /** The size of the files, and the disk space that they need. */
+  readonly sizeBytes: number
+  readonly diskBytes: number
+  readonly changedEpochMs: number
+  /** Absolute paths of the files that may be programs or libraries. */
+  readonly binaries: readonly string[]
+  /** The destinations of links that leave the layer. */
+  readonly linked: readonly string[]
+  readonly withheld: readonly OmittedPath[]
+  /** Whether it has files of other users that are not world-readable. */
+  readonly isRestricted: boolean
+}
+
+const entriesMax = 1_000_000
+const blockBytes = 4_096
+/** Python adds files here whenever it first imports a module, and checks them against their source. */
+const bytecodeCache = /\/__pycache__(\/[^/]+\.pyc)?$/
+
+/** Returns undefined if the layer exceeds its limits, or does not exist. */
+export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer | undefined {
+  const { path: top, label, isSoftware, omitted, nested, bytesMax } = request
+  const start = top.length - basename(top).length
+  const [names, binaries, linked, lines]: [string[], string[], string[], string[]] = [
+    [],
+    [],
+    [],
+    [top],
+  ]
+  const withheld: OmittedPath[] = []
+  let [sizeBytes, changedEpochMs, isRestricted] = [0, 0, false]
+  const mountPoints = new Set(nested.flatMap((one) => [...ancestorsOf(one), one]))
+  // All environments of a conda base get mount points, so that its archive is the same for each.
+  mountPoints.add(`${top}/envs`)
+  const add = (path: string, status: Stats): void => {
+    const content = status.isSymbolicLink() ? readlinkSync(path) : ''
+    names.push(path.slice(start))
+    // The time of a directory changes with every temporary file.
+    const version = status.isFile() ? `${status.size} ${status.mtimeMs} ${status.ino}` : content
+    const isKeyed = !isSoftware || !bytecodeCache.test(path)
+    if (isKeyed) lines.push(`${path}\0${status.mode} ${version}`)
+    if (content !== '') {
+      const target = resolve(dirname(path), content)
+      if (!isInside(target, top) && !systemDirectories.test(target)) linked.push(target)
+    }
+    if (!status.isFile()) return
+    sizeBytes += status.size
+    if (isKeyed) changedEpochMs = Math.max(changedEpochMs, status.mtimeMs)
+    if (isSoftware && (status.mode & 0o100 || /\.so(\.|$)/.test(path))) binaries.push(path)
+  }
+  const visit = (path: string, isOmitted: boolean): void => {
+    const status = lstatSync(path, { throwIfNoEntry: false })
+    const withhold = (why: string): void => void withheld.push({ path, why })
+    if (!status)
+      return path.includes('\ufffd') ? withhold('its name is not valid UTF-8') : undefined
+    // An environment is unusable without the files that a project's patterns happen to match.
+    if (!isSoftware && path !== top && rules.isIgnored(path, status.isDirectory())) return
+    if (rules.privacyOf(path)) return withhold('it may contain credentials')
+    if (!status.isFile() && !status.isDirectory() && !status.isSymbolicLink()) {
+      return withhold('it is neither a file nor a directory')
+    }
+    if (!status.isSymbolicLink() && !(status.mode & 0o004)) {
+      if (!mayAccess(path, 'read')) return withhold('you cannot read it')
+      isRestricted ||= !isOwn(status)
+    }
+    add(path, status)
+    const isEmpty = isOmitted || omitted.includes(path)
+    if (!status.isDirectory() || nested.includes(path) || (isEmpty && !mountPoints.has(path)))
+      return
+    const entries = readableEntries(path, entriesMax).filter((one) => !isEmpty || one.isDirectory())
+    for (const name of entries.map((one) => one.name).toSorted(compareBytes)) {
+      if (sizeBytes > bytesMax || names.length > entriesMax) return
+      visit(`${path}/${name}`, isEmpty)
+    }
+  }
+  const kind = lstatSync(top, { throwIfNoEntry: false })?.isDirectory() ? 'directory' : 'file'
+  visit(top, false)
+  if (names.length === 0 || sizeBytes > bytesMax || names.length > entriesMax) return undefined
+  return {
+    path: top,
+    label,
+    isSoftware,
+    kind,
+    names,
+    key: sha256Hex(lines.join('\0')),
+    sizeBytes,
+    diskBytes: sizeBytes + blockBytes * (names.length + 16),
+    changedEpochMs,
+    binaries,
+    linked,
+    withheld,
+    isRestricted,
+  }
+}

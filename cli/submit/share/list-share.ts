@@ -1,0 +1,122 @@
+// Hashes the selected files of a share, and builds the job's tree from them. A growing file is read
+// up to its current length.
+
+import { lstatSync } from 'node:fs'
+import { dirname, relative } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import {
+  directoryModeOf,
+  epochUsOf,
+  fileModeOf,
+  isBelowLink,
+  type ManifestLink,
+} from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { absolutePathOf, isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import type { ChunkLocation } from '../inputs.ts'
+import { withDirectoriesAbove } from '../local-paths.ts'
+import { hashOf, openHashes } from './file-hashes.ts'
+import { openPathRules } from './path-rules.ts'
+import { addPart, emptySelection, type Selection } from './select-files.ts'
+import { layoutOf, type Share } from './share.ts'
+
+export interface Listing {
+  readonly manifest: Manifest
+  readonly chunks: Map<Hash, ChunkLocation>
+}
+
+const concurrentFiles = 8
+
+/** Selects the current files of the share's parts. Returns undefined if they no longer fit. */
+export function selectAgain(share: Share, terminal: Terminal): Selection | undefined {
+  const selector = {
+    rules: openPathRules(share.top ?? share.root, terminal),
+    covered: new Set([...(share.covered ?? []), ...share.excluded]),
+    bytesMax: share.bytesMax,
+    selection: emptySelection(),
+  }
+  return share.parts.every((part) => addPart(selector, part)) ? selector.selection : undefined
+}
+
+export async function listShare(
+  share: Share,
+  selection: Selection,
+  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+): Promise<Listing> {
+  const layout = layoutOf(share)
+  const covered = new Set(share.covered)
+  const nameOf = (path: string): string | undefined =>
+    covered.has(path) || isBelowLink(path, covered)
+      ? undefined
+      : treePathOf(layout, path) || undefined
+  const listed = [...selection.files]
+  const cache = await openHashes(share.root, terminal)
+  const chunks = new Map<Hash, ChunkLocation>()
+  const files: ManifestFile[] = []
+  let next = 0
+  const worker = async (): Promise<void> => {
+    for (let file = listed[next++]; file; file = listed[next++]) {
+      const [path, listedStats] = file
+      const name = nameOf(path)
+      const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
+      if (!hashed) continue
+      const { hashes, stats } = hashed
+      const sizeBytes = Number(stats.size)
+      hashes.forEach((hash, index) => {
+        const start = index * limits.chunkBytes
+        const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
+        if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
+      })
+      const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
+      const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
+      const mode = fileModeOf(Number(stats.mode))
+      files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
+    }
+  }
+  await Promise.all(Array.from({ length: concurrentFiles }, worker))
+  await cache.save()
+  for (const [path, text] of share.generated) {
+    const content = Buffer.from(text)
+    chunks.set(sha256Hex(content), { kind: 'memory', content })
+    files.push({
+      path: nameOf(path)!,
+      executable: 0,
+      sizeBytes: content.length,
+      chunks: [sha256Hex(content)],
+    })
+  }
+  const links = linksOf(share, selection).flatMap(({ path, target }) => {
+    const name = nameOf(path)
+    return name === undefined ? [] : { path: name, target }
+  })
+  const named = [...selection.directories].flatMap((path) => nameOf(path) ?? [])
+  const parents = withDirectoriesAbove([...files.map(({ path }) => path), ...named].map(dirname))
+  const directoryModes = [...new Set([...parents, ...named])].flatMap((path) => {
+    const absolute = absolutePathOf(share.root, path)
+    const status =
+      path !== '.' && nameOf(absolute) === path && lstatSync(absolute, { throwIfNoEntry: false })
+    return status && status.isDirectory() ? { path, mode: directoryModeOf(status.mode) } : []
+  })
+  const directories = named.filter((path) => !parents.has(path))
+  return { manifest: { files, directories, links, directoryModes }, chunks }
+}
+
+/** If the target of a link inside a part is not itself sent, only the copy is sent. */
+function linksOf(share: Share, selection: Selection): readonly ManifestLink[] {
+  const { root } = share
+  const sent = withDirectoriesAbove([...selection.files.keys(), ...selection.directories])
+  // A link within the job's directory is relative, as a host returns it.
+  const portable = (path: string, target: string): ManifestLink => {
+    const isWithin = isInside(path, root) && isInside(target, root)
+    return { path, target: isWithin ? relative(dirname(path), target) || '.' : target }
+  }
+  const walked = [...selection.links].flatMap(([path, { place, kind, target, real }]) => {
+    const isCopy = place === 'inside' && sent.has(path) && kind !== 'missing' && !sent.has(real)
+    return isCopy ? [] : portable(path, target)
+  })
+  const passed = share.links.filter(({ path }) => !selection.links.has(path) && !sent.has(path))
+  return [...walked, ...passed.map(({ path, target }) => portable(path, target))]
+}

@@ -1,0 +1,177 @@
+// Packs a layer and uploads its archive to the daemon, as a stream without a temporary file. The
+// archive of unchanged files has the same bytes each time, so hosts find the layer in their caches.
+//
+// Only the hashes of an archive are cached on this machine. If the daemon no longer has its chunks,
+// the layer is packed again.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { lstatSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { Writable, type Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { constants, createZstdCompress } from 'node:zlib'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { formatBytes } from '../../../protocol/base/units.ts'
+import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, messageOf } from '../../base/failure.ts'
+import type { LiveLine } from '../../base/progress.ts'
+import { inputChangedError } from '../inputs.ts'
+import { readElf } from '../software/elf.ts'
+import { missingChunks } from '../upload.ts'
+import { lockCacheFile, quietMs, readCacheFile, writeCacheFile } from './file-hashes.ts'
+import type { ListedLayer } from './list-layer.ts'
+
+/** What binaries require of a host. */
+export interface BinaryNeeds {
+  readonly arch?: string
+  readonly libc?: string
+}
+
+export interface PackedLayer extends BinaryNeeds {
+  readonly chunks: readonly Hash[]
+  readonly sizeBytes: number
+}
+
+const concurrentUploads = 4
+/** A higher level saves a tenth of the size, and takes twice as long. */
+const compressionLevel = 1
+const blockBytes = 1024 * 1024
+
+/** Returns the archive from an earlier submission, which the daemon may no longer have. */
+export function knownArchive({ terminal }: Context, layer: ListedLayer) {
+  return readCacheFile<PackedLayer>(terminal, `layer ${layer.key}`)
+}
+
+/** @throws CommandFailure `inputs_changed`, `bad_inputs`, and those of the upload */
+export async function uploadLayer(
+  context: Context,
+  layer: ListedLayer,
+  line: LiveLine,
+): Promise<PackedLayer> {
+  const { terminal } = context
+  const known = await storedArchive(context, layer)
+  if (known) return known
+  const isQuiet = layer.changedEpochMs + quietMs <= terminal.nowEpochMs()
+  // A workflow manager submits many jobs at once, of which one packs the layer for all.
+  line.show(`packing ${layer.label}`)
+  const release = isQuiet ? await lockCacheFile(terminal, `layer ${layer.key}`) : undefined
+  try {
+    const packedMeanwhile = await storedArchive(context, layer)
+    if (packedMeanwhile) return packedMeanwhile
+    const packed = { ...(await pack(context, layer, line)), ...binaryNeeds(layer.binaries) }
+    if (isQuiet) await writeCacheFile(terminal, `layer ${layer.key}`, packed)
+    return packed
+  } finally {
+    release?.()
+    line.clear()
+  }
+}
+
+async function storedArchive(context: Context, layer: ListedLayer) {
+  const known = await knownArchive(context, layer)
+  const isStored =
+    known && (await missingChunks(known.chunks, context.client())).missing.length === 0
+  return isStored ? known : undefined
+}
+
+/** Binaries of another architecture than most, such as those of a cross compiler, are ignored. */
+export function binaryNeeds(paths: readonly string[]): BinaryNeeds {
+  const byArch = Map.groupBy(
+    paths.flatMap((path) => readElf(path) ?? []),
+    ({ arch }) => arch,
+  )
+  const [most] = [...byArch].toSorted((a, b) => b[1].length - a[1].length)
+  return most ? joinedNeeds(most[1]) : {}
+}
+
+export function joinedNeeds(all: readonly BinaryNeeds[]): BinaryNeeds {
+  const arch = all.find((one) => one.arch !== undefined)?.arch
+  const libc = all
+    .flatMap((one) => one.libc ?? [])
+    .toSorted(compareVersions)
+    .at(-1)
+  return { ...(arch !== undefined && { arch }), ...(libc !== undefined && { libc }) }
+}
+
+async function pack(
+  context: Context,
+  layer: ListedLayer,
+  line: LiveLine,
+): Promise<Pick<PackedLayer, 'chunks' | 'sizeBytes'>> {
+  const client = context.client()
+  const options = ['--format=gnu', '--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
+  const tar = spawn('tar', ['-c', '-b', '2048', '-f', '-', ...options, '--null', '-T', '-'], {
+    cwd: dirname(layer.path),
+    env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
+  })
+  const ended = Promise.all([once(tar, 'close') as Promise<[number | null]>, text(tar.stderr)])
+  ended.catch(() => undefined)
+  // If tar fails, its exit code says why.
+  tar.stdin.on('error', () => undefined).end(layer.names.map((name) => `${name}\0`).join(''))
+  const compressed = compress(tar.stdout)
+  const [chunks, uploads]: [Hash[], Promise<void>[]] = [[], []]
+  let sizeBytes = 0
+  const upload = async (hash: Hash, content: Buffer): Promise<void> => {
+    const { missing } = await missingChunks([hash], client)
+    if (missing.length > 0) await client.put(`/v1/chunks/${hash}`, content)
+  }
+  try {
+    for await (const content of inChunks(compressed)) {
+      chunks.push(sha256Hex(content))
+      sizeBytes += content.length
+      uploads.push(upload(chunks.at(-1)!, content))
+      uploads.at(-1)!.catch(() => undefined)
+      if (uploads.length >= concurrentUploads) await uploads.shift()
+      line.show(`packing ${layer.label}  ${formatBytes(sizeBytes)} sent`)
+    }
+    await Promise.all(uploads)
+  } finally {
+    if (!tar.stdout.readableEnded) tar.kill()
+    line.clear()
+  }
+  const [[code], errors] = await ended.catch((error: unknown) => {
+    throw failure('bad_inputs', `cannot pack ${layer.path}: ${messageOf(error)}; install tar`)
+  })
+  if (code === 0) return { chunks, sizeBytes }
+  if (code === 1 || layer.names.some((name) => isGone(layer, name)))
+    throw inputChangedError(layer.path)
+  throw failure('bad_inputs', `cannot pack ${layer.path}: ${errors.trim().split('\n', 1)[0]}`)
+}
+
+/**
+ * Node ends the frame with the last block of input if that is still queued at the end of the stream,
+ * and with an empty block otherwise. Ending only after the last write makes the bytes reproducible.
+ */
+function compress(input: Readable): Readable {
+  const params = { [constants.ZSTD_c_compressionLevel]: compressionLevel }
+  const zstd = createZstdCompress({ params, chunkSize: blockBytes })
+  const writer = new Writable({
+    write: (block: Buffer, _, done) => void zstd.write(block, done),
+    final: (done) => void zstd.end(done),
+  })
+  input.pipe(writer).on('error', (error) => zstd.destroy(error))
+  return zstd
+}
+
+function isGone({ path }: ListedLayer, name: string): boolean {
+  return !lstatSync(`${dirname(path)}/${name}`, { throwIfNoEntry: false })
+}
+
+async function* inChunks(blocks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  let [pending, pendingBytes]: [Buffer[], number] = [[], 0]
+  for await (const block of blocks) {
+    pending.push(block)
+    pendingBytes += block.length
+    while (pendingBytes >= limits.chunkBytes) {
+      const joined = Buffer.concat(pending)
+      yield joined.subarray(0, limits.chunkBytes)
+      pending = [joined.subarray(limits.chunkBytes)]
+      pendingBytes -= limits.chunkBytes
+    }
+  }
+  if (pendingBytes > 0) yield Buffer.concat(pending)
+}

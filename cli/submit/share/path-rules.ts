@@ -1,0 +1,55 @@
+// Applies the user's pattern files and the list of private files to absolute paths.
+
+import { homedir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
+import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
+import { openPrivatePaths, type PrivatePaths } from './private-paths.ts'
+
+/** Lists the paths that are sent only if a job names them, and are always copied back. */
+export const resultsName = '.gridnoderesults'
+
+/** All paths are absolute, without symbolic links. */
+export interface PathRules extends PrivatePaths {
+  readonly home: string
+  /** Whether the path is neither sent nor copied back. */
+  readonly isIgnored: Ignores
+  /** Whether the path is listed in `.gridnoderesults`. */
+  readonly isResult: Ignores
+}
+
+/** @param top the directory that is sent with the job */
+export function openPathRules(top: string, terminal: Terminal): PathRules {
+  const home = resolveLinks(resolve(terminal.env['HOME'] || homedir())).real
+  return {
+    home,
+    isIgnored: matcherOf(ignoreName, top),
+    isResult: matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
+    ...openPrivatePaths(home, terminal),
+  }
+}
+
+/** Returns the nearest directory at or above `from` that has a pattern file of this name. */
+export function markedAbove(from: string, name = ignoreName): string | undefined {
+  for (let at = from; at !== '/'; at = dirname(at)) {
+    const status = statusOf(join(at, name))
+    // Only the user or root may decide which files are sent.
+    if (status?.isFile() && (isOwn(status) || status.uid === 0)) return at
+  }
+  return undefined
+}
+
+function matcherOf(name: string, top: string): Ignores {
+  const tops = new Map<string, string | undefined>()
+  const matchers = new Map<string, Ignores>()
+  return (path, isDirectory) => {
+    const parent = dirname(path)
+    if (!tops.has(parent)) tops.set(parent, isInside(parent, top) ? top : markedAbove(parent, name))
+    const base = tops.get(parent)
+    if (base === undefined) return false
+    if (!matchers.has(base)) matchers.set(base, readIgnored(base, name))
+    return matchers.get(base)!(path.slice(base.length + 1), isDirectory)
+  }
+}

@@ -1,0 +1,100 @@
+// Combines everything that a job does with a path, by its real path, and finds the files that
+// programs open beside a named one.
+
+import { basename, dirname } from 'node:path'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { resolveLinks, type PassedLink } from '../local-paths.ts'
+import type { NamedPath, Origin, PathUse } from '../scan/scan-result.ts'
+import { readableEntries } from './select-files.ts'
+
+/**
+ * How likely the job is to need a path: it names the path, a literal or an index suggests it, it is
+ * one of the matches of a pattern, or only a symbolic link leads to it.
+ */
+export const certainties = ['named', 'suggested', 'matched', 'linked'] as const
+export type Certainty = (typeof certainties)[number]
+
+export interface UsedPath {
+  /** The real path. */
+  readonly path: string
+  readonly uses: Set<PathUse>
+  readonly links: PassedLink[]
+  readonly origin: Origin | undefined
+  certainty: Certainty
+}
+
+const indexSuffix = /^\.(bai|crai|csi|tbi|fai|idx|dict|shx|dbf|prj|cpg|hdr|bim|fam)$/
+const siblingsExaminedMax = 50_000
+
+/** Returns the paths in the order of their certainty. */
+export function usedPaths(named: readonly NamedPath[]): UsedPath[] {
+  const lineOf = ({ file, line }: Origin): string => `${line} ${file}`
+  const parents = Map.groupBy(
+    named.filter(({ use }) => use === 'parent'),
+    lineOf,
+  )
+  const all = new Map<string, UsedPath>()
+  for (const one of named) {
+    const isMatch = (): boolean =>
+      parents.get(lineOf(one))?.some(({ path }) => path !== one.path && isInside(one.path, path)) ??
+      false
+    const certainty = !one.isGuess ? 'named' : isMatch() ? 'matched' : 'suggested'
+    const used = usedPath(one.path, one.use, certainty, one)
+    const known = all.get(used.path)
+    if (!known) all.set(used.path, used)
+    else {
+      known.uses.add(one.use)
+      known.links.push(...used.links)
+      if (rankOf(used) < rankOf(known) && one.use !== 'parent') known.certainty = certainty
+    }
+  }
+  return [...all.values()].toSorted((a, b) => rankOf(a) - rankOf(b))
+}
+
+export function usedPath(
+  path: string,
+  use: PathUse,
+  certainty: Certainty,
+  origin?: Origin,
+): UsedPath {
+  const { real, links } = resolveLinks(path)
+  return { path: real, uses: new Set([use]), links: [...links], origin, certainty }
+}
+
+function rankOf({ certainty }: UsedPath): number {
+  return certainties.indexOf(certainty)
+}
+
+/**
+ * Returns a function that lists the files which belong to a path: `ref.fa.fai` and `ref.dict` to
+ * `ref.fa`, and `genome.1.bt2` to the prefix `genome`.
+ */
+export function openSiblings(): (path: string) => readonly string[] {
+  const byDirectory = new Map<string, Map<string, string[]>>()
+  const stemOf = (name: string): string => name.split('.', 1)[0]!
+  return (path) => {
+    const [directory, name] = [dirname(path), basename(path)]
+    if (stemOf(name) === '') return []
+    if (!byDirectory.has(directory)) {
+      const entries = readableEntries(directory, siblingsExaminedMax).filter(
+        (one) => !one.isDirectory(),
+      )
+      byDirectory.set(
+        directory,
+        Map.groupBy(
+          entries.map((one) => one.name),
+          stemOf,
+        ),
+      )
+    }
+    const stem = name.replace(/\.[^.]+(\.gz)?$/, '')
+    return (byDirectory.get(directory)!.get(stemOf(name)) ?? [])
+      .filter(
+        (one) =>
+          one.startsWith(`${name}.`) ||
+          (one !== name && one.startsWith(stem) && indexSuffix.test(one.slice(stem.length))),
+      )
+      .filter((one) => !/\.gridnode-\d+(-\d+)?$/.test(one))
+      .map((one) => `${directory}/${one}`)
+  }
+}

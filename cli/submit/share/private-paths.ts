@@ -1,0 +1,109 @@
+// Recognizes the files that are never sent with a job: keys, credentials and shell start-up files.
+
+import { existsSync, realpathSync } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
+import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { configDirectory } from '../../base/site-selection.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { resolveLinks, statusOf } from '../local-paths.ts'
+import { entriesOf, textOf } from '../software/file-lookup.ts'
+
+/** `own_key`: gridnode's keys and tokens, with which any host could act as the user. */
+export type Privacy = 'own_key' | 'credential' | 'startup'
+
+const startupNames =
+  /^\.(bashrc|bash_(profile|login|logout|aliases)|profile|z(shrc|shenv|profile|login|logout)|t?cshrc|kshrc|login)$/
+
+const credentialNames = new RegExp(
+  '^(id_(rsa|dsa|ecdsa|ed25519)(_sk)?|x509up_u\\d+|krb5cc_\\w+|userkey\\.pem|.*\\.(keytab|p12|pfx)|' +
+    '\\.(netrc|pgpass|git-credentials|condarc|mambarc|npmrc|pypirc|s3cfg|boto|cdsapirc|' +
+    'Xauthority|my\\.cnf|vault-token|\\w+_history))$',
+)
+const credentialDirectories =
+  /\/\.(ssh|gnupg|aws|azure|kube|docker|globus|password-store|kaggle|irods)(\/|$)/
+
+/** Relative to the home directory. Programs keep logins among their settings. */
+const homeCredentials = new RegExp(
+  '^\\.(config|pki|mozilla|thunderbird|gsutil|mc|jupyter|continuum|m2/settings\\.xml|' +
+    'cargo/credentials(\\.toml)?|local/(state|share/(keyrings|jupyter/runtime))|' +
+    'cache/(gridnode|huggingface/(token|stored_tokens))|huggingface|nextflow/(scm|secrets|config)|' +
+    'julia/servers|(apptainer|singularity)/(keys|sypgp|remote\\.yaml|docker-config\\.json))(/|$)',
+)
+
+/** Files that hold credentials only sometimes, so that their content decides. */
+const inspectedNames =
+  /\.(pem|key)$|\/(\.(env(\.\w+)?|Renviron)|\.git\/config|token|stored_tokens)$/
+const inspectedBytesMax = 64 * 1024
+
+/** Users give any name to a private key, but rarely the extension of another format. */
+const keyNames = /^[^.]*$|key|secret|credential|service.?account|\.ppk$/i
+const keyStart =
+  /^(-----BEGIN [A-Z ]*PRIVATE KEY|PuTTY-User-Key-File|\{[^]*"private_key": *"-----BEGIN)/
+const keyBytes = { min: 100, max: 16 * 1024 }
+
+/** Relative to the home directory. Users move these to other file systems, and leave links. */
+const linkedDirectories = ['.cache/huggingface', '.local/share', '.local/state']
+
+export interface PrivatePaths {
+  /** Classifies a real path. */
+  privacyOf(path: string): Privacy | undefined
+  /** Returns a real path, and its names through the hidden links of the home directory. */
+  namesOf(path: string): readonly string[]
+}
+
+/** @param home the real path of HOME */
+export function openPrivatePaths(home: string, terminal: Terminal): PrivatePaths {
+  const { GRIDNODE_USER_KEY: key, GRIDNODE_TOKEN_FILE: token } = terminal.env
+  // In a task, the token is among the files of the host [CHILD-2].
+  const ofTask = token && basename(dirname(token)) === reservedName && dirname(token)
+  const ownKeys = [configDirectory(terminal), key, ofTask || token]
+    .flatMap((path) => (path ? resolve(terminal.cwd, path) : []))
+    .filter((path) => existsSync(path))
+    .map((path) => realpathSync(path))
+  const links = [...entriesOf(home, /^\./), ...linkedDirectories.map((name) => `${home}/${name}`)]
+    .map((path) => ({ path, real: resolveLinks(path).real }))
+    .filter(({ path, real }) => real !== path && !isInside(home, real))
+  const namesOf = (path: string): string[] => [
+    path,
+    ...links.flatMap((link) =>
+      isInside(path, link.real) ? link.path + path.slice(link.real.length) : [],
+    ),
+  ]
+  const privacyOf = (path: string): Privacy | undefined => {
+    if (ownKeys.some((one) => isInside(path, one))) return 'own_key'
+    const names = namesOf(path)
+    if (names.some((one) => startupNames.test(basename(one)))) return 'startup'
+    return names.some((one) => isCredential(home, one)) ? 'credential' : undefined
+  }
+  return { privacyOf, namesOf }
+}
+
+function isCredential(home: string, path: string): boolean {
+  const name = path.slice(path.lastIndexOf('/') + 1)
+  const inHome = path.startsWith(`${home}/.`) ? path.slice(home.length + 1) : undefined
+  return (
+    credentialNames.test(name) ||
+    credentialDirectories.test(path) ||
+    (inHome !== undefined && homeCredentials.test(inHome)) ||
+    (inHome === name && (statusOf(path)?.isFile() ?? false)) ||
+    (inspectedNames.test(path) && containsSecret(path)) ||
+    (keyNames.test(name) && isPrivateKey(path))
+  )
+}
+
+function isPrivateKey(path: string): boolean {
+  const size = statusOf(path)?.size ?? 0
+  return size >= keyBytes.min && size <= keyBytes.max && keyStart.test(textOf(path, 512))
+}
+
+function containsSecret(path: string): boolean {
+  if ((statusOf(path)?.size ?? 0) > inspectedBytesMax) return false
+  return textOf(path)
+    .split('\n')
+    .some((line) => {
+      const [, name = '', value = line] = /^\s*(?:export\s+)?(\w+)\s*=\s*(.*)/.exec(line) ?? []
+      return looksSecret(name, value.trim().replace(/^(["'])(.*)\1$/, '$2'))
+    })
+}

@@ -1,0 +1,120 @@
+// Scans a job with the variables that it will have, and removes the paths that every host provides
+// itself: the scheduler's commands and the software of modules.
+
+import { basename, dirname } from 'node:path'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
+import { scanJob } from '../scan/scan-job.ts'
+import type { NamedPath, Scan } from '../scan/scan-result.ts'
+import type { PathRules } from './path-rules.ts'
+import { startupSettings } from './startup-settings.ts'
+
+type Variables = Terminal['env']
+
+export interface ScannedWork {
+  readonly script: string
+  readonly args: readonly string[]
+  /** The real path at which the script starts. */
+  readonly directory: string
+  readonly options: JobOptions
+  /** Whether an environment that is active in the submitting shell applies to the job. */
+  readonly inheritsEnvironment: boolean
+}
+
+const submissionDirectories = [
+  'PWD',
+  'SLURM_SUBMIT_DIR',
+  'PBS_O_WORKDIR',
+  'SGE_O_WORKDIR',
+  'SGE_CWD_PATH',
+  'LS_SUBCWD',
+]
+
+const hostCommands = new RegExp(
+  '^(gridnode|s(batch|run|queue|cancel|control|acct|info|stat|bcast|alloc)|q(sub|stat|del|rsh|alter|hold|rls)|' +
+    'b(sub|jobs|kill|launch|requeue)|pbsdsh|jsrun|aprun|apptainer|singularity|nvidia-smi)$',
+)
+
+/** The directories in which images commonly have their software. */
+const imageDirectories = /^\/(app|gnu|nix|opt|srv|var)(\/|$)/
+
+/** Scans the job again if the user's start-up files provide variables that it names. */
+export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRules) {
+  const given = jobVariables(work, own)
+  const first = scanWork(work, given, rules)
+  const { environment = [], runVariables = [] } = work.options
+  const set = new Set([...environment, ...runVariables].map(({ name }) => name))
+  const startup = startupSettings(first, { env: given, set, isLogin: !work.inheritsEnvironment })
+  const env = {
+    ...given,
+    ...Object.fromEntries(startup.variables.map((one) => [one.name, one.value])),
+  }
+  const isSame = startup.variables.every(({ name }) => name in given)
+  return { env, startup, scanned: isSame ? first : scanWork(work, env, rules) }
+}
+
+function jobVariables(
+  { directory, options, inheritsEnvironment }: ScannedWork,
+  env: Variables,
+): Variables {
+  const named = [...(options.runVariables ?? []), ...(options.environment ?? [])]
+  const active = inheritsEnvironment
+    ? []
+    : [env['VIRTUAL_ENV'], env['CONDA_DEFAULT_ENV'] !== 'base' && env['CONDA_PREFIX']]
+  const path = env['PATH']?.split(':').filter((entry) => !active.includes(dirname(entry)))
+  return {
+    ...env,
+    // An image has its own programs.
+    PATH: options.image === undefined ? path?.join(':') : '/usr/bin:/bin',
+    ...Object.fromEntries(submissionDirectories.map((name) => [name, directory])),
+    ...Object.fromEntries(named.map(({ name, value }) => [name, value ?? env[name]])),
+  }
+}
+
+function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
+  const { script, args, directory, options } = work
+  const scan = scanJob({
+    script,
+    args,
+    directory,
+    env,
+    mayFollow: (path) =>
+      !hostCommands.test(basename(path)) && !rules.privacyOf(resolveLinks(path).real),
+  })
+  const text = scan.scripts.flatMap(({ lines }) => lines.map((one) => one.text)).join('\n')
+  const usesModules =
+    !!env['LOADEDMODULES'] ||
+    scan.commands.some(({ words }) => /^(module|ml)$/.test(words[0] ?? ''))
+  // A host's own module sets these paths, unless the script spells them out.
+  const prefixes = (usesModules ? (env['PATH']?.split(':') ?? []) : [])
+    .filter((entry) => /^(\/[^/]+){3}/.test(entry) && !isOwn(statusOf(entry)))
+    .map(dirname)
+    .filter(
+      (prefix) =>
+        !text.includes(prefix) && !isInside(rules.home, prefix) && !isInside(directory, prefix),
+    )
+  const isProvided = ({ path, use }: NamedPath): boolean =>
+    !isInside(path, directory) &&
+    ((use === 'run' && hostCommands.test(basename(path)) && !text.includes(path)) ||
+      prefixes.some((prefix) => isInside(path, prefix)) ||
+      (options.image !== undefined && imageDirectories.test(path)))
+  return {
+    ...scan,
+    paths: [...scan.paths.filter((one) => !isProvided(one)), ...repositoryOf(scan, directory)],
+  }
+}
+
+/** git searches the directories above its own, and compares the files of the entire work tree. */
+function repositoryOf({ commands }: Scan, directory: string): NamedPath[] {
+  const git = commands.find(
+    ({ words }) => words[0] === 'git' && !/^(clone|init|--version)$/.test(words[1] ?? ''),
+  )
+  for (let at = git && (git.directory ?? directory); at && at !== '/'; at = dirname(at)) {
+    if (!statusOf(`${at}/.git`)) continue
+    const named = { file: git!.file, line: git!.line, use: 'read', isGuess: false } as const
+    return [`${at}/.git`, at].map((path) => ({ ...named, path }))
+  }
+  return []
+}

@@ -1,0 +1,78 @@
+// Packs the layers of a job, and completes its roots and its platform with what packing finds.
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { archivePath, type Layer, type Roots } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import type { LiveLine } from '../../base/progress.ts'
+import type { JobShare } from './job-share.ts'
+import {
+  binaryNeeds,
+  joinedNeeds,
+  knownArchive,
+  uploadLayer,
+  type PackedLayer,
+} from './pack-layer.ts'
+
+export interface SentLayers {
+  readonly roots: Roots | undefined
+  /** The files of the job's tree, whose chunks the daemon has. */
+  readonly archives: readonly ManifestFile[]
+  /** The estimated size of the archives that a dry run has not packed. */
+  readonly unpackedBytes: number
+  readonly options: JobOptions
+}
+
+/** Software typically compresses to this fraction. */
+const compressionDivisor = 3
+
+/** @param line absent for a dry run, which packs and uploads nothing */
+export async function sendLayers(
+  context: Context,
+  planned: JobShare,
+  line?: LiveLine,
+): Promise<SentLayers> {
+  const packed: (PackedLayer | undefined)[] = []
+  for (const layer of planned.layers) {
+    packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
+  }
+  const layers = planned.layers.map(({ path, kind, diskBytes, key }, at): Layer => {
+    const archive = sha256Hex(packed[at]?.chunks.join(',') ?? key)
+    return { path, kind, archive, bytes: diskBytes }
+  })
+  const archives = packed.flatMap((one, at): ManifestFile[] =>
+    one
+      ? [
+          {
+            path: archivePath(layers[at]!),
+            executable: 0,
+            sizeBytes: one.sizeBytes,
+            chunks: one.chunks,
+          },
+        ]
+      : [],
+  )
+  const needs = joinedNeeds([
+    ...planned.layers.map((layer, at) => packed[at] ?? binaryNeeds(layer.binaries)),
+    binaryNeeds(planned.draft.software.programs),
+  ])
+  const platform = { ...planned.options.platform, ...needs }
+  const unpacked = planned.layers.filter((_, at) => !packed[at])
+  return {
+    roots: planned.roots && { ...planned.roots, layers },
+    archives: [...new Map(archives.map((file) => [file.path, file])).values()],
+    unpackedBytes: unpacked.reduce(
+      (sum, one) => sum + Math.ceil(one.sizeBytes / (one.isSoftware ? compressionDivisor : 1)),
+      0,
+    ),
+    options: { ...planned.options, ...(Object.keys(platform).length > 0 && { platform }) },
+  }
+}
+
+/** Defines `conda` for a script that expects it from `~/.bashrc`. Line numbers stay the same. */
+export function withShellSetup(script: string, { roots, draft }: JobShare): string {
+  const [first] = /^#!\s*(?:\S*\/env\s+)?\S*\b(?:ba|z)?sh\b.*\n/.exec(script) ?? []
+  if (!roots || !draft.software.needsShellSetup || first === undefined) return script
+  return `${first}. "$HOME/.bashrc"; ${script.slice(first.length)}`
+}

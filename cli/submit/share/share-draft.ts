@@ -1,0 +1,164 @@
+// Holds the state of a share while it is planned, and decides what happens to a path that cannot be
+// sent: the job runs at its home, or the user is warned.
+
+import { dirname } from 'node:path'
+import type { HomeAccess } from '../../../node/http/api/quotes.ts'
+import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
+import { failure } from '../../base/failure.ts'
+import { isWorldReadable, statusOf, type PassedLink } from '../local-paths.ts'
+import type { Origin, Scan } from '../scan/scan-result.ts'
+import type { FoundSoftware } from '../software/found-software.ts'
+import type { ListedLayer } from './list-layer.ts'
+import type { PathRules } from './path-rules.ts'
+import {
+  addPart,
+  emptySelection,
+  type Part,
+  type Selection,
+  type Selector,
+} from './select-files.ts'
+
+export interface PlanRequest {
+  readonly scan: Scan
+  readonly software: FoundSoftware
+  readonly rules: PathRules
+  /** The real path of the directory that is sent: the job's own, or one above it. */
+  readonly top: string
+  /** Of `top`, a batch command sends everything, and `submit` only what the job names. */
+  readonly sends: 'directory' | 'named' | 'named_files'
+  /** The entries of `--share`, with real paths. */
+  readonly listed: readonly { readonly path: string; readonly isReadOnly: boolean }[]
+  /** The real paths in variables such as SCRATCH, which are never sent whole. */
+  readonly storage: ReadonlySet<string>
+  readonly bytesMax: number
+  readonly isArray: boolean
+  /** The job cannot have roots, so it sees one directory only. */
+  readonly isConfined: boolean
+  /** Outside its directory, the job gets only what `listed` contains. */
+  readonly isListedOnly: boolean
+  /** Paths that the job gets in another way. */
+  readonly skipped: readonly string[]
+  /** How a task at the home sees the site's files; `none` if the job must not stay there. */
+  readonly homeAccess: HomeAccess
+  /** Whether a task at the home can read what the user can. A job account reads only public files. */
+  readonly runsAsUser: boolean
+  /** The site's `data.no_export` and `data.export_software`, with real paths. */
+  readonly noExport: readonly string[]
+  readonly exportedSoftware: readonly string[]
+}
+
+export type ObstacleKind = 'site_software' | 'too_large' | 'other'
+
+/** A reason why the job cannot be expected to work at another site. */
+export interface Obstacle {
+  /** A clause such as "/apps/vasp is software of this site". */
+  readonly text: string
+  readonly advice?: string
+  readonly origin?: Origin | undefined
+}
+
+export interface Draft extends PlanRequest, Selector {
+  readonly covered: Set<string>
+  readonly parts: Part[]
+  /** Directories and hidden paths of the home directory to which results return. */
+  readonly writable: Set<string>
+  /** Directories of copies that the user cannot write to. */
+  readonly foreign: Set<string>
+  readonly layers: ListedLayer[]
+  readonly passedLinks: PassedLink[]
+  readonly inPlace: Roots['in_place'][number][]
+  /** Files that are shown as broken links, because only their names are needed. */
+  readonly placeholders: string[]
+  /** The job stays at its home because of these. */
+  readonly obstacles: Obstacle[]
+  /** These remain wherever the job runs. */
+  readonly warnings: Obstacle[]
+  /** Whether the job refers to the home directory, so that it must have the same path. */
+  needsHome: boolean
+}
+
+export function openDraft(request: PlanRequest): Draft {
+  return {
+    ...request,
+    selection: emptySelection(),
+    covered: new Set(request.skipped),
+    parts: [],
+    writable: new Set([request.top]),
+    foreign: new Set(),
+    layers: [],
+    passedLinks: [],
+    inPlace: [],
+    placeholders: [],
+    obstacles: [],
+    warnings: [],
+    needsHome: false,
+  }
+}
+
+/** Returns what was added, or undefined if the part does not fit. */
+export function add(draft: Draft, part: Part): Selection | undefined {
+  const added = addPart(draft, part)
+  if (added) draft.parts.push(part)
+  return added
+}
+
+export function isCovered({ covered }: Draft, path: string): boolean {
+  return [...covered].some((one) => isInside(path, one))
+}
+
+export function isListed({ listed }: Draft, path: string): boolean {
+  return listed.some((one) => isInside(path, one.path))
+}
+
+/** Returns whether the job cannot have a root at this path. */
+export function lacksRoot(draft: Draft, path: string): boolean {
+  return draft.isConfined || (draft.isListedOnly && !isListed(draft, path))
+}
+
+export function isUnder(path: string, directories: readonly string[]): boolean {
+  return directories.some((one) => isInside(path, one))
+}
+
+/** Records a reason that concerns no particular path. */
+export function keepAtHome(draft: Draft, obstacle: Obstacle): void {
+  ;(draft.homeAccess === 'none' ? draft.warnings : draft.obstacles).push(obstacle)
+}
+
+/**
+ * Records that the job needs a path that is not sent.
+ *
+ * @throws CommandFailure `share_too_large` if the path is too large and no site can read the original
+ */
+export function withhold(draft: Draft, path: string, kind: ObstacleKind, obstacle: Obstacle): void {
+  const { homeAccess, isConfined, top } = draft
+  const seesOriginal = isVisibleAtHome(draft, path, kind)
+  if (!seesOriginal && kind === 'too_large') {
+    throw failure('share_too_large', `${obstacle.text}; ${obstacle.advice}`)
+  }
+  if (!seesOriginal) return void draft.warnings.push(obstacle)
+  draft.obstacles.push(obstacle)
+  const status = statusOf(path)
+  if (!status || homeAccess !== 'view' || isConfined || isInside(top, path)) return
+  draft.inPlace.push({ path, kind: status.isDirectory() ? 'directory' : 'file' })
+  draft.covered.add(path)
+}
+
+function isVisibleAtHome(draft: Draft, path: string, kind: ObstacleKind): boolean {
+  const { homeAccess, isConfined, top, sends, runsAsUser } = draft
+  if (homeAccess === 'none' || homeAccess === 'sandbox')
+    return homeAccess === 'sandbox' && kind === 'site_software'
+  // A job without roots has a copy of its directory over the original.
+  if (isInside(path, top) && sends === 'directory' && (isConfined || homeAccess === 'plain'))
+    return false
+  return runsAsUser || kind === 'site_software' || !statusOf(path) || isWorldReadable(path)
+}
+
+/** Returns whether the job runs at its home with a copy of a path that may not leave the site. */
+export function copiesAtHome(draft: Draft, path: string, obstacle: Obstacle): boolean {
+  if (draft.homeAccess === 'none' || isVisibleAtHome(draft, path, 'other')) return false
+  if (lacksRoot(draft, path) && !isInside(path, draft.top)) return false
+  if (!add(draft, { path, extent: 'whole' })) return false
+  draft.obstacles.push(obstacle)
+  draft.foreign.add(statusOf(path)?.isDirectory() ? path : dirname(path))
+  return true
+}

@@ -1,0 +1,92 @@
+// Reads what limits and extends a job's share: `--share`, the user's variables and the site's policy.
+
+import { isAbsolute, resolve } from 'node:path'
+import type { SharePolicy } from '../../../node/http/api/quotes.ts'
+import { parseBytes } from '../../../protocol/base/units.ts'
+import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { readShare, type ShareOption } from '../../../protocol/scripts/options/share-option.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, usageFailure } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { userName } from '../../base/user-key.ts'
+import { resolveLinks, statusOf, type PassedLink } from '../local-paths.ts'
+import { markedAbove } from './path-rules.ts'
+
+/** An entry of `--share` with its real path, and the links through which it was named. */
+export interface ListedPath extends ShareOption {
+  readonly links: readonly PassedLink[]
+}
+
+const bytesMaxDefault = 4 * 2 ** 30
+const storageNames = /^(WORK|STORE|PROJECTS?|ARCHIVE|\w*SCRATCH\w*|VSC_DATA|CFS)$/
+
+/** Returns the entries of `--share` and $GRIDNODE_SHARE. No shell has expanded those of a directive. */
+export function listedPaths({ share = [] }: JobOptions, { env, cwd }: Terminal): ListedPath[] {
+  return [...share, ...readShare(env['GRIDNODE_SHARE'] ?? '')].map(({ path, isReadOnly }) => {
+    const expanded = path
+      .replace(/^~(?=\/|$)/, '$HOME')
+      .replaceAll(
+        /\$(?:\{(\w+)\}|(\w+))/g,
+        (word, a?: string, b?: string) => env[(a ?? b)!] ?? word,
+      )
+    const { real, links } = resolveLinks(resolve(cwd, expanded))
+    if (!statusOf(real)) throw usageFailure(`cannot share ${expanded}: no such file or directory`)
+    if (!isMountPoint(real)) throw usageFailure(`cannot share ${real}: each site has its own`)
+    return { path: real, isReadOnly, links }
+  })
+}
+
+/** Returns the job's directory, or the one above it that `--share` names or that has an ignore file. */
+export function topOf(directory: string, listed: readonly ShareOption[]): string {
+  const above = listed.filter(({ path, isReadOnly }) => !isReadOnly && isInside(directory, path))
+  const [nearest] = above.toSorted((a, b) => b.path.length - a.path.length)
+  const top = nearest?.path ?? markedAbove(directory) ?? directory
+  if (top !== '/' && top !== '/tmp' && !systemDirectories.test(top)) return top
+  throw usageFailure(`cannot send all of ${top} with the job; submit from a project directory`)
+}
+
+/** Returns the real paths in variables such as SCRATCH. */
+export function storageDirectories({ env }: Terminal): ReadonlySet<string> {
+  const values = Object.keys(env).flatMap((name) =>
+    storageNames.test(name) ? (env[name] ?? []) : [],
+  )
+  return new Set(values.filter(isAbsolute).map((path) => resolveLinks(path).real))
+}
+
+export function bytesMaxOf({ env }: Terminal): number {
+  const limit = env['GRIDNODE_SHARE_BYTES']
+  const bytesMax = limit ? parseBytes(limit) : bytesMaxDefault
+  if (bytesMax !== undefined) return bytesMax
+  throw usageFailure(`GRIDNODE_SHARE_BYTES: expected a size such as 20GiB, got '${limit}'`)
+}
+
+export async function sharePolicy(
+  { client, terminal }: Context,
+  options: JobOptions,
+): Promise<SharePolicy> {
+  const { sites = [], place = 'anywhere', project = '' } = options
+  try {
+    return await client().post<SharePolicy>('/v1/preflight/share', {
+      sites,
+      place,
+      project,
+      user: userName(terminal),
+    })
+  } catch (error) {
+    // An older daemon has no roots. `explain` needs no daemon, and a submission fails later without one.
+    const code = error instanceof CommandFailure ? error.code : ''
+    if (code !== 'not_found' && code !== 'unreachable') throw error
+    const isOffered = code === 'unreachable'
+    return {
+      site: '' as SharePolicy['site'],
+      // An older daemon applies no node selection.
+      ...(code === 'not_found' && { scheduler: 'none' }),
+      homeAccess: 'none',
+      account: '',
+      isOffered,
+      noExport: [],
+      exportedSoftware: [],
+    }
+  }
+}

@@ -1,0 +1,164 @@
+// Describes what is sent with a job: in one line at submission, and as a list for `explain`.
+
+import { basename, relative } from 'node:path'
+import { formatBytes } from '../../../protocol/base/units.ts'
+import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
+import type { Origin } from '../scan/scan-result.ts'
+import type { JobShare } from './job-share.ts'
+import { isUnder, type Draft, type Obstacle } from './share-draft.ts'
+
+/** A path that a job's tasks see. */
+export interface SharedPath {
+  readonly path: string
+  /** `writable`: a copy whose changes return. `in place`: the original, which is not sent. */
+  readonly access: 'writable' | 'read-only' | 'in place'
+  /** Such as `conda environment`; '' for data. */
+  readonly kind: string
+  readonly files: number
+  readonly bytes: number
+}
+
+const pathsNamedMax = 4
+const linesMax = 10
+
+/** Returns the paths by size. That of a batch command's directory comes first. */
+export function sharedPaths({ draft, share, layers }: JobShare): SharedPath[] {
+  const { top, selection, sends } = draft
+  const parts = share.parts.filter(({ extent }) => extent !== 'empty').map(({ path }) => path)
+  const own = sends === 'directory' ? [top] : []
+  const totals = new Map([...own, ...parts].map((path) => [path, { files: 0, bytes: 0 }]))
+  for (const [path, { size }] of selection.files) {
+    const owner = isUnder(path, own)
+      ? top
+      : [...ancestorsOf(path), path].find((one) => totals.has(one))
+    const total = totals.get(owner ?? '')
+    if (total) Object.assign(total, { files: total.files + 1, bytes: total.bytes + Number(size) })
+  }
+  const writable = share.writable ?? []
+  const copies = [...totals]
+    .filter(([path, { files }]) => files > 0 || own.includes(path))
+    .map(([path, total]): SharedPath => ({
+      path,
+      access: isUnder(path, writable) ? 'writable' : 'read-only',
+      kind: '',
+      ...total,
+    }))
+  const shared = layers.map(({ path, label, names, sizeBytes }): SharedPath => ({
+    path,
+    access: 'read-only',
+    kind: label,
+    files: names.length,
+    bytes: sizeBytes,
+  }))
+  const unsent = (access: SharedPath['access']) => (path: string) => ({
+    path,
+    access,
+    kind: '',
+    files: 0,
+    bytes: 0,
+  })
+  return [
+    ...copies.slice(0, own.length),
+    ...[...copies.slice(own.length), ...shared].toSorted((a, b) => b.bytes - a.bytes),
+    ...resultDirectories(draft)
+      .filter((path) => !totals.get(path)?.files)
+      .map(unsent('writable')),
+    ...draft.inPlace.map(({ path }) => path).map(unsent('in place')),
+  ]
+}
+
+/** Returns the lines for standard error, without the program's name. */
+export function shareLines(planned: JobShare): string[] {
+  const { draft, options, isHomeChosen } = planned
+  const { obstacles, warnings, scan } = draft
+  const [first] = isHomeChosen ? [] : obstacles
+  const more =
+    obstacles.length > 1 ? ` (and ${obstacles.length - 1} more; see 'gridnode explain')` : ''
+  const fromScripts = scan.scripts.flatMap(({ file, lines }) =>
+    [
+      ...(options.maySubmit ? [] : submissionWarnings(lines)),
+      ...(options.place === 'home' ? [] : stepImageWarnings(lines)),
+    ].map(({ line, text }): Obstacle => ({ text, origin: { file, line } })),
+  )
+  return [
+    ...summaryLine(planned),
+    ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),
+    ...omissionLines(planned),
+    ...limited([...warnings, ...fromScripts].map((one) => `warning: ${obstacleText(draft, one)}`)),
+  ]
+}
+
+/** Returns a line for each file that a task may expect and does not get. */
+export function omissionLines({ draft, share, layers }: JobShare): string[] {
+  const { withheld, files } = draft.selection
+  const omitted = draft.selection.omitted.filter(
+    ({ path }) => !files.has(path) && !share.covered?.includes(path),
+  )
+  // Environments contain test keys and sockets that no job misses. `explain` lists those.
+  omitted.push(...layers.flatMap((one) => (one.isSoftware ? [] : one.withheld)))
+  const unsent = withheld.filter((path) => !files.has(path) && !share.covered?.includes(path))
+  const named = listed([...new Set(unsent)].map((path) => shown(draft, path)))
+  return [
+    ...(unsent.length > 0
+      ? [`too large to send, except for the files that the job names: ${named}`]
+      : []),
+    ...limited(omitted.map(({ path, why }) => `${path} is not sent: ${why}`)),
+  ]
+}
+
+export function obstacleText({ top }: Draft, { text, advice, origin }: Obstacle): string {
+  return `${originText(top, origin)}${text}${advice ? `; ${advice}` : ''}`
+}
+
+function originText(top: string, origin: Origin | undefined): string {
+  if (!origin?.line) return ''
+  const { file, line } = origin
+  const name = isInside(file, top) ? relative(top, file) : basename(file)
+  return `${name && `${name}, `}line ${line}: `
+}
+
+function resultDirectories({ writable, top }: Draft): string[] {
+  return [...writable].filter((path) => !isInside(path, top))
+}
+
+/** A batch job that gets only its own directory needs no line. */
+function summaryLine(planned: JobShare): string[] {
+  const { draft } = planned
+  const sent = sharedPaths(planned).filter(({ files }) => files > 0)
+  const results = resultDirectories(draft)
+  if (results.length === 0 && sent.every(({ path }) => path === draft.top)) return []
+  const names = sent.map(({ path, kind, bytes }) =>
+    path === draft.top
+      ? "the job's directory"
+      : `${kind && `${kind} `}${shown(draft, path)} (${formatBytes(bytes)})`,
+  )
+  const bytes = sent.reduce((sum, one) => sum + one.bytes, 0)
+  const parts = [
+    ...(names.length > 0
+      ? [
+          `${draft.obstacles.length > 0 ? 'copying' : 'sending'} ${formatBytes(bytes)}: ${listed(names)}`,
+        ]
+      : []),
+    ...(results.length > 0
+      ? [`results also return to ${listed(results.map((path) => shown(draft, path)))}`]
+      : []),
+  ]
+  return [parts.join('; ')]
+}
+
+function shown({ rules, top }: Draft, path: string): string {
+  if (path !== top && isInside(path, top)) return relative(top, path)
+  return isInside(path, rules.home) ? `~${path.slice(rules.home.length)}` : path
+}
+
+function listed(names: readonly string[]): string {
+  const more = names.length - pathsNamedMax
+  return `${names.slice(0, pathsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+}
+
+function limited(lines: readonly string[]): string[] {
+  const distinct = [...new Set(lines)]
+  const more = distinct.length - linesMax
+  return more > 0 ? [...distinct.slice(0, linesMax), `and ${more} more`] : distinct
+}

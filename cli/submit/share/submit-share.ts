@@ -1,0 +1,118 @@
+// Applies the plan of a job's share to `submit`, `quote` and `explain`. Such a job gets its `--in`
+// files and, of its directory, only what the script names.
+
+import { realpathSync } from 'node:fs'
+import { relative, resolve } from 'node:path'
+import { isLinked } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import type { LiveLine } from '../../base/progress.ts'
+import type { InputTree } from '../data/input-tree.ts'
+import { inputNames, type JobInputs } from '../data/job-inputs.ts'
+import { packSnapshot, sentPaths } from '../inputs.ts'
+import { directorySeen, type Work } from '../job-script.ts'
+import { resolveLinks, withDirectoriesAbove } from '../local-paths.ts'
+import { planJobShare, type JobShare } from './job-share.ts'
+import { listShare } from './list-share.ts'
+import { sendLayers, type SentLayers } from './send-layers.ts'
+
+export interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
+  readonly snapshot: InputTree
+  /** The files that the share has added. */
+  readonly manifest: Manifest
+  readonly seenAt: string | undefined
+}
+
+export function planSubmitShare(
+  context: Context,
+  work: Work,
+  inputs: JobInputs,
+): Promise<JobShare> {
+  const { cwd } = context.terminal
+  const { options, local, data } = inputs
+  const { dialect } = work.directives
+  const directory = realpathSync(cwd)
+  const names = new Set(inputNames(inputs))
+  const parents = withDirectoriesAbove(names)
+  const outputs = parseOutputPatterns(options.outputs ?? [])
+  const isProvided = (path: string): boolean => {
+    if (!isInside(path, directory)) return false
+    const name = relative(directory, path)
+    // The file may be an output of a job that this one depends on.
+    if (options.dependencies || names.has('') || parents.has(name) || isLinked(name, names))
+      return true
+    return (
+      outputs.ok && matchOutputs(outputs.value, { files: [name], directories: [] }).files.length > 0
+    )
+  }
+  return planJobShare(context, {
+    script: work.script,
+    args: work.args,
+    directory,
+    options,
+    inheritsEnvironment:
+      options.wholeEnvironment ??
+      (dialect === undefined || dialect === 'slurm' || dialect === 'lsf'),
+    sends: dialect === undefined ? 'named_files' : 'named',
+    inputs: local.map(({ from, path }) => resolveLinks(resolve(from, path)).real),
+    isProvided,
+    isMoved: directorySeen(options.workDirectory, cwd) !== undefined,
+    ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
+  })
+}
+
+/** Returns whether results are copied back to directories outside the job's own. */
+export function returnsToRoots({ roots, share, options }: JobShare): boolean {
+  const hasOutside = share.writable?.some((path) => !isInside(path, share.root)) ?? false
+  return roots !== undefined && hasOutside && options.outTo === undefined
+}
+
+/**
+ * Adds the share to the tree of the job's `--in` files.
+ *
+ * @param line absent for a dry run
+ */
+export async function withShare(
+  context: Context,
+  planned: JobShare,
+  given: InputTree,
+  line?: LiveLine,
+): Promise<SharedJob> {
+  const { share, draft } = planned
+  const { roots, archives, options, unpackedBytes } = await sendLayers(context, planned, line)
+  const { manifest, chunks } = await listShare(share, draft.selection, context.terminal)
+  const seenAt = roots ? share.root : directorySeen(options.workDirectory, context.terminal.cwd)
+  const shared = { manifest, roots, seenAt, options: withRootOutputs(planned, options) }
+  const own = given.manifest
+  const isGiven = sentPaths(own)
+  const isNew = ({ path }: { readonly path: string }): boolean => !isGiven(path)
+  const files = [...manifest.files.filter(isNew), ...archives]
+  const directories = manifest.directories.filter((path) => !isGiven(path))
+  const links = manifest.links?.filter(isNew) ?? []
+  if (files.length + directories.length + links.length === 0) return { ...shared, snapshot: given }
+  const isAdded = sentPaths({ files, directories, links })
+  const joined = {
+    files: [...own.files, ...files],
+    directories: [...own.directories.filter((path) => !isAdded(path)), ...directories],
+    links: [...(own.links ?? []), ...links],
+    directoryModes: [
+      ...(own.directoryModes ?? []),
+      ...(manifest.directoryModes?.filter(isNew) ?? []),
+    ],
+  }
+  const packed = packSnapshot(joined, new Map([...given.chunks, ...chunks]))
+  return {
+    ...shared,
+    snapshot: { ...given, ...packed, sizeBytes: packed.sizeBytes + unpackedBytes },
+  }
+}
+
+/** A scheduler script without output patterns returns all changed files anyway. */
+function withRootOutputs(planned: JobShare, options: JobOptions): JobOptions {
+  const returnsAll = options.outputs === undefined && planned.draft.sends === 'named'
+  if (!returnsToRoots(planned) || returnsAll) return options
+  return { ...options, outputs: [...(options.outputs ?? []), rootsDirectory] }
+}

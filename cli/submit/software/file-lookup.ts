@@ -1,0 +1,90 @@
+// Reads the files that describe installed software. A file that is missing or unreadable counts as
+// empty, because most of the places that are searched do not exist.
+
+import {
+  closeSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  readSync,
+  realpathSync,
+} from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { statusOf } from '../local-paths.ts'
+
+const textBytesMax = 1024 * 1024
+const entriesMax = 10_000
+/** The limit of Linux. */
+const linksMax = 40
+
+export const exists = (path: string): boolean => statusOf(path) !== undefined
+
+export const isDirectory = (path: string): boolean => statusOf(path)?.isDirectory() === true
+
+export function isExecutable(path: string): boolean {
+  const status = statusOf(path)
+  return status !== undefined && status.isFile() && (status.mode & 0o111) !== 0
+}
+
+/** Returns the start of a regular file. */
+export function textOf(path: string, bytesMax = textBytesMax): string {
+  const status = statusOf(path)
+  if (!status?.isFile()) return ''
+  let descriptor: number | undefined
+  try {
+    descriptor = openSync(path, 'r')
+    const bytes = Buffer.allocUnsafe(Math.min(status.size, bytesMax))
+    return bytes.toString('utf8', 0, readSync(descriptor, bytes))
+  } catch {
+    return ''
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
+  }
+}
+
+/** Returns the sorted paths of the entries whose names match. */
+export function entriesOf(directory: string, names = /^/): readonly string[] {
+  if (!isDirectory(directory)) return []
+  try {
+    return readdirSync(directory)
+      .filter((name) => names.test(name))
+      .toSorted()
+      .slice(0, entriesMax)
+      .map((name) => join(directory, name))
+  } catch {
+    return []
+  }
+}
+
+export function realPathOf(path: string): string {
+  try {
+    return realpathSync.native(path)
+  } catch {
+    return path
+  }
+}
+
+/** Returns `path` and each target that its last component leads to through symbolic links. */
+export function linkChain(path: string): readonly string[] {
+  const chain = [path]
+  try {
+    for (let at = path; chain.length <= linksMax && lstatSync(at).isSymbolicLink();) {
+      const target = readlinkSync(at)
+      const next = resolve(dirname(at), target)
+      // `..` leaves the real directory, which differs if the directory is itself a link.
+      at = realPathOf(next) === realPathOf(at) ? next : resolve(realPathOf(dirname(at)), target)
+      chain.push(at)
+    }
+  } catch {
+    return chain
+  }
+  return chain
+}
+
+/** Returns `directory` and its ancestors, nearest first. */
+export function directoriesFrom(directory: string): readonly string[] {
+  const all = [directory]
+  for (let at = directory; at !== dirname(at); at = dirname(at)) all.push(dirname(at))
+  return all
+}

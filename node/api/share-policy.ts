@@ -1,0 +1,45 @@
+// Tells a client which of the site's paths may be sent with a job, and where a job with roots can run.
+
+import { userInfo } from 'node:os'
+import type { SiteName } from '../../protocol/base/ids.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { accountFor } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { HomeAccess, SharePolicy } from '../http/api/quotes.ts'
+import { get, viewOf } from '../loop/tables.ts'
+import type { Services } from './services.ts'
+
+export function sharePolicy(
+  site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info'>,
+  { sites, place, user, project = '' }: Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'>,
+): SharePolicy {
+  const { self, tables } = site
+  const isAllowed = (name: SiteName): boolean =>
+    (sites.length === 0 || sites.includes(name)) &&
+    place !== (name === self.site ? 'remote' : 'home')
+  const homeAccess = homeAccessOf(site)
+  const others = [...viewOf(tables).entries('offers')]
+    .map(([, { offer }]) => offer)
+    .filter((offer) => offer.site !== self.site && isAllowed(offer.site))
+  const isHomeAllowed = isAllowed(self.site) && homeAccess !== 'none'
+  const isOffered =
+    (isHomeAllowed && homeAccess !== 'plain') ||
+    others.some(({ abilities }) => abilities?.includes('roots')) ||
+    // No offer has arrived yet, so the job will wait for one.
+    (!isHomeAllowed && others.length === 0)
+  const owner = { home: self.site, user, project }
+  const mapped = self.accounts?.map.length
+    ? accountFor(self.accounts, owner, () => ok(''))
+    : undefined
+  const account = mapped ? (mapped.ok ? mapped.value : '') : userInfo().username
+  const { scheduler } = site.info()
+  return { site: self.site, scheduler, account, homeAccess, isOffered, ...site.exportRules() }
+}
+
+function homeAccessOf({ tables, info }: Pick<Services, 'tables' | 'info'>): HomeAccess {
+  const { scheduler } = info()
+  if (['none', 'kubernetes', 'federation'].includes(scheduler)) return 'none'
+  const data = get(tables, 'capacity', 'own')?.data
+  if (data && !data.hasRoots) return 'plain'
+  return scheduler === 'embedded' ? 'sandbox' : 'view'
+}

@@ -1,0 +1,38 @@
+// The keys of [platform], which override what the daemon detects on its own machine.
+
+import * as v from 'valibot'
+import { cpuFeatureNames } from '../../protocol/rules/jobs/platform/cpu-features.ts'
+import * as fields from './fields.ts'
+import { optionalKey } from './fields.ts'
+
+export const platformSchema = v.object({
+  libc: optionalKey(
+    "Version of glibc on the compute nodes. Set the keys of this section if the nodes differ from the daemon's machine.",
+    fields.text('a version such as "2.28"', /^\d{1,3}\.\d{1,3}$/),
+    { otherwise: 'detected', example: '"2.28"' },
+  ),
+  distribution: optionalKey(
+    'ID and major version of the distribution, as in /etc/os-release. Rebuilds of RHEL are ' +
+      '"rhel", and Ubuntu has its full version.',
+    fields.text('a name such as "rhel-8"', /^[\w.-]{1,64}$/),
+    { otherwise: 'detected', example: '"rhel-8"' },
+  ),
+  cpu_features: optionalKey(
+    'CPU features that jobs may request, named as in /proc/cpuinfo.',
+    fields.words('CPU features such as "avx2"', new RegExp(`^(${cpuFeatureNames.join('|')})$`)),
+    { otherwise: 'detected, plus those that Slurm nodes declare', example: '["avx", "avx2"]' },
+  ),
+  programs: optionalKey(
+    'Common programs that tasks find without loading a module.',
+    fields.words('program names', /^[\w+.-]{1,64}$/),
+    { otherwise: 'detected', example: '["python3", "perl"]' },
+  ),
+  modules_file: optionalKey(
+    "File that lists the modules of the compute nodes, as 'module -t avail' prints them. With an " +
+      'empty file, the site publishes no modules.',
+    fields.absolutePath(),
+    { otherwise: 'the modules of a login shell', example: '"/apps/modules.txt"' },
+  ),
+})
+
+export type PlatformConfig = v.InferOutput<typeof platformSchema>

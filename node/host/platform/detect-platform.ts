@@ -1,0 +1,100 @@
+// Detects the platform of the daemon's machine as a login shell sees it: the C library, the
+// distribution, the CPU features, common programs and modules [PLATFORM-2].
+
+import { readFile } from 'node:fs/promises'
+import { cpuFeatureNames } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import {
+  distributionOf,
+  osReleasePaths,
+} from '../../../protocol/rules/jobs/platform/distribution.ts'
+import type { ModuleEntry } from '../../../protocol/rules/jobs/platform/module-list.ts'
+import { systemPrograms } from '../../../protocol/rules/jobs/platform/platform-term.ts'
+import type { OfferedPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
+import { run } from '../../scheduler/processes/exec.ts'
+import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
+import { Failure } from '../../system/failure.ts'
+import { loadsOf, parseSpider, withLoadedParents } from './module-output.ts'
+
+export interface Detected {
+  readonly machine: Omit<OfferedPlatform, 'modules'>
+  /** The output of `module -t avail`. */
+  readonly available: string
+  readonly loaded: readonly string[]
+  readonly separators: string
+  readonly isLmod: boolean
+}
+
+const marker = '\0gridnode\0'
+const separate = String.raw`printf '\0gridnode\0'`
+/**
+ * Tasks also have the daemon's PATH, which a profile may discard. Hidden modules can be loaded, but
+ * old versions of Environment Modules have no option that lists them.
+ */
+const survey = `exec 2>&1
+${separate}; getconf GNU_LIBC_VERSION
+${separate}; for name in "$@"; do PATH=$PATH:$0 type -P "$name" >/dev/null && echo "$name"; done
+${separate}; printf %s "$LOADEDMODULES"
+${separate}; printf %s "$LMOD_CMD"
+${separate}; if [ -n "$LMOD_CMD" ]; then echo "extended_default \${LMOD_EXTENDED_DEFAULT:-yes}"
+else module config extended_default; fi
+${separate}; if [ -n "$LMOD_CMD" ]; then module -t --show_hidden avail
+else module -t avail; module -t avail --all; fi
+${separate}`
+const outputBytesMax = 256 * 1024 * 1024
+const modulefilesMax = 50_000
+
+/** @throws if the login shell does not finish */
+export async function detectPlatform(signal: AbortSignal): Promise<Detected> {
+  const [libc = '', programs = '', loaded = '', lmod = '', setting = '', available = ''] =
+    await sectionsOf(survey, 120_000, signal)
+  const [cpus = '', ...releases] = await Promise.all(
+    ['/proc/cpuinfo', ...osReleasePaths].map(textOf),
+  )
+  const flags = /^(?:flags|Features)\s*:(.*)/m.exec(cpus)?.[1]?.split(' ')
+  const version = /^glibc (\d+\.\d+)/m.exec(libc)?.[1]
+  const release = releases.find((one) => one !== '')
+  const isExtended = /^extended_default\s+(1|yes)/m.test(setting)
+  return {
+    machine: {
+      ...(version !== undefined && { libc: version }),
+      ...(release !== undefined && { distribution: distributionOf(release) }),
+      ...(flags && { cpu_features: cpuFeatureNames.filter((name) => flags.includes(name)) }),
+      programs: systemPrograms.filter((name) => programs.split('\n').includes(name)),
+    },
+    available,
+    loaded: loaded.split(':'),
+    separators: !isExtended ? '' : lmod === '' ? '.' : '.-_+',
+    isLmod: lmod !== '',
+  }
+}
+
+/**
+ * Lists the modules of a hierarchical Lmod tree, which `avail` shows only after their parents are
+ * loaded. This evaluates every modulefile, and can take minutes. Returns none if the tree is flat.
+ */
+export async function detectHierarchy(signal: AbortSignal): Promise<ModuleEntry[]> {
+  const spider = '"${LMOD_CMD%/*}/spider" -o spider-json "$MODULEPATH"'
+  const [json = ''] = await sectionsOf(`${separate}; ${spider}; ${separate}`, 20 * 60_000, signal)
+  const tree = parseSpider(json).slice(0, modulefilesMax)
+  if (!tree.some(({ parents = [] }) => parents.length > 0)) return []
+  const direct = new Map<string, string[]>()
+  for (const { file } of tree) {
+    signal.throwIfAborted()
+    if (!direct.has(file)) direct.set(file, loadsOf(await textOf(file)))
+  }
+  return withLoadedParents(tree, direct)
+}
+
+/** Runs a script in a login shell, and returns its output between the markers. */
+async function sectionsOf(script: string, timeoutMs: number, signal: AbortSignal) {
+  const env = ownEnvironment()
+  const argv = ['bash', '-lc', script, env['PATH'] ?? '', ...systemPrograms]
+  const { stdout } = await run(argv, { timeoutMs, env, cwd: '/', outputBytesMax, signal })
+  const sections = stdout.split(marker).slice(1, -1)
+  if (sections.length === 0) throw new Failure('malformed', 'bash exited while reading the profile')
+  return sections
+}
+
+function textOf(path: string): Promise<string> {
+  return readFile(path, 'utf8').catch(() => '')
+}

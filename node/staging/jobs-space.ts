@@ -1,0 +1,87 @@
+// Checks whether `staging.jobs` can hold new tasks. It is often on another file system than the data
+// directory, which may be full, read-only or unresponsive.
+
+import { rm, statfs, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { formatBytes } from '../../protocol/base/units.ts'
+import { clock } from '../system/clock.ts'
+import { codeOf } from '../system/failure.ts'
+import { freeBytesMinDefault } from './disk-reserve.ts'
+
+export interface JobsSpaceState {
+  /** Free space beyond the reserve; 0 if there is a fault. */
+  readonly bytesFree: number
+  /** Why the directory can hold no task. */
+  readonly fault?: string
+}
+
+export interface JobsSpace {
+  /** Never rejects. */
+  check(): Promise<JobsSpaceState>
+  /**
+   * Like `check`, but also writes a file, because statfs shows neither quotas nor write errors.
+   * Later checks do so too, until a write succeeds.
+   */
+  checkWriting(): Promise<JobsSpaceState>
+}
+
+const timeoutSeconds = 20
+/** Larger than what file systems store in the inode. */
+const probeBytes = 64 * 1024
+
+export function openJobsSpace(directory: string, freeBytesMin = freeBytesMinDefault): JobsSpace {
+  const faulty = (why: string): JobsSpaceState => ({
+    bytesFree: 0,
+    fault: `the job directory ${directory} (staging.jobs) ${why}`,
+  })
+  const probe = join(directory, '.probe')
+  let isWriteDue = false
+  let mayHaveProbe = true
+  let pending: Promise<JobsSpaceState> | undefined
+
+  const measure = async (): Promise<JobsSpaceState> => {
+    // A daemon that was killed during a write has left the file.
+    if (mayHaveProbe) await rm(probe, { force: true })
+    mayHaveProbe = false
+    const { bavail, bsize } = await statfs(directory)
+    const bytesFree = bavail * bsize - freeBytesMin
+    if (bytesFree <= 0) return faulty(`has less than ${formatBytes(freeBytesMin)} of free space`)
+    if (isWriteDue) {
+      await writeProbe(probe)
+      isWriteDue = false
+    }
+    return { bytesFree }
+  }
+  // Callers share one measurement, because each call to a hung file server occupies a thread.
+  const check = (): Promise<JobsSpaceState> =>
+    (pending ??= new Promise((resolve) => {
+      const timer = clock.after(timeoutSeconds * 1_000, () =>
+        resolve(faulty(`has not responded for ${timeoutSeconds} s`)),
+      )
+      void measure()
+        .catch((error: unknown) => faulty(`cannot be written (${codeOf(error)})`))
+        .then((state) => {
+          timer.stop()
+          pending = undefined
+          resolve(state)
+        })
+    }))
+
+  return {
+    check,
+    async checkWriting() {
+      await pending
+      isWriteDue = true
+      return await check()
+    },
+  }
+}
+
+async function writeProbe(path: string): Promise<void> {
+  try {
+    await rm(path, { force: true })
+    await writeFile(path, new Uint8Array(probeBytes), { flag: 'wx', flush: true })
+  } finally {
+    await rm(path, { force: true })
+  }
+}

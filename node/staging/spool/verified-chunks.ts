@@ -1,0 +1,45 @@
+// Caches which chunks were verified recently, so that large ones are not hashed repeatedly.
+//
+// Invariant: a chunk is considered verified for ten minutes, provided that its file is unchanged.
+// Any write to the file changes one of its timestamps. Disk corruption of older files is still
+// detected.
+
+import type { Hash } from '../../../protocol/base/ids.ts'
+
+/** The state of a file when its hash was verified. */
+export interface ChunkFile {
+  readonly ino: number
+  readonly mtimeMs: number
+  readonly ctimeMs: number
+}
+
+export interface CheckedChunks {
+  add(hash: Hash, file: ChunkFile): void
+  has(hash: Hash, file: ChunkFile): boolean
+}
+
+const checkedMs = 600_000
+const checkedMax = 10_000
+
+export function openCheckedChunks(now: () => number): CheckedChunks {
+  /** Oldest first. */
+  const checked = new Map<Hash, ChunkFile & { readonly atMs: number }>()
+  return {
+    add(hash, { ino, mtimeMs, ctimeMs }) {
+      checked.delete(hash)
+      checked.set(hash, { ino, mtimeMs, ctimeMs, atMs: now() })
+      const [oldest] = checked.keys()
+      if (checked.size > checkedMax && oldest) checked.delete(oldest)
+    },
+    has(hash, { ino, mtimeMs, ctimeMs }) {
+      const known = checked.get(hash)
+      return (
+        known !== undefined &&
+        Math.abs(now() - known.atMs) < checkedMs &&
+        known.ino === ino &&
+        known.mtimeMs === mtimeMs &&
+        known.ctimeMs === ctimeMs
+      )
+    },
+  }
+}

@@ -1,0 +1,93 @@
+// Finds jobs by id prefix, nonce, inputs or owner, whether they are resident or archived, at a cost
+// that does not depend on the number of jobs.
+
+import type { JobId } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { signerOfOwner } from '../../../protocol/machine/home/archive/job-records.ts'
+import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
+import { indexScopes, type ArchivedOwner } from '../../../protocol/machine/model/archive-records.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { archivedRange } from '../../store/archive-range.ts'
+
+type Note = CoreTables['jobNotes']
+
+const [idDigits, prefixDigits, nonceDigits] = [12, 4, 16]
+/** The jobs that share a prefix of four digits, at a site that retains a hundred million. */
+const matchesMax = 2_000
+/** A user's keys control different jobs only if some of them are tokens or unproven. */
+const sameInputsMax = 100
+
+const prefixOfJob = ({ id }: Job): string => id.slice(0, prefixDigits)
+const nonceOfNote = ({ document }: Note): string => document.nonce.slice(0, nonceDigits)
+const inputsOfNote = ({ document }: Note): string => document.inputs
+const inputsOfControl = ({ changed }: CoreTables['jobOrders']): string | undefined => changed.inputs
+const userOfKey = ({ user }: CoreTables['keys']): string => user
+
+/** `prefix` has at least four digits. */
+export async function jobsWithPrefix(tables: Tables, prefix: string): Promise<Job[]> {
+  if (prefix.length >= idDigits) return [get(tables, 'jobs', prefix) ?? []].flat()
+  const resident = viewOf(tables).having('jobs', prefixOfJob, prefix.slice(0, prefixDigits))
+  const range = { after: prefix, before: `${prefix}~` }
+  const { records } = await archivedRange(tables, 'jobs', range, matchesMax)
+  return [...resident, ...records].flatMap(([id]) =>
+    id.startsWith(prefix) ? (get(tables, 'jobs', id) ?? []) : [],
+  )
+}
+
+/** Returns the job of this key whose nonce has the same first half. */
+export async function jobWithNonce(
+  tables: Tables,
+  { key, nonce }: Pick<Note['document'], 'key' | 'nonce'>,
+): Promise<JobId | undefined> {
+  const resident = viewOf(tables)
+    .having('jobNotes', nonceOfNote, nonce.slice(0, nonceDigits))
+    .find(([, { document }]) => document.key === key)
+  return (
+    (resident?.[0] as JobId | undefined) ??
+    (await lookUp(tables, indexScopes.nonce(key, nonce), 1))[0]
+  )
+}
+
+/** Returns whether a job that this key controls has these inputs. */
+export async function hasJobWithInputs(
+  tables: Tables,
+  key: string,
+  tree: string,
+): Promise<boolean> {
+  const [view, keys] = [viewOf(tables), keysSpokenFor(tables, key)]
+  const isOwn = (id: string): boolean => keys.has(get(tables, 'jobNotes', id)?.document.key ?? '')
+  const resident = [
+    ...view.having('jobNotes', inputsOfNote, tree),
+    ...view.having('jobOrders', inputsOfControl, tree),
+  ]
+  if (resident.some(([id]) => isOwn(id))) return true
+  const users = new Set(
+    [...keys].flatMap((one) => archivedOwnersOf(tables, one).map(({ user }) => user)),
+  )
+  const found = Array.from(users, (user) =>
+    lookUp(tables, indexScopes.inputs(user, tree), sameInputsMax),
+  )
+  return (await Promise.all(found)).flat().some(isOwn)
+}
+
+async function lookUp(tables: Tables, scope: string, limit: number): Promise<JobId[]> {
+  const range = { after: `${scope}/`, before: `${scope}/~` }
+  const { records } = await archivedRange(tables, 'jobLookups', range, limit)
+  return records.map(([, id]) => id as JobId)
+}
+
+/** [NAME-4] Returns the keys whose jobs this key controls. */
+export function keysSpokenFor(tables: Tables, key: string): ReadonlySet<string> {
+  const view = viewOf(tables)
+  const user = view.get('keys', key)?.user
+  const others = user === undefined ? [] : view.having('keys', userOfKey, user).map(([one]) => one)
+  return new Set([key, ...others].filter((owner) => speaksFor(view, key, owner)))
+}
+
+export function archivedOwnersOf(tables: Tables, key: string): ArchivedOwner[] {
+  return viewOf(tables)
+    .having('archivedOwners', signerOfOwner, key)
+    .map(([, owner]) => owner)
+}

@@ -1,0 +1,60 @@
+// [ARCHIVE-3] Deletes the records and results of finished jobs. Their cost remains in the ledger.
+
+import type { JobId } from '../../../base/ids.ts'
+import type { Job } from '../../model/home-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import { change, setTimer, type Turn } from '../../model/turn.ts'
+import { changeJob } from '../records.ts'
+import { purgeTokenJob } from '../users/token-budgets.ts'
+import { isWaitedFor } from '../waiting.ts'
+import { isUnsettled, recordKeysOf, taskRecordsOf } from './job-records.ts'
+import { hourMs, isFinished, removeFromIndexes } from './move-job.ts'
+
+/** The current retention period applies, also to jobs that ended under another. */
+export function purgeTime({ self }: Turn, endedEpochMs: number): number {
+  return endedEpochMs + self.keepResultsSeconds * 1_000
+}
+
+export function onPurgeDue(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)
+  if (!job || !isFinished(job)) return
+  const dueMs = purgeTime(turn, job.state.epochMs)
+  if (dueMs > turn.now) return setTimer(turn, `forget/${id}`, dueMs)
+  if (whyRetained(turn, job) === undefined) return purgeJob(turn, job)
+  setTimer(turn, `forget/${id}`, Math.min(turn.now + hourMs, purgeTime(turn, turn.now)))
+}
+
+/** Returns why a finished job is still needed, as the predicate of a sentence. */
+export function whyRetained(turn: Turn, job: Job): string | undefined {
+  if (isUnsettled(turn.view, job)) {
+    return "is not settled with its host yet; run 'gridnode status' for that job"
+  }
+  return isWaitedFor(turn, job.id) ? 'is a dependency of an active job; try again later' : undefined
+}
+
+export function purgeJob(turn: Turn, job: Job): void {
+  const { view } = turn
+  const keys = recordKeysOf(view, job)
+  removeFromIndexes(view, job.id)
+  purgeTokenJob(turn, job)
+  for (const [table, key] of keys) {
+    if (table === 'trancheOrders') setTimer(turn, `control/${key}`, undefined)
+    if (view.get(table, key) !== undefined) view.remove(table, key)
+  }
+  view.remove('stagings', job.id)
+  setTimer(turn, `forget/${job.id}`, undefined)
+  turn.effects.push({ kind: 'releaseInputs', job: job.id })
+}
+
+/** [ARCHIVE-4] Deletes the results of a finished job and keeps its records. */
+export function purgeResults(turn: Turn, { id, isPurged }: Job): void {
+  turn.effects.push({ kind: 'releaseResults', job: id })
+  if (isPurged) return
+  for (const task of taskRecordsOf(turn.view, id)) {
+    const { report } = task
+    if (report?.tree)
+      change(turn, 'homeTasks', taskKey(id, task.task), { report: { ...report, tree: '' } })
+  }
+  const { note } = turn.view.get('jobs', id)!
+  changeJob(turn, id, { note: `${note}; results purged`, isPurged: true })
+}

@@ -1,0 +1,200 @@
+// Holds the state of one pass of the dispatcher: the capacity of each site, and how much of it the
+// jobs with more points claim [QUEUE-8].
+
+import { compareBytes, type JobId, type SiteName } from '../../../base/ids.ts'
+import { rangesSize } from '../../../base/ranges.ts'
+import type { ClusterOffer, StoredOffer } from '../../../rules/market/offer.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { JobClass, SiteState, TaskSize } from '../../model/queue-records.ts'
+import { auctionKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { auctionRequestFor } from '../auction-request.ts'
+import { siteJudge } from '../shortlist.ts'
+import { backlogKey, backlogOf, overdueMs } from './backlog.ts'
+import { exclude, hasRefused, isExcluded, siteStateOf } from './parking.ts'
+
+/** A class that still has pending tasks after its turn in the pass. */
+export interface Contender {
+  readonly jobClass: JobClass
+  readonly job: Job
+  /** Set if it calls for bids as soon as the open rounds have closed. */
+  isActive: boolean
+  judge?: ReturnType<typeof siteJudge>
+  /** By site: why it is ineligible, or '' if it is eligible. */
+  readonly verdicts: Map<SiteName, string>
+}
+
+/** The job that is entitled to a site's queue, and the least cores of a task that must yield. */
+interface Blocker {
+  readonly job: JobId
+  readonly cores: number
+}
+
+export interface Host {
+  readonly site: SiteName
+  readonly stored: StoredOffer
+  /** For the home itself, with the capacity that its own jobs can use. */
+  readonly offer: ClusterOffer
+  readonly state: SiteState
+  /** Cores that open rounds and active contenders may take. */
+  claimedCores: number
+  /** Number of open rounds that have called the site. */
+  calls: number
+  /** Number of contenders that `blockerAt` has examined. */
+  examined: number
+  /** For tasks without and with GPUs. */
+  readonly blockers: [Blocker | undefined, Blocker | undefined]
+  hasActiveContender: boolean
+}
+
+export interface Pass {
+  readonly turn: Turn
+  /** In order of priority. */
+  readonly contenders: Contender[]
+  readonly hosts: ReadonlyMap<SiteName, Host>
+  /** By `host/user`: the cores of queued tasks that are overdue. */
+  readonly overdue: ReadonlyMap<string, number>
+  /** By `limitedBy` of a round: the job that takes the next tasks within that limit. */
+  readonly limitsInUse: Map<string, JobId>
+  rounds: number
+  /** Approximate cost, in microseconds. */
+  cost: number
+  /** When the next pass is due if nothing else happens. */
+  nextEpochMs: number
+}
+
+const evaluationCost = 40
+
+export function beginPass(turn: Turn): Pass {
+  const { view, now } = turn
+  const offers = [...view.entries('offers')]
+    .map(([, stored]) => stored)
+    .filter(({ expiresEpochMs }) => expiresEpochMs > now)
+    .sort((a, b) => compareBytes(a.offer.site, b.offer.site))
+  const hosts = new Map(offers.map((stored) => [stored.offer.site, hostOf(turn, stored)]))
+  const overdue = new Map<string, number>()
+  for (const [, { host, user, tasks, cores, dueEpochMs }] of view.entries('queuedTranches')) {
+    const key = backlogKey(host, user)
+    if (now >= dueEpochMs + overdueMs) overdue.set(key, (overdue.get(key) ?? 0) + tasks * cores)
+  }
+  const limitsInUse = new Map<string, JobId>()
+  const cost = hosts.size
+  return {
+    turn,
+    contenders: [],
+    hosts,
+    overdue,
+    limitsInUse,
+    rounds: 0,
+    cost,
+    nextEpochMs: Infinity,
+  }
+}
+
+function hostOf(turn: Turn, stored: StoredOffer): Host {
+  const { site } = stored.offer
+  const own = site === turn.self.site ? turn.view.get('ownFigures', 'own') : undefined
+  return {
+    site,
+    stored,
+    offer: own ? { ...stored.offer, ...own } : stored.offer,
+    state: siteStateOf(turn, site),
+    claimedCores: 0,
+    calls: 0,
+    examined: 0,
+    blockers: [undefined, undefined],
+    hasActiveContender: false,
+  }
+}
+
+export function dueAt(pass: Pass, epochMs: number): void {
+  if (epochMs > pass.turn.now) pass.nextEpochMs = Math.min(pass.nextEpochMs, epochMs)
+}
+
+/** Accounts for the slots that the bids of a job's open round reserve. */
+export function claimRound(pass: Pass, id: JobId): void {
+  const { view } = pass.turn
+  const round = view.get('openRounds', id)!
+  const auction = view.get('auctions', auctionKey(id, view.get('jobs', id)!.round))!
+  pass.rounds++
+  if (round.limitedBy !== undefined && auction.closedEpochMs === 0) {
+    pass.limitsInUse.set(round.limitedBy, id)
+  }
+  for (const [site, { kind }] of Object.entries(auction.entries)) {
+    const host = pass.hosts.get(site as SiteName)
+    if (!host || (kind !== 'asked' && kind !== 'bid')) continue
+    host.claimedCores += round.tasks * round.cores
+    if (!round.hasRecalled) host.calls++
+  }
+}
+
+/** Returns the cores that run no task. A released site states only those that are not reserved. */
+export function idleCores({ offer }: Host): number {
+  return offer.cores_idle ?? (offer.tasks_queued === 0 ? offer.cores_total : offer.cores_free)
+}
+
+/** Estimates how many tasks the site can start now, beside tasks that take `claimedCores`. */
+export function freeSlotsAt({ offer }: Host, size: TaskSize, claimedCores = 0): number {
+  const unreserved = Math.min(
+    (offer.cores_free - claimedCores) / size.cores,
+    offer.memory_mib_free / size.memoryMib,
+    size.gpus > 0 ? (offer.gpus_free ?? 0) / size.gpus : Infinity,
+  )
+  // [BID-12] Cores that wait for a wide task may be backfilled.
+  const mayBackfill = size.gpus === 0 && offer.cores_free < size.cores
+  const backfilled = mayBackfill ? ((offer.cores_idle ?? 0) - claimedCores) / size.cores : 0
+  return Math.max(0, Math.floor(Math.max(unreserved, backfilled)))
+}
+
+export function isEligible(pass: Pass, contender: Contender, host: Host): boolean {
+  const { turn } = pass
+  let verdict = contender.verdicts.get(host.site)
+  if (verdict === undefined) {
+    if (isExcluded(turn, contender.jobClass, host.site)) return false
+    pass.cost += evaluationCost
+    contender.judge ??= siteJudge(turn, auctionRequestFor(turn, contender.job))
+    const judged = contender.judge(host.stored)
+    verdict = judged ? (judged.why?.reason ?? '') : 'placement'
+    contender.verdicts.set(host.site, verdict)
+  }
+  return verdict === ''
+}
+
+/** Stores the ineligible sites, so that the next passes need not evaluate them. */
+export function storeVerdicts({ turn }: Pass, { jobClass, verdicts }: Contender): void {
+  exclude(turn, jobClass.key, new Map([...verdicts].filter(([, reason]) => reason !== '')))
+}
+
+/**
+ * [QUEUE-8] Returns a job with more points that is entitled to the site's queue slots before a task
+ * of this size. Also adds the demand of the active contenders to the site's claims.
+ */
+export function blockerAt(pass: Pass, host: Host, size: TaskSize): JobId | undefined {
+  for (; host.examined < pass.contenders.length; host.examined++) {
+    const contender = pass.contenders[host.examined]!
+    const { jobClass, job, isActive } = contender
+    const kind = jobClass.gpus > 0 ? 1 : 0
+    const cores = isActive ? 0 : blockedFrom(pass, host, jobClass)
+    if (!isActive && cores >= (host.blockers[kind]?.cores ?? Infinity)) continue
+    if (jobClass.declinedBy?.includes(host.site) || !isEligible(pass, contender, host)) continue
+    if (isActive) {
+      host.hasActiveContender = true
+      host.claimedCores += jobClass.jobs * rangesSize(job.waiting) * jobClass.cores
+    }
+    if (cores < (host.blockers[kind]?.cores ?? Infinity)) {
+      host.blockers[kind] = { job: job.id, cores }
+    }
+  }
+  const blocker = host.blockers[size.gpus > 0 ? 1 : 0]
+  return blocker && size.cores >= blocker.cores ? blocker.job : undefined
+}
+
+/** Returns the least cores of a task that may not be queued at the site before the class. */
+function blockedFrom(pass: Pass, host: Host, jobClass: JobClass): number {
+  if (hasRefused(host.state, jobClass.family, jobClass)) return Infinity
+  // Narrow tasks would keep the queue full, and a wide task would never enter it.
+  if (hasRefused(host.state, 'queue', jobClass) && freeSlotsAt(host, jobClass) === 0) return 0
+  // Overdue tasks may be stuck at a limit of their account, which does not apply to other users.
+  const overdue = pass.overdue.get(backlogKey(host.site, jobClass.user)) ?? 0
+  return backlogOf(pass.turn, host.site, jobClass.user) > overdue ? jobClass.cores : Infinity
+}

@@ -1,0 +1,102 @@
+// Determines from the offers, without a call, whether a round could place a task of a class.
+
+import type { JobId, SiteName } from '../../../base/ids.ts'
+import type { HomeContract } from '../../model/home-records.ts'
+import type { SiteLimit } from '../../model/queue-records.ts'
+import { documentOf, openContracts } from '../records.ts'
+import { queueRoom } from './backlog.ts'
+import { hasRefused } from './parking.ts'
+import { blockerAt, freeSlotsAt, isEligible, type Contender, type Host, type Pass } from './pass.ts'
+import { hasQueuedTasks } from './refill.ts'
+
+export interface Prospects {
+  /**
+   * `call`: a round may place a task. `later`: it may, once the open rounds have closed. `busy`:
+   * eligible sites exist, but have no capacity for the job. `none`: no site is known to be usable.
+   */
+  readonly kind: 'call' | 'later' | 'busy' | 'none'
+  /** For `busy` and `later`: a job with more points that is entitled to a site's queue. */
+  readonly blocker?: JobId | undefined
+  readonly preferred: readonly SiteName[]
+  readonly skipped: readonly SiteName[]
+  readonly limits: Readonly<Record<string, SiteLimit>>
+}
+
+/**
+ * How much of what is remembered applies. `parked`: all of it. `new`: only that sites are busy.
+ * `retry`: nothing. Only a `parked` class is never reported as `busy`, which needs evaluations.
+ */
+export type Occasion = 'parked' | 'new' | 'retry'
+
+export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion): Prospects {
+  const { turn } = pass
+  const { jobClass, job } = contender
+  const contracts = Map.groupBy(openContracts(turn, job), ({ host }) => host)
+  const [preferred, skipped]: [SiteName[], SiteName[]] = [[], []]
+  const limits: Record<string, SiteLimit> = {}
+  let [hasSlot, isContested, isLater, isBusy] = [false, false, false, false]
+  let firstBlocker: JobId | undefined
+  pass.cost += pass.hosts.size
+  for (const host of pass.hosts.values()) {
+    const { site, state } = host
+    const own = contracts.get(site)
+    if (own && !needsAnotherContract(pass, contender, host, own)) {
+      skipped.push(site)
+      isBusy = true
+      continue
+    }
+    const refused = (scope: string): boolean =>
+      occasion !== 'retry' && hasRefused(state, scope, jobClass)
+    // A released site does not state whether it could backfill.
+    const mayBeFree = occasion !== 'parked' && host.offer.cores_idle === undefined
+    const isFree = mayBeFree || (freeSlotsAt(host, jobClass) > 0 && !refused('slot'))
+    const mayQueue = !refused('queue') && (occasion !== 'parked' || !jobClass.needsFreeSlot)
+    const room = mayQueue ? queueRoom(turn, host.offer, jobClass).tasks : 0
+    if (occasion === 'parked' && ((!isFree && room === 0) || refused(jobClass.family))) {
+      if (pass.contenders.length + host.calls > 0) skipped.push(site)
+      continue
+    }
+    const blocker = blockerAt(pass, host, jobClass)
+    const isClaimed = host.calls > 0 || host.hasActiveContender
+    const slots = isFree ? freeSlotsAt(host, jobClass, host.claimedCores) : 0
+    if (blocker !== undefined || host.hasActiveContender) {
+      limits[site] = { ...(host.hasActiveContender && { slots }), mayQueue: blocker === undefined }
+    }
+    const isPossible = isFree || (room > 0 && blocker === undefined)
+    if ((!isPossible && occasion === 'parked') || !isEligible(pass, contender, host)) continue
+    firstBlocker ??= blocker
+    if (!isPossible) isBusy = true
+    else if (!isClaimed || slots > 0 || (!isFree && room > host.calls)) {
+      preferred.push(site)
+      hasSlot ||= isFree
+    } else {
+      skipped.push(site)
+      isLater = true
+      isContested ||= isFree
+    }
+  }
+  // A task is not queued while it is open who gets the free slots of another site.
+  const mayCall = hasSlot || (preferred.length > 0 && !isContested)
+  const kind = mayCall ? 'call' : isLater ? 'later' : isBusy ? 'busy' : 'none'
+  return { kind, blocker: firstBlocker, preferred, skipped, limits }
+}
+
+/**
+ * The slots of a contract are those that were free at its bid. An array that has filled them, and
+ * has no task left in the host's queue, therefore calls the host again.
+ */
+function needsAnotherContract(
+  { turn }: Pass,
+  { job, jobClass }: Contender,
+  { offer }: Host,
+  contracts: readonly HomeContract[],
+): boolean {
+  const isFull = (one: HomeContract): boolean =>
+    one.outstanding >= one.slots + one.queueSlots && !hasQueuedTasks(turn, one)
+  const slots = contracts.reduce((sum, one) => sum + one.slots + one.queueSlots, 0)
+  return (
+    (slots + 1) * jobClass.cores <= offer.cores_total &&
+    contracts.every(isFull) &&
+    !documentOf(turn, job.id).sites_max
+  )
+}

@@ -1,0 +1,79 @@
+// Commits the pending tasks of a job under its open contracts, as their slots become free.
+
+import { limits } from '../../../base/limits.ts'
+import { rangesSize } from '../../../base/ranges.ts'
+import { tasksPerSlot, tasksToCommit } from '../../../rules/market/contract.ts'
+import type { HomeContract, Job } from '../../model/home-records.ts'
+import type { JobClass } from '../../model/queue-records.ts'
+import type { Turn } from '../../model/turn.ts'
+import { isSpreading } from '../auction-request.ts'
+import { leavePlan, leftInPlan } from '../job-plan.ts'
+import { atOnceLeft, closeContract, openContracts } from '../records.ts'
+import { isBrief, sharedOut } from '../sharing.ts'
+import { commitTasks } from '../tranches.ts'
+import { queueRoom } from './backlog.ts'
+import { blockerAt, idleCores, type Pass } from './pass.ts'
+
+const contractCost = 25
+
+export function hasQueuedTasks({ view }: Turn, { tranches }: HomeContract): boolean {
+  return tranches.some((id) => view.get('queuedTranches', id) !== undefined)
+}
+
+/** [AWARD-5] Assigns each task to the first free slot, unless it would finish sooner elsewhere. */
+export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
+  const { turn } = pass
+  leavePlan(turn, job)
+  const contracts = openContracts(turn, job).filter((one) => !yields(pass, jobClass, one))
+  pass.cost += contracts.length * contractCost
+  const slotsOf = (contract: HomeContract): number => contract.slots + contract.queueSlots
+  const all = contracts.reduce((sum, contract) => sum + slotsOf(contract), 0)
+  const isShort = isBrief(turn, job)
+  // [ANNOUNCE-20] No task is queued at a host while further sites with free slots are being called.
+  const usesQueues = !isSpreading(turn, job)
+  const capacity = (contract: HomeContract, waiting: number): number =>
+    Math.min(
+      shareOfBacklog(pass, jobClass, contract),
+      !usesQueues
+        ? Math.max(0, Math.min(waiting, contract.slots - contract.outstanding))
+        : tasksToCommit({
+            waiting,
+            outstanding: contract.outstanding,
+            room: contract,
+            slotsElsewhere: all - slotsOf(contract),
+            brief: isShort,
+            // Tasks that follow short ones may run long, and could have run elsewhere.
+            perPlace: tasksPerSlot(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
+          }),
+    )
+  // The common case: most reports free no slot.
+  if (contracts.every((contract) => capacity(contract, rangesSize(job.waiting)) === 0)) return
+  for (const { contract, share } of sharedOut(turn, job, contracts)) {
+    const now = turn.view.get('jobs', job.id)!
+    const wanted = capacity(contract, rangesSize(now.waiting))
+    const count = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
+    if (count > 0 && commitTasks(turn, contract.id, count) > 0) turn.toPlace.add(job.id)
+  }
+}
+
+/**
+ * [QUEUE-8] Returns whether the contract's slots go to a job with more points. If the host keeps
+ * idle slots reserved for the contract, it is closed to release them.
+ */
+function yields(pass: Pass, jobClass: JobClass, contract: HomeContract): boolean {
+  const host = pass.hosts.get(contract.host)
+  if (!host || contract.planned !== undefined || !blockerAt(pass, host, jobClass)) return false
+  const reservesSlots = contract.outstanding < contract.slots && idleCores(host) >= jobClass.cores
+  if (contract.outstanding === 0 || (reservesSlots && !hasQueuedTasks(pass.turn, contract))) {
+    closeContract(pass.turn, contract)
+  }
+  return true
+}
+
+/** [QUEUE-11] Returns how many more tasks the user's share of the host's queue allows. */
+function shareOfBacklog(pass: Pass, jobClass: JobClass, contract: HomeContract): number {
+  const host = pass.hosts.get(contract.host)
+  if (!host || contract.planned !== undefined) return Infinity
+  const { tasks, isDeep } = queueRoom(pass.turn, host.offer, jobClass, idleCores(host))
+  return isDeep ? Infinity : tasks
+}

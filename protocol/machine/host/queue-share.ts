@@ -1,0 +1,39 @@
+// Measures how much of this host's queue each home uses, so that guests share it [BID-13].
+
+import type { SiteName } from '../../base/ids.ts'
+import { isOverShare, type HomeLoad } from '../../rules/market/backlog.ts'
+import type { QueueShare } from '../../rules/market/bid.ts'
+import type { Turn } from '../model/turn.ts'
+import { capacityIn, coresLeft } from './capacity.ts'
+import { slotsUsedBy, usesCapacity } from './records.ts'
+import { isRental } from './rentals/bookings.ts'
+
+const noLoad: HomeLoad = { running: 0, waiting: 0 }
+
+/** @param queue the scheduler queue, if a row of the price list names one */
+export function queueShareOf(turn: Turn, home: SiteName, queue: string | undefined): QueueShare {
+  const { view, self } = turn
+  // Tasks that only wait to be staged or started are not a backlog.
+  const backlog = -coresLeft(turn, queue)
+  if (backlog <= 0) return { coresWaiting: 0, homes: 1, isExceeded: false }
+  const loads = new Map<SiteName, HomeLoad>()
+  for (const contract of view.where('hostContracts', usesCapacity)) {
+    if (contract.queue !== queue || isRental(contract)) continue
+    const { running, waiting } = loads.get(contract.home) ?? noLoad
+    loads.set(contract.home, {
+      running: running + contract.running * contract.cores,
+      waiting: waiting + Math.max(0, slotsUsedBy(contract) - contract.running) * contract.cores,
+    })
+  }
+  const own = loads.get(home) ?? noLoad
+  loads.delete(home)
+  const homes = 1 + [...loads.values()].filter(({ waiting }) => waiting > 0).length
+  // The site's own jobs have priority, so they neither have a share nor reduce that of a guest.
+  loads.delete(self.site)
+  const cores = capacityIn(turn, queue)?.coresTotal ?? 0
+  return {
+    coresWaiting: homes === 1 ? backlog : Math.min(backlog, own.waiting),
+    homes,
+    isExceeded: home !== self.site && isOverShare(own, [...loads.values()], cores),
+  }
+}

@@ -1,0 +1,31 @@
+// Names the CPU features that sites publish and jobs request [PLATFORM-4]. The names are those of
+// /proc/cpuinfo. Only instruction sets that programs are commonly compiled for are included.
+
+import { platformOf, withoutPlatform } from './platform-term.ts'
+
+export const cpuFeatureNames: readonly string[] = (
+  'ssse3 sse4_1 sse4_2 popcnt aes avx f16c fma fma4 bmi2 avx2 avx_vnni sha_ni avx512f avx512bw ' +
+  'avx512cd avx512dq avx512vl avx512ifma avx512vbmi avx512_vnni avx512_bf16 avx512_fp16 ' +
+  'amx_tile amx_int8 amx_bf16 asimd sve sve2 bf16 i8mm'
+).split(' ')
+
+const bySpelling: ReadonlyMap<string, string> = new Map([
+  ...cpuFeatureNames.map((name) => [name.replaceAll('_', ''), name] as const),
+  ['avx512', 'avx512f'],
+  ['fma3', 'fma'],
+  ['amx', 'amx_tile'],
+  ['neon', 'asimd'],
+])
+
+/** Accepts the spellings of clusters, such as `AVX-512` and `sse4.2`. */
+export function cpuFeatureNamed(spelling: string): string | undefined {
+  return bySpelling.get(spelling.toLowerCase().replaceAll(/[_.-]/g, ''))
+}
+
+/** Returns the features that a requirement certainly needs. `a|b` accepts either. */
+export function requiredCpuFeatures(requirement: string): readonly string[] {
+  const stated = withoutPlatform(requirement)
+  const isConjunction = !/\|\||\?|!(?!=)|\bfalse\b/.test(stated)
+  const terms = isConjunction ? [...stated.matchAll(/["'](\w+)["']\s+in\s+cpu_features\b/g)] : []
+  return [...(platformOf(requirement)?.cpuFeatures ?? []), ...terms.map(([, name]) => name!)]
+}

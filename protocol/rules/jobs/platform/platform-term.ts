@@ -1,0 +1,145 @@
+// Encodes what a job needs from a site's platform as a term of its requirement [PLATFORM-1]:
+// `"platform: libc=2.28 module=gcc/9" != ""`. As an expression the term is always true, so released
+// homes and hosts accept the job. A home of this version extracts the term and checks it.
+
+import { requiredGpuModel, withGpuModel } from '../gpu-model.ts'
+import { selectorOf, selectorWord, type NodeSelector } from './node-selectors.ts'
+
+/** The fields of `JobOptions` from which the term is created. */
+export interface PlatformOptions {
+  readonly platform?: PlatformOption
+  /** `a|b` accepts either feature. */
+  readonly cpuFeatures?: readonly string[]
+  readonly nodeSelection?: readonly SelectionOption[]
+}
+
+/** A node selector with the directive that states it. */
+export interface SelectionOption extends NodeSelector {
+  readonly line: number
+  readonly option: string
+  /** The cluster-specific part of the directive, for messages. */
+  readonly what: string
+}
+
+/** What the files that are sent with a job need from another site. */
+export interface PlatformOption {
+  readonly arch?: string
+  /** The lowest version of glibc, such as `2.28`. */
+  readonly libc?: string
+  /** The site must have the distribution of the submitting machine. */
+  readonly distribution?: true
+  /** Programs that the job runs by name. Only `systemPrograms` are checked. */
+  readonly programs?: readonly string[]
+  /** Modules that helper scripts load. */
+  readonly modules?: readonly string[]
+}
+
+export interface Platform {
+  readonly arch?: string | undefined
+  /** The lowest version of glibc. */
+  readonly libc?: string | undefined
+  /** As sites publish it, such as `rhel-8`. */
+  readonly distribution?: string | undefined
+  /** The owner has requested these, so they apply to the home too. `a|b` accepts either. */
+  readonly cpuFeatures: readonly string[]
+  readonly programs: readonly string[]
+  /** The modules that the job's scripts load, in order. */
+  readonly modules: readonly string[]
+  /** The modules that were loaded in the submitting shell, in order. */
+  readonly shellModules: readonly string[]
+  /** For the home's scheduler only. */
+  readonly nodeSelectors?: readonly NodeSelector[]
+}
+
+/** The programs of a distribution that sites look for. Others are not checked. */
+export const systemPrograms: readonly string[] = (
+  'R Rscript python python2 python3 julia java perl ruby node octave gcc g++ gfortran make cmake ' +
+  'mpirun mpiexec mpicc git curl wget'
+).split(' ')
+
+/** Leaves space in a requirement for the GPU model, which must be the last term. */
+const lengthMax = 3_900
+const wordPattern = /^[\w+.@/|:~,-]{1,200}$/
+const termPattern = /"platform: ([^"\\]*)" != ""/
+
+export function isPlatformWord(word: string): boolean {
+  return wordPattern.test(word)
+}
+
+/**
+ * Appends the term, unless the job needs nothing. To stay within the size limit, it omits the first
+ * modules of the shell, which are usually dependencies of the later ones, then the last modules of
+ * the scripts.
+ */
+export function withPlatform(
+  requirement: string | undefined,
+  platform: Platform,
+): string | undefined {
+  // A job that is resubmitted keeps its term.
+  if (termPattern.test(requirement ?? '')) return requirement
+  const words = (key: string, values: readonly (string | undefined)[]): string[] =>
+    [...new Set(values)].flatMap((value) =>
+      value && isPlatformWord(value) ? `${key}=${value}` : [],
+    )
+  const first = [
+    ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
+    ...words('arch', [platform.arch]),
+    ...words('libc', [platform.libc]),
+    ...words('distribution', [platform.distribution]),
+    ...words('cpu', platform.cpuFeatures),
+    ...words('program', platform.programs),
+    ...words('module', platform.modules),
+  ]
+  const shell = words('loaded', platform.shellModules)
+  while (first.length + shell.length > 0) {
+    const term = `"platform: ${[...first, ...shell].join(' ')}" != ""`
+    const text = requirement ? `(${requirement}) && ${term}` : term
+    if (text.length <= lengthMax) return text
+    if (shell.shift() === undefined) first.pop()
+  }
+  return requirement
+}
+
+/** Returns undefined if the requirement has no term. Keys of later versions are ignored. */
+export function platformOf(requirement: string): Platform | undefined {
+  const words = termPattern.exec(requirement)?.[1]?.split(' ')
+  if (!words) return undefined
+  const values = (key: string): string[] =>
+    words.flatMap((word) => (word.startsWith(`${key}=`) ? word.slice(key.length + 1) : []))
+  const nodeSelectors = values('nodes').flatMap((word) => selectorOf(word) ?? [])
+  return {
+    ...(nodeSelectors.length > 0 && { nodeSelectors }),
+    arch: values('arch')[0],
+    libc: values('libc')[0],
+    distribution: values('distribution')[0],
+    cpuFeatures: values('cpu'),
+    programs: values('program'),
+    modules: values('module'),
+    shellModules: values('loaded'),
+  }
+}
+
+/** Returns the rest of the requirement, for messages. */
+export function withoutPlatform(requirement: string): string {
+  const found = termPattern.exec(requirement)
+  if (!found) return requirement
+  const before = requirement.slice(0, found.index)
+  const after = requirement.slice(found.index + found[0].length)
+  if (before.startsWith('(') && before.endsWith(') && ')) return before.slice(1, -5) + after
+  if (before === '(' && after.startsWith(') && ')) return after.slice(5)
+  return before === '' && after === '' ? '' : requirement
+}
+
+/** Returns the requirement that the owner has altered, with the job's term unless it is empty. */
+export function keepingPlatform(altered: string, signed: string): string {
+  const platform = altered === '' ? undefined : platformOf(signed)
+  if (!platform) return altered
+  // The GPU model must remain the last term.
+  const model = requiredGpuModel(altered)
+  const rest =
+    model === undefined
+      ? altered
+      : altered.slice(1, Math.max(1, altered.lastIndexOf(') && gpu_model')))
+  const kept = withPlatform(rest, platform)
+  return model === undefined ? (kept ?? altered) : withGpuModel(kept, model)
+}

@@ -1,0 +1,122 @@
+// Defines the platform that a site publishes [PLATFORM-2], and explains why a job cannot run on it.
+
+import { clip } from '../../../base/clip.ts'
+import { hash, list, openRecord, optional, text, type Shaped } from '../../../base/shape.ts'
+import type { Attributes } from '../requirements.ts'
+import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
+import type { Platform } from './platform-term.ts'
+import { compareVersions } from './version-order.ts'
+
+const word = text({ bytesMax: 80 })
+
+/** An absent field is unknown, except for `modules`. */
+export const offeredPlatformShape = openRecord({
+  /** The version of glibc. */
+  libc: optional(word),
+  distribution: optional(word),
+  cpu_features: optional(list(word, { max: 64 })),
+  /** The common programs that a login shell finds. */
+  programs: optional(list(word, { max: 64 })),
+  /** The digest of the site's module list; absent if it has no modules. */
+  modules: optional(hash()),
+})
+export type OfferedPlatform = Shaped<typeof offeredPlatformShape>
+
+/** The local platform, as detected and configured. */
+export interface OwnPlatform extends Omit<OfferedPlatform, 'modules'> {
+  readonly modules?: ModuleList
+  /** One version of some modules, as attributes for expressions and for released homes. */
+  readonly software: readonly { readonly name: string; readonly value: string }[]
+}
+
+export interface SiteFacts {
+  readonly attributes: Attributes
+  /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
+  readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
+}
+
+export interface PlatformMismatch {
+  /** `unpublished`: the site may have what the job needs. `pending`: the home will soon know. */
+  readonly kind: 'lacks' | 'unpublished' | 'pending'
+  readonly detail: string
+}
+
+/** A certain mismatch takes precedence over missing information. */
+export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMismatch | undefined {
+  const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
+  const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
+  const all = [
+    needs.arch &&
+      ofText(arch, 'architecture', (has) =>
+        has === needs.arch ? '' : `is ${has}, but the job's software is for ${needs.arch}`,
+      ),
+    needs.libc &&
+      ofText(libc, 'C library', (has) =>
+        isOlder(has) ? `has glibc ${has}, but the job's software needs ${needs.libc}` : '',
+      ),
+    needs.distribution &&
+      ofText(distribution, 'distribution', (has) =>
+        has === needs.distribution
+          ? ''
+          : `runs ${has}, but the job's software needs ${needs.distribution}`,
+      ),
+    ofList(features, 'CPU feature', needs.cpuFeatures),
+    ofModules([...needs.shellModules, ...needs.modules], site),
+    ofList(programs, 'program', needs.programs),
+  ].flatMap((one) => one || [])
+  const first = (kind: PlatformMismatch['kind']) => all.find((one) => one.kind === kind)
+  return first('lacks') ?? first('pending') ?? first('unpublished')
+}
+
+type Found = PlatformMismatch | undefined
+
+/** @param differenceOf returns '' if the value is suitable */
+function ofText(value: unknown, what: string, differenceOf: (has: string) => string): Found {
+  if (typeof value !== 'string') return unpublished(`its ${what}`)
+  const difference = differenceOf(value)
+  return difference === '' ? undefined : lacks(difference)
+}
+
+function ofList(value: unknown, what: string, required: readonly string[]): Found {
+  if (required.length === 0) return undefined
+  if (!Array.isArray(value)) return unpublished(`its ${what}s`)
+  const missing = required.find((one) => !one.split('|').some((name) => value.includes(name)))
+  return missing === undefined
+    ? undefined
+    : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`)
+}
+
+function ofModules(names: readonly string[], { modules, attributes }: SiteFacts): Found {
+  if (names.length === 0) return undefined
+  if (modules === 'pending') {
+    return { kind: 'pending', detail: "the site's module list has not arrived yet" }
+  }
+  if (modules === 'unpublished') {
+    const unlisted = names.find((name) => !isInAttributes(name, attributes))
+    return unlisted === undefined ? undefined : unpublished(`the module ${unlisted}`)
+  }
+  const missing = modules === 'none' ? { name: names[0]! } : missingModule(modules, names)
+  if (!missing) return undefined
+  return lacks(
+    missing.parents
+      ? `has the module ${missing.name} only after ${missing.parents.join(' and ')}`
+      : `lacks the module ${missing.name}`,
+  )
+}
+
+/** A released site publishes one version of up to 40 modules. */
+function isInAttributes(module: string, attributes: Attributes): boolean {
+  const [name = '', ...levels] = module.split('/')
+  const version = attributes[softwareAttribute(name)]
+  if (typeof version !== 'string') return false
+  return levels.length === 0 || `${version}.`.startsWith(`${levels.join('/').replace(/^v/, '')}.`)
+}
+
+function lacks(predicate: string): PlatformMismatch {
+  return { kind: 'lacks', detail: clip(`the site ${predicate}`, 250) }
+}
+
+function unpublished(what: string): PlatformMismatch {
+  const detail = `the site does not publish ${clip(what, 100)}; to use it anyway, name it in --sites`
+  return { kind: 'unpublished', detail }
+}

@@ -1,0 +1,28 @@
+// Parses `--share` and $GRIDNODE_SHARE, which list paths that a job sees outside its directory.
+
+export interface ShareOption {
+  /** As written. The client expands `~` and variables. */
+  readonly path: string
+  readonly isReadOnly: boolean
+}
+
+export interface ShareOptions {
+  readonly share?: readonly ShareOption[]
+  /** Software and files outside the job's directory are sent only if `share` lists them. */
+  readonly noShare?: boolean
+  /** Variables of the submitter that the job inherits even without `wholeEnvironment`. */
+  readonly inheritedVariables?: readonly string[]
+}
+
+const readOnlySuffix = ',readonly'
+
+/** Parses entries of the form `PATH[,readonly]`, separated by colons. */
+export function readShare(text: string): readonly ShareOption[] {
+  return text
+    .split(':')
+    .filter((entry) => entry !== '' && entry !== readOnlySuffix)
+    .map((entry) => {
+      const isReadOnly = entry.endsWith(readOnlySuffix)
+      return { path: isReadOnly ? entry.slice(0, -readOnlySuffix.length) : entry, isReadOnly }
+    })
+}

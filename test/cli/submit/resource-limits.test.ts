@@ -1,0 +1,18 @@
+// Tests the resource limits that `gridnode submit` propagates.
+
+import { processSettingsOf } from '../../../protocol/rules/jobs/process-settings.ts'
+import { assert, suite } from '../../harness.ts'
+import { dataBench, writeFiles } from './data-bench.ts'
+
+const t = suite('resource limits of submit')
+
+t('[VAR-9] the job has the limits that --propagate selects', async (ctx) => {
+  const at = await dataBench(ctx)
+  writeFiles(at.cwd, { 'job.sh': '#!/bin/sh\n#SBATCH --propagate=STACK\ntrue\n' })
+  await at.command('submit', '--in=job.sh', 'job.sh')
+  const { limits } = processSettingsOf(at.received().document)
+  assert.equal(
+    limits.map(({ name }) => name),
+    ['STACK'],
+  )
+})

@@ -1,0 +1,95 @@
+// Tests that a host can change only the paths to which a job's results return.
+
+import { existsSync, readFileSync } from 'node:fs'
+import { rootsDirectory } from '../../../../protocol/rules/jobs/roots.ts'
+import { assert, suite } from '../../../harness.ts'
+import { venv } from '../software/software-bench.ts'
+import { shareBench } from './share-bench.ts'
+
+const t = suite('copy-back to roots')
+
+const layout = {
+  ...venv('~/env', '/usr/bin/python3'),
+  '~/.bashrc': '# own',
+  '~/other/kept': 'own',
+  '@/scratch/out/old': 'own',
+}
+const script = '~/env/bin/python >@/scratch/out/new'
+
+const protectedPaths = [
+  '@/elsewhere/f',
+  '~/other/kept',
+  '~/.ssh/config',
+  '~/.bashrc',
+  '~/bin/ls',
+  '~/env/bin/pip',
+]
+
+for (const [share, paths] of [
+  ['', protectedPaths],
+  ['~/', protectedPaths.filter((path) => path !== '~/other/kept')],
+] as const) {
+  t(
+    `reports a result outside the writable roots and does not write it${share && ', with the home directory shared'}`,
+    async (ctx) => {
+      const { rig, absolute, wrap, call } = await shareBench(ctx, layout, { cwd: '@/scratch/job' })
+      const contentOf = (path: string) =>
+        existsSync(absolute(path)) && readFileSync(absolute(path), 'utf8')
+      const before = paths.map(contentOf)
+      rig.env['GRIDNODE_SHARE'] = absolute(share)
+      await wrap(script)
+      const written = [...paths, '@/scratch/out/new'].map((path) => [
+        rootsDirectory + absolute(path),
+        'host',
+      ])
+      rig.left = Object.fromEntries(written) as Record<string, string>
+      const { err } = await call('squeue', '-h')
+      assert.equal([paths.map(contentOf), contentOf('@/scratch/out/new')], [before, 'host'], err)
+      assert.match(err, `the job does not name (see --share): ${paths.slice(0, 5).join(', ')}`)
+      assert.equal(['@/elsewhere', '~/bin', '~/.ssh'].map(absolute).filter(existsSync), [])
+    },
+  )
+}
+
+t('deletes only within the writable roots', async (ctx) => {
+  const { rig, absolute, wrap, call } = await shareBench(ctx, layout)
+  await wrap(`${script}; rm @/scratch/out/old; cat @/scratch/out/old`)
+  rig.left = {}
+  await call('squeue', '-h')
+  const missing = Object.keys(layout).filter(
+    (path) => !path.endsWith('python') && !existsSync(absolute(path)),
+  )
+  assert.equal(missing, ['@/scratch/out/old'])
+})
+
+t('does not write programs and settings that the job only runs', async (ctx) => {
+  const own = { '~/bin/tool': '#!/bin/sh\n', '~/.cargo/env': '', '~/dotfiles/bashrc': '' }
+  const links = { '~/.bashrc': '-> dotfiles/bashrc', '~/dotfiles/a': '' }
+  const { rig, absolute, wrap, call } = await shareBench(
+    ctx,
+    { ...own, ...links },
+    { cwd: '@/scratch/job' },
+  )
+  await wrap('. ~/.cargo/env; ~/bin/tool ~/dotfiles/a')
+  const paths = [...Object.keys(own), '~/bin/ssh']
+  rig.left = Object.fromEntries(paths.map((path) => [rootsDirectory + absolute(path), 'host']))
+  rig.directories = [rootsDirectory + absolute('~/.profile/.gridnodeignore')]
+  const { err } = await call('squeue', '-h')
+  assert.match(err, `the job does not name (see --share): ${paths.join(', ')}`)
+  assert.equal(
+    Object.keys(own).map((path) => readFileSync(absolute(path), 'utf8')),
+    Object.values(own),
+  )
+  assert.equal(['~/bin/ssh', '~/.profile'].map(absolute).filter(existsSync), [])
+})
+
+t("submit copies back to roots, and leaves the job's directory as it is", async (ctx) => {
+  const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
+  const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }
+  const { rig, absolute, submit, call } = await shareBench(ctx, layout)
+  await submit('submit', 'job.sh')
+  rig.left = { state: 'host', [rootsDirectory + absolute('~/out/r')]: 'host' }
+  await call('squeue', '-h')
+  const contents = ['~/job/state', '~/out/r'].map((path) => readFileSync(absolute(path), 'utf8'))
+  assert.equal(contents, ['own', 'host'])
+})

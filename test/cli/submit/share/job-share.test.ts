@@ -1,0 +1,434 @@
+// Tests which files, layers and roots a job gets for the usual layouts of a cluster.
+
+import { rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { assert, suite } from '../../../harness.ts'
+import { linksSent, sent } from '../../compat/batch/submit-rig.ts'
+import { venv, type Layout } from '../software/software-bench.ts'
+import { shareBench } from './share-bench.ts'
+
+const t = suite('share of a job')
+
+const task = '~/project/work/ab/cd'
+/** The name, the layout, the script, and the files that are sent from outside the task's directory. */
+const nextflowCases: readonly (readonly [string, Layout, string, readonly string[]])[] = [
+  [
+    'a file in $SCRATCH',
+    { '@/scratch/a': '', '@/scratch/b': '' },
+    'ln -s @/scratch/a in',
+    ['@/scratch/a'],
+  ],
+  [
+    'a file in the home directory',
+    { '~/data/a': '', '~/data/b': '' },
+    'ln -s ~/data/a in',
+    ['~/data/a'],
+  ],
+  ['a name with a space', { '~/data/s A.fq': '' }, 'ln -sfn ~/data/s\\ A.fq in', ['~/data/s A.fq']],
+  [
+    'a name with an equals sign',
+    { '~/data/y=1/p': '' },
+    'ln -sfn ~/data/y=1/p in',
+    ['~/data/y=1/p'],
+  ],
+  [
+    'bin/ of a downloaded pipeline',
+    { '~/.nextflow/assets/p/bin/tool': '#!/bin/sh\n' },
+    'export PATH="$PATH:~/.nextflow/assets/p/bin"; tool',
+    ['~/.nextflow/assets/p/bin/tool'],
+  ],
+  [
+    'a path in .command.sh',
+    { '~/data/a': '', [`${task}/.command.sh`]: 'cat ~/data/a\n' },
+    `/bin/bash -ue ${task}/.command.sh`,
+    ['~/data/a'],
+  ],
+  [
+    'paths in .command.stage',
+    { '~/data/a': '', [`${task}/.command.stage`]: 'ln -s ~/data/a a\n' },
+    `bash ${task}/.command.stage`,
+    ['~/data/a'],
+  ],
+  [
+    'the task directories of an array',
+    { '~/data/a': '', '~/project/work/ef/.command.run': 'ln -s ~/data/a a\n' },
+    'declare -a array=( ~/project/work/ef )\nexport dir=${array[SLURM_ARRAY_TASK_ID]}\nbash $dir/.command.run',
+    ['~/data/a', '~/project/work/ef/.command.run'],
+  ],
+]
+
+for (const [name, layout, script, expected] of nextflowCases) {
+  t(`Nextflow: sends ${name}`, async (ctx) => {
+    const bench = await shareBench(ctx, layout, { cwd: task })
+    const { files, place, err } = await bench.wrap(script)
+    assert.equal(
+      [files.filter((path) => !path.startsWith(task)), place],
+      [expected, 'anywhere'],
+      err,
+    )
+    assert.ok(!err.includes('warning'), err)
+  })
+}
+
+t('Nextflow: sends bin/ of a pipeline that also has lib/', async (ctx) => {
+  const layout = { '~/project/bin/tool': '#!/bin/sh\n', '~/project/lib/A.groovy': '' }
+  const bench = await shareBench(ctx, layout, { cwd: task })
+  const { files, place, err } = await bench.wrap('export PATH="$PATH:~/project/bin"; tool')
+  assert.equal([files.includes('~/project/bin/tool'), place], [true, 'anywhere'], err)
+})
+
+t('Nextflow: sends an environment and an input that are both in work/', async (ctx) => {
+  const layout = { ...venv('~/project/work/env', '/usr/bin/python3'), '~/project/work/ef/in': '' }
+  const bench = await shareBench(ctx, layout, { cwd: task })
+  const { files, layers } = await bench.wrap(
+    '. ~/project/work/env/bin/activate; cat ~/project/work/ef/in',
+  )
+  assert.equal([files, layers], [['~/project/work/ef/in'], ['~/project/work/env']])
+})
+
+t('does not take the operator =~ for the home directory', async (ctx) => {
+  const bench = await shareBench(ctx, {})
+  const { err, roots } = await bench.wrap('if [[ $n =~ ^[0-9]+$ ]]; then :; fi')
+  assert.equal([err, roots], ['', undefined])
+})
+
+t('follows links to inputs and results in $SCRATCH', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '@/scratch/raw/a': '',
+    '@/scratch/res/old': '',
+    '@/scratch/other': '',
+    '~/job/data': '-> @/scratch/raw',
+    '~/job/results': '-> @/scratch/res',
+    '~/job/broken': '-> gone',
+  })
+  const { files, roots } = await bench.wrap('cat data/* >results/r')
+  assert.equal(files, ['@/scratch/raw/a', '@/scratch/res/old'])
+  assert.equal(roots?.directories, ['~', '@/scratch/raw', '@/scratch/res'])
+})
+
+t('sends a file that a helper script names, with its indexes', async (ctx) => {
+  const names = ['ref.dict', 'ref.fa', 'ref.fa.fai'].map((name) => `~/index/${name}`)
+  const bench = await shareBench(ctx, {
+    ...Object.fromEntries([...names, '~/index/other.fa'].map((name) => [name, ''])),
+    '~/job/helper.sh': 'cat ../index/ref.fa\n',
+  })
+  assert.equal((await bench.wrap('sh helper.sh')).files, [...names, '~/job/helper.sh'])
+})
+
+t('recreates the links that lead to the home directory and $SCRATCH', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '@/nfs/ada/a': '',
+    '@/lustre/d/b': '',
+    '@/home': '-> @/nfs/ada',
+    '@/scratch': '-> @/lustre',
+  })
+  const { files, roots } = await bench.wrap('cat $HOME/a $SCRATCH/d/b')
+  assert.equal(
+    files.filter((path) => !path.includes('/.')),
+    ['@/lustre/d/b', '@/nfs/ada/a'],
+  )
+  assert.equal(roots?.links.map(({ path, target }) => `${path} ${target}`).toSorted(), [
+    '@/scratch/d @/lustre/d',
+    '~ @/nfs/ada',
+  ])
+})
+
+t('never sends credentials or start-up files', async (ctx) => {
+  const secrets = [
+    '.ssh/id_rsa',
+    '.netrc',
+    '.bashrc',
+    '.config/gh/hosts.yml',
+    'job/id_ed25519',
+    'data/.aws/c',
+  ]
+  const bench = await shareBench(ctx, {
+    ...Object.fromEntries(secrets.map((name) => [`~/${name}`, '# private'])),
+    '~/job/key': '-> ~/.ssh/id_rsa',
+    '~/data/a': '',
+  })
+  for (const share of ['', '~/']) {
+    bench.rig.env['GRIDNODE_SHARE'] = bench.absolute(share)
+    const script = `. ~/.bashrc; cat key ~/data ${secrets.map((name) => `~/${name}`).join(' ')}`
+    const { files, err } = await bench.wrap(script)
+    assert.equal(files, ['~/data/a'], err)
+    assert.ok(!Object.values(sent(bench.rig)).join().includes('# private'))
+    assert.match(err, 'may contain credentials')
+  }
+})
+
+t('sends only the named files of the home directory', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/a': '', '~/b': '' }, { cwd: '~/' })
+  assert.equal((await bench.wrap('cat a')).files, ['~/a'])
+})
+
+t('sends a path of .gridnoderesults only if the job names it', async (ctx) => {
+  const layout = { '~/job/.gridnoderesults': 'out/\n', '~/job/out/a': '', '~/job/out/b': '' }
+  const bench = await shareBench(ctx, layout)
+  assert.equal((await bench.wrap('cat out/a >out/c')).files, [
+    '~/job/.gridnoderesults',
+    '~/job/out/a',
+  ])
+})
+
+t('Snakemake: sends the inputs of a step, and only the names of other results', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '~/job/.gridnoderesults': 'out/\n',
+    '~/job/Snakefile': 'configfile: "config.yaml"\n',
+    '~/job/config.yaml': 'samples: "out/{s}.txt"\n',
+    '~/job/out/a.txt': '',
+    '~/job/out/b.txt': '',
+    '~/job/job.sh':
+      '#!/bin/sh\n# properties = {"type": "single", "rule": "r", "input": ["out/a.txt"], "output": ["out/a.n"]}\n' +
+      'cd ~/job && python3 -m snakemake --snakefile ~/job/Snakefile out/a.n\n',
+  })
+  const { files } = await bench.submit('sbatch', 'job.sh')
+  assert.equal(
+    files.filter((path) => path.includes('/out/')),
+    ['~/job/out/a.txt'],
+  )
+  assert.equal(linksSent(bench.rig), [
+    { path: 'out/b.txt', target: '/dev/null/not-sent-with-the-job' },
+  ])
+})
+
+const shared = { '@/scratch/db/a': '', '@/scratch/db/b': '', '@/scratch/c/c': '' }
+
+t('--share PATH,readonly becomes a layer, from a directive or the environment', async (ctx) => {
+  const script = '#!/bin/sh\n#GRID --share $SCRATCH/db,readonly\ntrue\n'
+  const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
+  assert.equal((await bench.submit('sbatch', 'job.sh')).layers, ['@/scratch/db'])
+  const option = await bench.submit('submit', '--share', '@/scratch/db,readonly', '--', 'true')
+  assert.equal(option.layers, ['@/scratch/db'])
+  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
+  assert.equal((await bench.wrap('true')).layers, ['@/scratch/db'])
+})
+
+t('--share PATH adds a writable root, and sends a directory above the job whole', async (ctx) => {
+  const bench = await shareBench(ctx, { ...shared, '~/project/x': '' }, { cwd: task })
+  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/c:~/project')
+  const { files, roots } = await bench.wrap('cat @/scratch/c/c')
+  assert.equal(
+    [files, roots?.directories],
+    [
+      ['@/scratch/c/c', '~/project/x'],
+      ['~', '@/scratch/c'],
+    ],
+  )
+})
+
+t('--no-share sends nothing from outside the directory, and warns', async (ctx) => {
+  const script = '#!/bin/sh\n#GRID --no-share\ncat @/scratch/db/a\n'
+  const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
+  const { files, roots, place, err } = await bench.submit('sbatch', 'job.sh')
+  assert.equal([files, roots, place], [['~/job/job.sh'], undefined, 'anywhere'])
+  assert.match(err, "warning: line 3: @/scratch/db/a is outside the job's directory")
+})
+
+t('data.no_export keeps a job at its home, however the job reaches the path', async (ctx) => {
+  const layout = { ...shared, '~/links/a': '-> @/scratch/db/a' }
+  const bench = await shareBench(ctx, layout, { noExport: ['@/scratch/db'] })
+  for (const args of [
+    ['--', 'cat', '@/scratch/db/a'],
+    ['--', 'cat', '~/links/a'],
+    ['--in', '@/scratch/db/a', '--', 'true'],
+    ['--in', '@/scratch', '--', 'true'],
+    ['--share', '@/scratch,readonly', '--', 'true'],
+  ]) {
+    const { place, err } = await bench.submit('submit', ...args)
+    assert.equal(place, 'home', args.join(' '))
+    assert.match(err, '@/scratch/db must not leave this site (data.no_export)')
+    const refused = await bench.call('submit', '--sites', 'b.example', ...args)
+    assert.match(refused.err, 'but the job uses it and may not run here')
+  }
+  assert.equal((await bench.wrap('cat @/scratch/c/c')).place, 'anywhere')
+})
+
+t('sends part of a directory that exceeds the limit, and says so', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/job/small': 'x', '~/job/large': 'x'.repeat(5_000) })
+  bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
+  const { files, err } = await bench.wrap('true')
+  assert.equal(files, ['~/job/small'])
+  assert.match(err, 'too large to send, except for the files that the job names: large')
+  const named = await bench.wrap('cat large')
+  assert.equal(
+    [named.place, named.roots?.in_place],
+    ['home', [{ path: '~/job/large', kind: 'file' }]],
+  )
+})
+
+t('refuses a named file over the limit if the home cannot read the original', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/data/a': 'x'.repeat(5_000) }, { homeAccess: 'sandbox' })
+  bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
+  assert.match((await bench.call('sbatch', '--wrap', 'cat ~/data/a')).err, '~/data/a does not fit')
+})
+
+t('packs a layer to the same archive, and only once while it is unchanged', async (ctx) => {
+  const bench = await shareBench(ctx, shared)
+  const { node, env } = bench.rig
+  env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
+  for (const name of ['a', 'b']) utimesSync(bench.absolute(`@/scratch/db/${name}`), 1, 1)
+  const archive = async () => (await bench.wrap('true')).roots?.layers[0]?.archive
+  const first = await archive()
+  node.chunks.clear()
+  rmSync(bench.absolute('~/.cache'), { recursive: true })
+  assert.equal(await archive(), first)
+  // The listing ignores the time of a directory, but a new archive would contain it.
+  utimesSync(bench.absolute('@/scratch/db'), 2, 2)
+  assert.equal(await archive(), first)
+  writeFileSync(bench.absolute('@/scratch/db/a'), 'changed')
+  assert.ok((await archive()) !== first)
+})
+
+t('warns that the image of a step is not sent', async (ctx) => {
+  const bench = await shareBench(ctx, {})
+  assert.match((await bench.wrap('srun --container-image=x true')).err, /warning: .*--image/)
+})
+
+t('a tilde gives the job its home directory', async (ctx) => {
+  const layout = { '~/p/in': '', '~/p/job/read.py': 'open(expanduser("~~/p/in"))\n' }
+  const bench = await shareBench(ctx, layout, { cwd: '~/p/job' })
+
+  for (const script of ['cat ~~/p/in', 'cd; cat p/in', 'python3 read.py']) {
+    const { roots, files } = await bench.wrap(script)
+    assert.equal([roots?.home, files.includes('~/p/in')], ['~', true], script)
+  }
+})
+
+t('keeps a job that names the home directory of an account at its home', async (ctx) => {
+  const bench = await shareBench(ctx, {})
+  const { place, err } = await bench.wrap('cat ~daemon/a')
+  assert.equal(place, 'home')
+  assert.match(err, 'only this site knows ~daemon')
+})
+
+t('exports the variables of a start-up file that the script names', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '~/.bashrc': 'export DATA=$HOME/data\nOTHER=1\nexport API_TOKEN=x\nalign() { :; }\n',
+    '~/data/a': '',
+  })
+  const { files, place } = await bench.wrap('. $HOME/.bashrc; cat $DATA/a')
+  assert.equal([files, place], [['~/data/a'], 'anywhere'])
+  const document = JSON.stringify(bench.rig.job().body)
+  assert.equal(
+    ['DATA=', '"DATA"'].some((one) => document.includes(one)) && !document.includes('OTHER'),
+    true,
+  )
+  for (const [line, noun] of [
+    ['align', 'the function align'],
+    ['curl -u $API_TOKEN', 'the variable API_TOKEN'],
+  ]) {
+    const kept = await bench.wrap(`. $HOME/.bashrc; ${line}`)
+    assert.equal([kept.place, kept.roots], ['home', undefined])
+    assert.match(kept.err, `${noun} comes from a shell start-up file`)
+  }
+})
+
+const privateKey = `-----BEGIN OPENSSH PRIVATE KEY-----\n${'A'.repeat(70)}\n`
+
+t('recognizes credentials behind links of the home directory, and by content', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '@/scratch/aws/credentials': '',
+    '@/scratch/cache/huggingface/token': '',
+    '@/scratch/cache/huggingface/model': '',
+    '~/dotfiles/bashrc': '',
+    '~/dotfiles/notes': '',
+    '~/.aws': '-> @/scratch/aws',
+    '~/.cache': '-> @/scratch/cache',
+    '~/.bashrc': '-> dotfiles/bashrc',
+    '~/job/deploy': privateKey,
+  })
+  const { files } = await bench.wrap('. ~/.bashrc; cat ~/.aws/* ~/.cache/huggingface ~/dotfiles')
+  assert.equal(files, ['@/scratch/cache/huggingface/model', '~/dotfiles/notes'])
+})
+
+t('--in DIR omits credentials and says so, but --in FILE sends one', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '~/job/d/a': '',
+    '~/job/d/.netrc': '',
+    '~/job/d/k': privateKey,
+  })
+  const { files, err } = await bench.submit('submit', '--in', 'd', '--', 'true')
+  assert.equal(files, ['~/job/d/a'])
+  assert.match(err, 'may contain credentials: ~/job/d/.netrc, ~/job/d/k;')
+  assert.equal((await bench.submit('submit', '--in', 'd/k', '--', 'true')).files, ['~/job/d/k'])
+})
+
+t('a batch command refuses an --in that its directory does not provide', async (ctx) => {
+  const script = '#!/bin/sh\n#GRID --in @/scratch/c/c\ncat c\n'
+  const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
+  assert.match((await bench.call('sbatch', 'job.sh')).err, 'input @/scratch/c/c must be a file')
+})
+
+t('--no-share sends nothing from the parent directory', async (ctx) => {
+  const layout = { '~/p/in': '', '~/p/job/job.sh': '#!/bin/sh\n#GRID --no-share\ncat ../in\n' }
+  const bench = await shareBench(ctx, layout, { cwd: '~/p/job' })
+  assert.equal((await bench.submit('sbatch', 'job.sh')).files, ['~/p/job/job.sh'])
+})
+
+t('submit --no-share sends only --in, and warns', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/job/a': '', '~/job/b': '' })
+  const { files, err } = await bench.submit(
+    'submit',
+    '--no-share',
+    '--in',
+    'a',
+    '--',
+    'cat',
+    'a',
+    'b',
+  )
+  assert.equal(files, ['~/job/a'])
+  assert.match(err, '~/job/b is not sent, because of --no-share')
+})
+
+t('data.no_export applies below a link into an ignored directory', async (ctx) => {
+  const layout = { '~/job/.gridnodeignore': 'raw/\n', '~/job/raw/p/a': '', '~/job/data': '-> raw' }
+  const bench = await shareBench(ctx, layout, { noExport: ['~/job/raw/p'] })
+  assert.equal((await bench.wrap('true')).place, 'home')
+})
+
+t('a layer of data follows .gridnodeignore, and reports its credentials', async (ctx) => {
+  const layout = { '~/d/.gridnodeignore': 'large\n', '~/d/large': 'x'.repeat(999), '~/d/c.p12': '' }
+  const bench = await shareBench(ctx, layout)
+  const { err } = await bench.submit('submit', '--json', '--share', '~/d,readonly', '--', 'true')
+  assert.match(err, /sending 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
+})
+
+t('says that a storage directory is not sent whole', async (ctx) => {
+  const bench = await shareBench(ctx, shared)
+  assert.match((await bench.wrap('tool $SCRATCH')).err, '@/scratch is not sent: the job gets only')
+  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('~/,readonly')
+  assert.match((await bench.wrap('true')).err, 'warning: --share ~,readonly sends only the files')
+})
+
+t('keeps a job that installs packages into an existing venv at its home', async (ctx) => {
+  const layout = { ...venv('~/env', '/usr/bin/python3'), '~/env/bin/pip': '#!~/env/bin/python\n' }
+  const bench = await shareBench(ctx, layout)
+  for (const pip of ['pip', 'python -m pip']) {
+    const { place, err } = await bench.wrap(`. ~/env/bin/activate; ${pip} install x`)
+    assert.equal(place, 'home')
+    assert.match(err, 'the script changes the packages in ~/env')
+  }
+})
+
+t('recreates the link through which a script sources its .bashrc', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/.bashrc': '', '@/users/ada': '-> @/home' })
+  const { roots, place } = await bench.wrap('. @/users/ada/.bashrc')
+  assert.equal([place, roots?.links], ['anywhere', [{ path: '@/users/ada', target: '~' }]])
+})
+
+t("sends the software of the user's modules, and requires the others of a host", async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '~/modules/a/1': '#%Module\nset root $env(HOME)/sw/a\nprepend-path PATH $root/bin\n',
+    '~/modules/b.lua': 'prepend_path("PATH", pathJoin(os.getenv("HOME"), "sw/b/bin"))\n',
+    '~/modules/c': '#%Module\nprepend-path PATH [exec locate-c]\n',
+    ...Object.fromEntries(
+      ['a', 'b', 'c'].map((name) => [`~/sw/${name}/bin/${name}`, '#!/bin/sh\n']),
+    ),
+  })
+  const { files, layers, place } = await bench.wrap('module use ~/modules; module load a b gcc/9')
+  const software = [...files, ...layers].flatMap((path) => /^~\/sw\/(\w)/.exec(path)?.[1] ?? [])
+  assert.equal([software.toSorted(), place], [['a', 'b'], 'anywhere'])
+  assert.match(bench.rig.job().body['requirements'] as string, /platform: [^"]*module=gcc\/9"/)
+  assert.match((await bench.wrap('MODULEPATH=~/modules; ml c')).err, 'computes the path of its')
+})

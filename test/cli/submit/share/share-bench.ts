@@ -1,0 +1,94 @@
+// Submits jobs from a layout of files to a fixture daemon that offers roots. In all paths, scripts
+// and results, `~` is the home directory, and `@` is the directory that contains it. `~~` is a
+// literal tilde.
+
+import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, join } from 'node:path'
+import type { SharePolicy } from '../../../../node/http/api/quotes.ts'
+import {
+  absolutePathOf,
+  generatedStartupFiles,
+  isArchivePath,
+  type Roots,
+} from '../../../../protocol/rules/jobs/roots.ts'
+import { assert, type Context } from '../../../harness.ts'
+import { openRig, sent } from '../../compat/batch/submit-rig.ts'
+import { run } from '../../fixture-node.ts'
+import { writeFiles } from '../data-bench.ts'
+import type { Layout } from '../software/software-bench.ts'
+
+/** The planner takes paths below /tmp for local to a node, so `ctx.tmp()` cannot hold a layout. */
+function layoutDirectory(ctx: Context): string {
+  const cache = join(import.meta.dirname, '../../../../.cache')
+  const parent = /^(\/var)?\/tmp\//.test(cache) ? homedir() : cache
+  mkdirSync(parent, { recursive: true })
+  const root = realpathSync(mkdtempSync(join(parent, 'share-')))
+  ctx.after(() => rmSync(root, { recursive: true, force: true }))
+  return root
+}
+
+export async function shareBench(
+  ctx: Context,
+  layout: Layout,
+  { cwd = '~/job', ...given }: Partial<SharePolicy> & { readonly cwd?: string } = {},
+) {
+  const root = layoutDirectory(ctx)
+  const absolute = (text: string): string =>
+    text
+      .replaceAll(/(?<!~)~\//g, '@/home/')
+      .replaceAll('~~', '~')
+      .replaceAll('@/', `${root}/`)
+  const short = (text: string): string => text.replaceAll(`${root}/home`, '~').replaceAll(root, '@')
+  const mapped = <Value>(value: Value, map: typeof short): Value =>
+    JSON.parse(map(JSON.stringify(value))) as Value
+  for (const [name, content] of Object.entries(layout)) {
+    const path = absolute(name)
+    const text = typeof content === 'string' ? absolute(content) : undefined
+    mkdirSync(dirname(path), { recursive: true })
+    if (text?.startsWith('-> ')) symlinkSync(text.slice(3), path)
+    else {
+      writeFiles('/', { [path]: text ?? content })
+      if (path.includes('/bin/')) chmodSync(path, 0o755)
+    }
+  }
+  mkdirSync(absolute(cwd), { recursive: true })
+  const policy = {
+    site: 'a.example' as SharePolicy['site'],
+    homeAccess: 'view' as const,
+    account: 'root',
+    isOffered: true,
+    noExport: [],
+    exportedSoftware: [],
+    ...mapped(given, absolute),
+  }
+  const rig = await openRig(ctx, { cwd: realpathSync(absolute(cwd)), policy })
+  Object.assign(rig.env, { HOME: `${root}/home`, SCRATCH: `${root}/scratch` })
+  const call = async (command: string, ...words: readonly string[]) => {
+    const args = words.map(absolute)
+    const { code, err } = await (command === 'submit'
+      ? run(ctx, [command, '--dir', rig.node.directory, ...args], { cwd: rig.cwd, env: rig.env })
+      : rig.call(`slurm/${command}`, ...args))
+    return { code, err: short(err) }
+  }
+  const submit = async (command: string, ...args: readonly string[]) => {
+    const { code, err } = await call(command, ...args)
+    assert.equal(code, 0, err)
+    const { body } = rig.job()
+    const roots = body['roots'] ? mapped(body['roots'] as Roots, short) : undefined
+    const files = Object.keys(sent(rig))
+      .filter((path) => !isArchivePath(path))
+      .map((path) => short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, path)))
+      .filter((path) => !generatedStartupFiles.includes(path.slice('~/'.length)))
+    const layers = roots?.layers.map(({ path }) => path).toSorted() ?? []
+    return { err, roots, layers, files: files.toSorted(), place: body['place'] }
+  }
+  return {
+    rig,
+    absolute,
+    call,
+    submit,
+    wrap: (script: string, ...options: readonly string[]) =>
+      submit('sbatch', ...options, '--wrap', script),
+  }
+}

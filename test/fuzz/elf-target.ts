@@ -1,0 +1,32 @@
+// Fuzzes the reader of ELF files, which a submission runs on any file of an installation.
+
+import { parseElf } from '../../cli/submit/software/elf.ts'
+import { elfSample } from '../cli/submit/software/elf-sample.ts'
+import { demand } from './demand.ts'
+import type { Target } from './target.ts'
+
+const needs = { needed: ['libc.so.6'], runpath: '$ORIGIN/../lib:/x', versions: ['GLIBC_2.17'] }
+
+export const elfTarget: Target = {
+  name: 'ELF files',
+  cost: 2,
+  bytes: true,
+  seeds: () =>
+    [needs, { ...needs, machine: 20, wordBytes: 4, isBigEndian: true } as const].map((sample) =>
+      elfSample(sample).toString('latin1'),
+    ),
+  check(input) {
+    const bytes = Buffer.from(input, 'latin1')
+    let requestedBytes = 0
+    const elf = parseElf(
+      ({ offset, length }) => {
+        demand(Number.isSafeInteger(offset) && offset >= 0 && length >= 0, 'a valid range')
+        requestedBytes += length
+        return bytes.subarray(offset, offset + length)
+      },
+      () => '/origin',
+    )
+    demand(requestedBytes <= 2 * 1024 * 1024, 'a bounded number of bytes')
+    demand(elf?.libc === undefined || /^\d+\.\d+$/.test(elf.libc), 'a version number')
+  },
+}

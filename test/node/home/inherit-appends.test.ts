@@ -1,0 +1,126 @@
+// Tests how the lines that several tasks appended to one file are joined for a dependent job.
+
+import { openAppends } from '../../../node/home/inherit-appends.ts'
+import { storeGeneratedFile } from '../../../node/staging/generated-file.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { assert, suite } from '../../harness.ts'
+import { openSpool } from '../staging/sites.ts'
+
+const t = suite('joined appends')
+type Version = string | undefined
+
+/** The submitted version, the version that each task received and what it appended, the result. */
+const cases: readonly (readonly [Version, readonly (readonly [Version, string])[], string])[] = [
+  [
+    undefined,
+    [
+      [undefined, 'x\n'],
+      [undefined, 'x\n'],
+      ['x\n', 'x\n'],
+    ],
+    'x\nx\nx\n',
+  ],
+  [
+    'x\nx\n',
+    [
+      [undefined, 'x\n'],
+      [undefined, 'x\n'],
+      ['x\n', 'x\n'],
+    ],
+    'x\nx\nx\n',
+  ],
+  [
+    'x\n',
+    [
+      ['x\n', 'x\n'],
+      ['x\n', 'x\n'],
+      ['x\nx\n', 'x\n'],
+    ],
+    'x\nx\nx\nx\n',
+  ],
+  [
+    undefined,
+    [
+      [undefined, 'x\n'],
+      ['x\n', 'x\n'],
+    ],
+    'x\nx\n',
+  ],
+  [
+    'a\nb\nc\n',
+    [
+      ['a\n', 'b\n'],
+      ['a\nb\n', 'c\n'],
+    ],
+    'a\nb\nc\n',
+  ],
+  [
+    'a\nlocal\n',
+    [
+      ['a\n', 'b\n'],
+      ['a\n', 'c\n'],
+    ],
+    'a\nlocal\nb\nc\n',
+  ],
+  [
+    'a',
+    [
+      ['a', 'b\n'],
+      ['ab\n', 'c\n'],
+    ],
+    'ab\nc\n',
+  ],
+]
+
+t(
+  '[INHERIT-7] each appended line occurs once, whichever version its task received',
+  async (ctx) => {
+    const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
+    const tree = async (text: Version) => ({
+      files: text === undefined ? [] : [await storeGeneratedFile(store, 'log', Buffer.from(text))],
+      directories: [],
+    })
+    for (const [submitted, tasks, expected] of cases) {
+      const appends = openAppends(store)
+      for (const [text, added] of tasks) {
+        const [given, left] = [await tree(text), await tree((text ?? '') + added)]
+        const files = {
+          job: '1'.repeat(12) as JobId,
+          outputs: [],
+          past: [],
+          sent: given,
+          given,
+          left,
+        }
+        appends.add(files, () => 'append')
+      }
+      const [joined] = await appends.over(await tree(submitted))
+      const text = Buffer.from((await store.read(joined!.file.chunks[0]!))!).toString()
+      assert.equal([submitted, tasks, text], [submitted, tasks, expected])
+    }
+  },
+)
+
+t('[INHERIT-7] a parent may have been rescanned after the job was submitted', async (ctx) => {
+  const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
+  const tree = async (text: string, seconds: number) => {
+    const file = await storeGeneratedFile(store, 'log', Buffer.from(text))
+    return { files: [{ ...file, modifiedEpochUs: seconds * 1e6 }], directories: [] }
+  }
+  const joinedOver = async (submittedSeconds: number) => {
+    const appends = openAppends(store)
+    for (const [text, added, seconds] of [
+      ['id\n', '1\n', 1],
+      ['id\n', '2\n', 1],
+      ['id\n2\n', '3\n', 3],
+    ] as const) {
+      const [given, left] = [await tree(text, seconds), await tree(text + added, seconds + 1)]
+      appends.add({ job: '1'.repeat(12) as JobId, outputs: [], past: [], sent: given, given, left })
+    }
+    const [joined] = await appends.over(await tree('id\n', submittedSeconds))
+    return joined && Buffer.from((await store.read(joined.file.chunks[0]!))!).toString()
+  }
+  assert.equal(await joinedOver(1), 'id\n1\n2\n3\n')
+  // The owner has truncated the file since.
+  assert.equal(await joinedOver(9), undefined)
+})

@@ -1,0 +1,245 @@
+// Runs Snakemake, Cromwell, submitit and Toil with every job at another site, and compares their
+// results with those of plain Slurm. All but Debian's Snakemake come from conda-forge, and are
+// installed only in the user's home directory.
+
+import { openCampus, type Campus } from '../campus/campus.ts'
+import { assert, suite, type Context } from '../harness.ts'
+import { programPath } from '../real/data/service.ts'
+import { compare, hosts, openProject, receivedBytes } from './campus/compared.ts'
+import { installPrefix, sciencePackages } from './campus/conda.ts'
+
+const t = suite('workflow managers')
+let campus: Campus
+t.before(async (ctx) => {
+  campus = await openCampus(ctx)
+})
+
+/** Returns the command that puts the environment first in PATH. */
+async function install(ctx: Context, name: string, packages: readonly string[]): Promise<string> {
+  const ada = campus.site('slurm').user('ada')
+  const prefix = `${ada.home}/envs/${name}`
+  if (!ada.exists(prefix)) await installPrefix(ctx, ada, prefix, packages)
+  return `export CONDA_PREFIX=${prefix} PATH=${prefix}/bin:$PATH`
+}
+
+const steps = 50
+
+const snakemake =
+  'snakemake --nocolor --jobs 50 --retries 1 --cluster-cancel ./cancel ' +
+  `--cluster 'sbatch --parsable -t 10 --mem 300M'`
+
+const snakefile = `
+SAMPLES, = glob_wildcards("data/{sample}.txt")
+rule all:
+    input: "results/total.txt"
+rule double:
+    input: "data/{sample}.txt"
+    output: "results/doubled/{sample}.txt"
+    log: "logs/{sample}.log"
+    resources: attempt=lambda wildcards, attempt: attempt
+    shell: "test {wildcards.sample}.{resources.attempt} != 2.1; expr 2 '*' $(cat {input}) >{output} 2>{log}"
+rule total:
+    input: expand("results/doubled/{sample}.txt", sample=SAMPLES)
+    output: "results/total.txt"
+    params: pause=config.get("pause", 0)
+    shell: "echo adding; sleep {params.pause}; awk '{{ sum += $1 }} END {{ print sum }}' {input} >{output}"
+`
+
+t('Snakemake: links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun', async (ctx) => {
+  programPath(ctx, 'snakemake')
+  const script = `store=$SCRATCH/\${PWD##*/}; mkdir -p data $store/{raw,results}; ln -s $store/results .
+    for n in $(seq ${steps}); do echo $n >$store/raw/$n.txt; ln -s $store/raw/$n.txt data/; done
+    set -m; ${snakemake} --config pause=600 2>first.log & manager=$!
+    until grep -qsx adding slurm-*.out; do kill -0 $manager; sleep 1; done
+    kill -INT $manager; wait $manager || true
+    while squeue -h -o %Z | grep -qx $PWD; do sleep 1; done
+    test ! -e results/total.txt
+    ${snakemake} --rerun-incomplete 2>second.log
+    cat results/total.txt; grep -c '^Trying to restart' first.log; grep -c '^Submitted' second.log
+    ls logs; cd $store; grep -r . results | sort`
+  // Snakemake kills its cancel command after two seconds, which a busy machine exceeds.
+  const cancel = '#!/bin/sh\nscancel "$@" &\nwait\n'
+  const work = { name: 'snakemake', files: { Snakefile: snakefile, cancel } }
+  const output = await compare(campus, work, script, ['sge'])
+  assert.equal(output.split('\n', 3), [`${steps * (steps + 1)}`, '1', '1'])
+})
+
+t('Snakemake: a step beside 20 GiB of earlier results gets only its input', async (ctx) => {
+  programPath(ctx, 'snakemake')
+  const Snakefile = `
+rule measure:
+    input: "results/small.bam"
+    output: "results/size.txt"
+    shell: "test -s {input}; du -sm --apparent-size . | cut -f1 >{output}"
+`
+  const project = openProject(campus, { name: 'earlier', files: { Snakefile } }, 'embedded')
+  const size = await project.run(`mkdir results; truncate -s 1G results/{1..20}.bam
+    head -c 1M /dev/urandom >results/small.bam; ${snakemake} 2>run.log; cat results/size.txt`)
+  assert.ok(Number(size) < 10, size)
+  assert.equal(await project.run('ls results/*.bam | wc -l'), '21\n')
+})
+
+const wdl = `version 1.0
+task split {
+  input { File reference  Int n }
+  command <<<
+    for i in $(seq 300); do echo $((i * ~{n})) >part_$i.txt; done
+    cat ~{reference} >summary.txt
+  >>>
+  output { Array[File] parts = glob("part_*.txt")  File summary = "summary.txt" }
+}
+task gather {
+  input { Array[File] parts  Array[File] summaries }
+  command <<< xargs cat <~{write_lines(parts)} | awk '{ sum += $1 } END { print sum }'; cat ~{sep=" " summaries} | wc -l >>>
+  output { Array[String] lines = read_lines(stdout()) }
+}
+workflow main {
+  input { File reference }
+  scatter (n in range(${steps})) { call split { input: reference = reference, n = n } }
+  call gather { input: parts = split.parts[1], summaries = split.summary }
+  output { Array[String] lines = gather.lines  Int count = length(flatten(split.parts)) }
+}
+`
+
+const cromwellConfig = (localization: string): string => `include required(classpath("application"))
+backend.default = slurm
+backend.providers.slurm {
+  actor-factory = "cromwell.backend.impl.sfs.config.ConfigBackendLifecycleActorFactory"
+  config {
+    submit = """sbatch -J \${job_name} -D \${cwd} -o \${out} -e \${err} -t 10 --mem 200M --wrap "/bin/bash \${script}" """
+    kill = "scancel \${job_id}"
+    check-alive = "squeue -j \${job_id}"
+    job-id-regex = "Submitted batch job (\\\\d+).*"
+    filesystems.local.localization = ["${localization}"]
+  }
+}
+`
+
+for (const [links, host] of [
+  ['hard-link', 'sge'],
+  ['soft-link', 'embedded'],
+] as const) {
+  t(`Cromwell: 50 steps with 300 outputs each, ${links}, at ${host}`, async (ctx) => {
+    // The steps do not need Cromwell's environment of 1 GiB, which is sent if it is active.
+    await install(ctx, 'cromwell', ['cromwell'])
+    const files = { 'main.wdl': wdl, 'slurm.conf': cromwellConfig(links) }
+    const script = `prefix=~/envs/cromwell; echo ACGT >$SCRATCH/reference.fa
+      echo '{"main.reference": "'$SCRATCH'/reference.fa"}' >inputs.json
+      $prefix/bin/java -Dconfig.file=slurm.conf -jar $prefix/share/cromwell/cromwell.jar run main.wdl -i inputs.json -m run.json >run.log 2>&1
+      python3 -c 'import json; o = json.load(open("run.json"))["outputs"]; print(o["main.count"], *o["main.lines"])'`
+    const output = await openProject(campus, { name: links, files }, host).run(script)
+    assert.equal(output, `${steps * 300} 45150 ${steps}\n`)
+  })
+}
+
+const submititFiles = {
+  'model.py': `import numpy
+def square(n):
+    return int(numpy.square(n))
+`,
+  'main.py': `import logging, time, submitit, model
+# The Slurm of the campus has no accounting, about which submitit warns.
+logging.getLogger("submitit").setLevel(logging.ERROR)
+executor = submitit.AutoExecutor(folder="log/%j", cluster="slurm")
+executor.update_parameters(timeout_min=10, slurm_mem="300M")
+parts = [job.result() for job in executor.map_array(model.square, [1, 2, 3, 4])]
+print(parts, end=" ")
+job = executor.submit(print, sum(parts))
+job.result()
+while "Exiting" not in job.stdout():
+    time.sleep(1)
+print(*filter(str.isdigit, job.stdout().splitlines()))
+print("ZeroDivisionError" in str(executor.submit(divmod, 1, 0).exception()))
+`,
+}
+
+t('submitit runs from a conda environment, and a second run transfers none of it', async (ctx) => {
+  const activate = await install(ctx, 'submitit', [...sciencePackages, 'submitit'])
+  const work = { name: 'submitit', files: submititFiles }
+  const script = `${activate}; python main.py`
+  const expected = '[1, 4, 9, 16] 30\nTrue\n'
+  assert.equal(await compare(campus, work, script), expected)
+  for (const host of hosts) {
+    const before = await receivedBytes(campus, host)
+    assert.equal(await openProject(campus, work, host).run(script), expected)
+    const bytes = (await receivedBytes(campus, host)) - before
+    assert.ok(bytes < 2 ** 20, `${bytes} bytes`)
+  }
+})
+
+const cwl = (body: object): string => JSON.stringify({ cwlVersion: 'v1.2', ...body })
+const tool = (body: object) => ({
+  class: 'CommandLineTool',
+  requirements: { ResourceRequirement: { ramMin: 300, tmpdirMin: 10, outdirMin: 10 } },
+  ...body,
+})
+const toilFiles = {
+  'scatter.cwl': cwl({
+    class: 'Workflow',
+    requirements: { ScatterFeatureRequirement: {} },
+    inputs: { texts: 'File[]' },
+    outputs: { merged: { type: 'File', outputSource: 'merge/merged' } },
+    steps: {
+      reverse: {
+        scatter: 'text',
+        in: { text: 'texts' },
+        out: ['reversed'],
+        run: tool({
+          baseCommand: 'rev',
+          inputs: { text: { type: 'File', inputBinding: {} } },
+          outputs: { reversed: 'stdout' },
+        }),
+      },
+      merge: {
+        in: { parts: 'reverse/reversed' },
+        out: ['merged'],
+        run: tool({
+          baseCommand: 'cat',
+          stdout: 'merged.txt',
+          inputs: { parts: { type: 'File[]', inputBinding: {} } },
+          outputs: { merged: 'stdout' },
+        }),
+      },
+    },
+  }),
+  'directory.cwl': cwl(
+    tool({
+      baseCommand: [
+        'sh',
+        '-c',
+        'mkdir -p tree/sub; cat "$0" "$0.idx" >tree/sub/both; ls "$1" >tree/list',
+      ],
+      inputs: {
+        indexed: { type: 'File', secondaryFiles: ['.idx'], inputBinding: { position: 1 } },
+        all: { type: 'Directory', inputBinding: { position: 2 } },
+      },
+      outputs: { tree: { type: 'Directory', outputBinding: { glob: 'tree' } } },
+    }),
+  ),
+}
+
+t('Toil runs CWL workflows: scatter and gather, secondary files and directories', async (ctx) => {
+  const activate = await install(ctx, 'toil', ['python=3.12', 'toil', 'cwltool'])
+  // Toil cannot unpickle the classes of a compiled cwltool, whose sources are installed too.
+  await campus.site('slurm').user('ada').run('find envs/toil/lib/*/*/cwltool -name "*.so" -delete')
+  const script = `${activate}; data=$SCRATCH/\${PWD##*/}; mkdir -p $data
+    echo abc >$data/a; echo def >$data/b; echo 0 >$data/a.idx
+    toil() { toil-cwl-runner --batchSystem slurm --slurmTime 10 --retryCount 0 --outdir out --no-container "$@" >>run.log 2>&1; }
+    toil --jobStore store scatter.cwl --texts $data/a --texts $data/b
+    toil --jobStore $data.store directory.cwl --indexed $data/a --all $data
+    grep -r . out | sort`
+  assert.equal(
+    await compare(campus, { name: 'toil', files: toilFiles }, script),
+    [
+      'merged.txt:cba',
+      'merged.txt:fed',
+      'tree/list:a',
+      'tree/list:a.idx',
+      'tree/list:b',
+      'tree/sub/both:0',
+      'tree/sub/both:abc',
+    ]
+      .map((line) => `out/${line}\n`)
+      .join(''),
+  )
+})

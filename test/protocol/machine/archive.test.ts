@@ -1,0 +1,179 @@
+// Tests the archive of finished jobs at a home, their retention, and each user's share of open jobs.
+
+import { jobSummary } from '../../../node/views/jobs/job-view.ts'
+import { openOverview } from '../../../node/views/jobs/overview.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { assert, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import * as pair from './pair.ts'
+
+const t = suite('job archive')
+
+function scene(self: Partial<Self> = {}) {
+  const [world, home, host] = pair.federation(2, [{ finishedJobsResident: 0, ...self }]) as [
+    pair.World,
+    pair.Site,
+    pair.Site,
+  ]
+  let number = 0
+  const nonce = (): string => (++number).toString(16).padStart(32, '0')
+  const response = (happening: object) => {
+    const effects = pair.happen(world, home, { request: 'r', ...happening } as never)
+    pair.carry(world)
+    return effects.find((effect) => effect.kind === 'answer')!.answer as {
+      kind: string
+      detail?: string
+    }
+  }
+  const attempt = (change: Partial<JobDocument> = {}) => {
+    const job = jobWith({ sites: [host.name], nonce: nonce(), ...change })
+    return { id: job.id, ...response({ kind: 'jobSubmitted', job }) }
+  }
+  const finish = (): void => {
+    pair.runOpen(world, host)
+    pair.takeAll(world, home)
+  }
+  return {
+    world,
+    home,
+    attempt,
+    finish,
+    run(change: Partial<JobDocument> = {}): JobId {
+      const { id } = attempt(change)
+      finish()
+      return id
+    },
+    ask: (job: JobId, verb: string, change?: object) =>
+      response({ kind: 'verbRequested', job, asked: { verb, job, nonce: nonce(), change } }),
+    where: (id: JobId) =>
+      home.tables.get('jobs')?.has(id)
+        ? 'resident'
+        : pair.view(home).get('jobs', id)
+          ? 'archived'
+          : 'purged',
+  }
+}
+
+const after = (kind: string, job = ''): Partial<JobDocument> => ({
+  after: [{ kind, job, delay_seconds: 0 }] as never,
+})
+
+t('[ARCHIVE-1] an archived job looks the same, and leaves no record when it is purged', () => {
+  const { world, home, run, where } = scene({ keepResultsSeconds: 60 })
+  const id = run({ tasks: '1-3', array: 1 })
+  const summary = () => (
+    openOverview(home.tables, home.name),
+    jobSummary(home.tables, pair.view(home).get('jobs', id)!)
+  )
+  const before = summary()
+  pair.pass(world, 2_000)
+  assert.equal([where(id), summary(), before.tasks.done], ['archived', before, 3])
+  const finished = (): number[] =>
+    Array.from(pair.view(home).entries('archivedHosts'), ([, host]) => host.finished)
+  assert.equal(finished(), [3])
+  pair.pass(world, 60_000)
+  assert.equal([where(id), finished()], ['purged', [0]])
+  const tables = [
+    'jobs',
+    'jobNotes',
+    'homeTasks',
+    'homeTranches',
+    'auctions',
+    'archivedOwners',
+    'purgeHours',
+  ]
+  assert.equal(
+    tables.filter((table) => home.tables.get(table)?.size),
+    [],
+  )
+  assert.equal(
+    [...home.tables.get('archive')!.keys()].filter((key) =>
+      /^(job(?!Usage)|home|auction|purge|archived)/.test(key),
+    ),
+    [],
+  )
+  assert.ok(home.effects.some((effect) => effect.kind === 'releaseInputs' && effect.job === id))
+})
+
+t('[ARCHIVE-2] a job is resident while another one waits for it or may inherit from it', () => {
+  const { world, home, run, attempt, finish, ask, where } = scene()
+  const parent = run()
+  pair.pass(world, 2_000)
+  const child = attempt({ ...after('afterok', parent), hold: 1 }).id
+  pair.pass(world, 120_000)
+  assert.equal([where(parent), home.tables.get('archivedOwners')?.size], ['resident', 0])
+  ask(child, 'cancel')
+
+  const earlier = attempt({ name: 'chain' }).id
+  const later = attempt({ name: 'chain', ...after('singleton'), hold: 1 }).id
+  pair.pass(world, 10)
+  finish()
+  pair.pass(world, 120_000)
+  assert.equal([parent, earlier].map(where), ['archived', 'resident'])
+  ask(later, 'cancel')
+  pair.pass(world, 120_000)
+  assert.equal(where(earlier), 'archived')
+})
+
+t('[ARCHIVE-2] a large array is archived although few jobs have finished', () => {
+  const { world, attempt, ask, where } = scene({ finishedJobsResident: 2 })
+  const { id } = attempt({ tasks: '1-100', array: 1, hold: 1 })
+  ask(id, 'cancel')
+  pair.pass(world, 200_000)
+  assert.equal(where(id), 'resident')
+  pair.pass(world, 200_000)
+  assert.equal(where(id), 'archived')
+})
+
+t('[ARCHIVE-3] a change of the retention period applies to existing jobs', () => {
+  const { world, home, run, where } = scene({ finishedJobsResident: 1, keepResultsSeconds: 60 })
+  const keep = (keepResultsSeconds: number): void => {
+    Object.assign(home, { self: { ...home.self, keepResultsSeconds } })
+    pair.happen(world, home, { kind: 'configured' })
+  }
+  const ids = [run()]
+  pair.pass(world, 2_000)
+  ids.push(run())
+  keep(600)
+  pair.pass(world, 120_000)
+  assert.equal(ids.map(where), ['archived', 'resident'])
+  keep(90)
+  pair.pass(world, 1)
+  assert.equal(ids.map(where), ['purged', 'purged'])
+})
+
+t('[ARCHIVE-4] purge deletes the results of a finished job and keeps its record', () => {
+  const { world, home, attempt, finish, ask, where } = scene()
+  const { id } = attempt()
+  assert.match(ask(id, 'purge').detail!, 'is still active')
+  finish()
+  pair.pass(world, 2_000)
+  const stored = (): number[] =>
+    Array.from(pair.view(home).entries('archivedOwners'), ([, one]) => one.resultBytes)
+  assert.equal(stored(), [1])
+  assert.equal(ask(id, 'purge'), { kind: 'done', detail: 'results purged' })
+  assert.ok(home.effects.some((effect) => effect.kind === 'releaseResults' && effect.job === id))
+  pair.pass(world, 2_000)
+  const task = pair.view(home).get('homeTasks', taskKey(id, 0))!
+  assert.equal([where(id), stored(), task.state, task.report?.tree], ['archived', [0], 'done', ''])
+  assert.match(attempt({ ...after('afterok', id), inherits: 1 }).detail!, 'were purged')
+  const later = attempt({ hold: 1, inherits: 1 }).id
+  assert.match(ask(later, 'alter', after('afterok', id)).detail!, 'were purged')
+})
+
+t('[SHARE-1] one user cannot take all open jobs of a site', () => {
+  const { attempt } = scene({ jobsOpenMax: 30 })
+  const accepted = (user: string): [number, string] => {
+    for (let count = 0; ; count++) {
+      const { kind, detail = '' } = attempt({ user, hold: 1 })
+      if (kind === 'refused') return [count, detail.split(';')[0]!]
+    }
+  }
+  assert.equal(accepted('ada'), [
+    27,
+    "ada has 27 active jobs, which is one user's share of this site's limit of 30",
+  ])
+  assert.equal(accepted('bob'), [3, 'this site has reached its limit of 30 active jobs'])
+})

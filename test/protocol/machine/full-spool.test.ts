@@ -1,0 +1,89 @@
+// Tests results that wait at the host while the home has no space for them.
+
+import { jobSummary } from '../../../node/views/jobs/job-view.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { assert, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import {
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  runOpen,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+} from './pair.ts'
+
+const t = suite('a full spool at the home')
+const [minuteMs, hourMs] = [60_000, 3_600_000]
+
+function open(fields: Partial<JobDocument> = {}) {
+  const [world, ...sites] = federation(2)
+  const [home, host] = sites as [Site, Site]
+  const job = jobWith({ inputs: '', inputs_bytes: 0, sites: [host.name], ...fields })
+  submitJob(world, home, job)
+  runOpen(world, host)
+  carry(world)
+  const task = () => view(home).get('homeTasks', taskKey(job.id, 0))!
+  const { tranche } = task()
+  const refuse = (): void => {
+    const ids = { job: job.id, task: 0, tranche }
+    happen(world, home, { kind: 'resultFailed', ...ids, here: true, detail: 'the spool is full' })
+    carry(world)
+  }
+  /** Refuses every fetch. Returns how long the results have waited. */
+  const stayFull = (milliseconds: number): number => {
+    const since = world.nowMs
+    while (world.nowMs - since < milliseconds && task().state === 'returning') {
+      if (home.effects.splice(0).some(({ kind }) => kind === 'takeResult')) refuse()
+      pass(world, minuteMs)
+    }
+    return world.nowMs - since
+  }
+  const record = () => view(home).get('jobs', job.id)!
+  return { world, home, host, task, record, refuse, stayFull }
+}
+
+t('[TRANCHE-4] results wait at the host, and arrive once there is space', () => {
+  const { world, home, host, task, record, stayFull } = open()
+  stayFull(hourMs)
+  assert.equal(
+    [task().state, task().tries, task().detail, hostTranches(host)[0]?.phase],
+    ['returning', 0, `the results wait at ${host.name}: the spool is full`, 'claimed'],
+  )
+  assert.equal(jobSummary(home.tables, record()).note, `1 returning results (${task().detail})`)
+  takeAll(world, home)
+  assert.equal(record().resultsWait, '')
+  assert.equal([task().state, task().attempts, task().detail], ['done', 1, ''])
+  assert.ok(record().spent > 0n)
+})
+
+t('[TRANCHE-4] the wait ends before the tranche stalls, and the task does not run again', () => {
+  const { task, record, stayFull } = open({ start_within_seconds: 600, walltime_seconds: 600 })
+  const waitedMs = stayFull(2 * hourMs)
+  assert.ok(waitedMs > 75 * minuteMs && waitedMs <= 80 * minuteMs, `waited ${waitedMs} ms`)
+  assert.equal([task().reason, task().attempts], ['results_not_stored', 1])
+  assert.ok(record().state.kind === 'ended' && record().spent > 0n)
+})
+
+t('[TRANCHE-4] the wait ends after three days', () => {
+  const { world, task, refuse } = open({ start_within_seconds: 7 * 24 * 3_600 })
+  world.nowMs += 71 * hourMs
+  refuse()
+  assert.equal(task().state, 'returning')
+  world.nowMs += hourMs
+  refuse()
+  assert.equal([task().state, task().reason], ['failed', 'results_not_stored'])
+})
+
+t('[TRANCHE-4] a job whose results wait can be cancelled', () => {
+  const { world, home, record, stayFull } = open()
+  stayFull(20 * minuteMs)
+  happen(world, home, { kind: 'cancelRequested', request: 'c', job: record().id })
+  stayFull(2 * minuteMs)
+  assert.equal([record().state.kind, record().cancelled], ['ended', 1])
+})

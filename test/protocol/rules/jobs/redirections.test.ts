@@ -1,0 +1,49 @@
+// Tests which files a job script is found to append to or to overwrite.
+
+import {
+  encodeRedirections,
+  redirectionsOf,
+  redirectionsVariable,
+} from '../../../../protocol/rules/jobs/redirections.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('redirections')
+
+t('[INHERIT-7] a file is appended to only if the script names it for that', () => {
+  for (const [script, path, expected] of [
+    ['echo x >>t.csv', 'run/t.csv', 'append'],
+    ['echo x 2>> "$PWD/logs/a b"', 'logs/a b', 'append'],
+    ['echo x >>logs/a', 'other/a', undefined],
+    ['echo x | tee -a t.csv', 't.csv', 'append'],
+    ['echo x | tee t.csv', 't.csv', 'overwrite'],
+    ['out=t.csv\necho x >>${out}', 't.csv', 'append'],
+    ['echo x >>"$1"; echo y >>$LOG', 'argument', 'append'],
+    ['echo x >>"$1"; echo y >>$LOG', 'variable', 'append'],
+    ['echo x >>$unknown', 't.csv', undefined],
+    ['echo x >>log-$(date +%F).txt', 'log-1.txt', 'append'],
+    ['echo x >>t.csv; echo y >$name.csv', 't.csv', 'append'],
+    ['echo id >t.csv; echo x >>t.csv', 't.csv', 'overwrite'],
+    ['[ -f t.csv ] || echo id >t.csv; echo x >>t.csv', 't.csv', 'header'],
+    ['# echo x >>t.csv', 't.csv', undefined],
+  ] as const) {
+    const environment = [{ name: 'LOG', value: '/home/ada/variable' }]
+    const found = redirectionsOf({ script, args: ['argument'], environment })(path)
+    assert.equal([script, found], [script, expected])
+  }
+})
+
+t('[INHERIT-7] the redirections of helper scripts count like those of the job script', () => {
+  const value = encodeRedirections([
+    'out=t.csv\n[ -f $out ] || echo id >$out\necho x >>"$out"',
+    'echo x >>"$1"; echo y >>/data/log-$(date +%F).txt; echo z >table',
+  ])!
+  const environment = [{ name: redirectionsVariable, value }]
+  const found = redirectionsOf({ script: './a; echo 1 >>table', args: ['argument'], environment })
+  assert.equal(['t.csv', 'data/log-1.txt', 'table', 'argument'].map(found), [
+    'header',
+    'append',
+    'overwrite',
+    undefined,
+  ])
+  assert.equal(encodeRedirections(['echo z >table']), undefined)
+})

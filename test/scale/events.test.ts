@@ -1,0 +1,121 @@
+// Runs the life of a job between a home and a host with N and with 10 N other jobs, and compares the
+// records in memory and the records read. A new scan of finished or open jobs fails here.
+// takes 10 s
+
+import { microcredits } from '../../protocol/base/units.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { assert, suite } from '../harness.ts'
+import * as pair from '../protocol/machine/pair.ts'
+import { jobWith } from '../sim/actors/users.ts'
+import { grown, readsOf } from './count-reads.ts'
+
+const t = suite('cost of events')
+const few = 30
+const added = 9 * few
+
+function scene() {
+  const resident = {
+    finishedJobsResident: 4,
+    ledgerResident: 4,
+    jobsOpenMax: 10_000,
+    credit: { defaultLimit: microcredits(10n ** 12n), limits: new Map() },
+  }
+  const [world, home, host] = pair.federation(2, [resident, resident]) as [
+    pair.World,
+    pair.Site,
+    pair.Site,
+  ]
+  let number = 0
+  const nonce = (): string => (++number).toString(16).padStart(32, '0')
+  const submit = (change: Partial<JobDocument> = {}) => {
+    const job = jobWith({ sites: [host.name], nonce: nonce(), ...change })
+    pair.submitJob(world, home, job)
+    return job.id
+  }
+  const ask = (job: string, verb: string): void => {
+    const asked = { verb, job, nonce: nonce() }
+    pair.happen(world, home, { kind: 'verbRequested', request: 'r', job, asked } as never)
+    pair.carry(world)
+  }
+  const finish = (): void => {
+    pair.runOpen(world, host)
+    pair.takeAll(world, home)
+    for (const { id } of pair.hostTranches(host)) {
+      pair.happen(world, host, { kind: 'trancheRemoved', tranche: id })
+    }
+    pair.happen(world, host, { kind: 'capacityObserved', capacity: pair.capacity() })
+    pair.pass(world, 2_000)
+    host.effects.length = 0
+    // This rig sends no receipts.
+    for (const site of [home, host]) site.tables.delete('receiptsWanted')
+  }
+  /** Returns the records that each phase reads, after a first run has built the indexes. */
+  const measure = async (): Promise<Map<string, number>> => {
+    let [job, second] = ['', '']
+    const phases = {
+      submission: () => (job = submit()),
+      dependency: () =>
+        (second = submit({ after: [{ kind: 'afterok', job, delay_seconds: 0 }] as never })),
+      hold: () => ask(second, 'hold'),
+      completion: finish,
+      cancellation: () => ask(second, 'cancel'),
+      purge: () => ask(job, 'purge'),
+      reconnection() {
+        pair.happen(world, home, { kind: 'peerWentDown', site: host.name })
+        pair.happen(world, host, { kind: 'peerWentDown', site: home.name })
+        pair.meet(world, home, host)
+      },
+      'an idle minute': () => pair.pass(world, 60_000),
+    }
+    const reads = new Map<string, number>()
+    for (const _ of ['build', 'measure']) {
+      for (const [name, work] of Object.entries(phases)) {
+        reads.set(name, await readsOf([home.tables, host.tables], work))
+      }
+    }
+    return reads
+  }
+  return { world, home, host, submit, finish, measure }
+}
+
+t('finished jobs occupy no memory, and no event reads them', async () => {
+  const { world, home, host, submit, finish, measure } = scene()
+  const [sizes, reads] = [[], []] as Map<string, number>[][] as [
+    Map<string, number>[],
+    Map<string, number>[],
+  ]
+  for (const jobs of [few, added]) {
+    for (let left = jobs; left > 0; left--) {
+      submit()
+      finish()
+    }
+    world.nowMs += 3_600_000
+    pair.pass(world, 120_000)
+    for (const site of [home, host]) {
+      pair.happen(world, site, { kind: 'capacityObserved', capacity: pair.capacity() })
+    }
+    reads.push(await measure())
+    const tables = [home, host].flatMap((site) =>
+      Array.from(site.tables, ([name, { size }]) => [`${site.name} ${name}`, size] as const),
+    )
+    // This rig has no disk for the archive, and `answeredCalls` has a fixed limit above 10 N.
+    sizes.push(new Map(tables.filter(([name]) => !/ (archive|answeredCalls)$/.test(name))))
+  }
+  const owners = [...pair.view(home).entries('archivedOwners')]
+  assert.ok(owners[0]![1].done >= few + added - 4, 'the jobs have run')
+  assert.equal(grown(sizes, added), [])
+  assert.equal(grown(reads, added), [])
+})
+
+t('no event reads the open jobs of others', async () => {
+  const { submit, measure } = scene()
+  const reads: Map<string, number>[] = []
+  for (const jobs of [4 * few, 4 * added]) {
+    for (let left = jobs; left > 0; left--) {
+      submit({ user: 'bob', hold: 1 })
+      submit({ user: 'bob', cores: 1_000 })
+    }
+    reads.push(await measure())
+  }
+  assert.equal(grown(reads, 4 * added), [])
+})

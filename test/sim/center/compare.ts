@@ -1,0 +1,41 @@
+// Runs a scenario in a process of its own, so that it has its own heap and CPU time, against the
+// sources of this checkout or of another commit.
+
+import { execFileSync } from 'node:child_process'
+import { cpSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Figure } from '../../bench/results.ts'
+import { figureOf, type Measure } from './measure.ts'
+import type { RunOptions } from './new-sites.ts'
+import { scenarios } from './scenarios.ts'
+
+export const checkout = join(import.meta.dirname, '../../..')
+
+/** Each name begins with that of the scenario. */
+export function measureIn(root: string, name: string, overrides: Partial<RunOptions>): Measure[] {
+  const { size, cpuSecondsMax } = scenarios[name]!
+  const options: RunOptions = { seed: 1, size, cpuSecondsMax, ...overrides }
+  const output = execFileSync(
+    process.execPath,
+    [join(root, 'test/sim/center/child.ts'), name, JSON.stringify(options)],
+    { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] },
+  )
+  const measures = JSON.parse(output) as Measure[]
+  return measures.map((one) => ({ ...one, name: `${name}: ${one.name}` }))
+}
+
+export function scenarioFigures(names: readonly string[]): Figure[] {
+  return names.flatMap((name) => measureIn(checkout, name, {})).map(figureOf)
+}
+
+/** Extracts a commit into an empty directory, and replaces its scenarios with this checkout's. */
+export function extractWithScenarios(commit: string, root: string): void {
+  const archive = join(root, 'commit.tar')
+  execFileSync('git', ['-C', checkout, 'archive', '--output', archive, commit])
+  execFileSync('tar', ['-xf', archive, '-C', root])
+  symlinkSync(join(checkout, 'node_modules'), join(root, 'node_modules'))
+  for (const directory of ['test/sim/center', 'test/sim/swf']) {
+    rmSync(join(root, directory), { recursive: true, force: true })
+    cpSync(join(checkout, directory), join(root, directory), { recursive: true })
+  }
+}

@@ -1,0 +1,37 @@
+// Lists the scheduling scenarios, with their default sizes and limits of CPU time.
+
+import { arrayBehindStream, costOfWaiting, jobBehindBacklog, orderAfterRestart } from './backlog.ts'
+import { runCenter } from './center.ts'
+import type { Measure } from './measure.ts'
+import type { RunOptions } from './new-sites.ts'
+import { silenceDuringTask } from './silence.ts'
+import { tailBehindLongJob, taskBehindReservation } from './stuck.ts'
+import { replayTraces } from './traces.ts'
+
+export interface Scenario extends Omit<RunOptions, 'seed'> {
+  /** The unit of `size`. */
+  readonly unit: string
+  readonly run: (options: RunOptions) => readonly Measure[]
+}
+
+const backlog = { size: 10_000, unit: 'jobs', cpuSecondsMax: 120 }
+const small = { size: 8, unit: 'slots', cpuSecondsMax: 30 }
+const longTask = { size: 24, unit: 'hours', cpuSecondsMax: 60 }
+
+export const scenarios: Readonly<Record<string, Scenario>> = {
+  center: { size: 12, unit: 'hours', cpuSecondsMax: 180, run: (one) => runCenter(one).measures },
+  order: { ...backlog, cpuSecondsMax: 240, run: orderAfterRestart },
+  'behind-backlog': { ...backlog, run: jobBehindBacklog },
+  'behind-stream': { ...small, run: arrayBehindStream },
+  waiting: { ...backlog, run: (one) => costOfWaiting(one, 1) },
+  'waiting-sizes': { ...backlog, run: (one) => costOfWaiting(one, 1_000) },
+  tail: { ...small, run: tailBehindLongJob },
+  reservation: { ...small, run: taskBehindReservation },
+  'host-down': { ...longTask, run: (one) => silenceDuringTask(one, 'host') },
+  'home-down': { ...longTask, run: (one) => silenceDuringTask(one, 'home') },
+  partition: { ...longTask, run: (one) => silenceDuringTask(one, 'partition') },
+  traces: { size: 3, unit: 'days', cpuSecondsMax: 120, run: replayTraces },
+}
+
+/** The scenarios that `queue` stands for. */
+export const queueScenarios = Object.keys(scenarios).filter((name) => name !== 'center')
