@@ -6,7 +6,7 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { formatDuration, zeroMicrocredits } from '../../base/units.ts'
+import { formatDuration } from '../../base/units.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
@@ -30,6 +30,7 @@ import {
   type PriceRow,
 } from '../../rules/market/prices.ts'
 import { whyNoUrgentStatements } from '../links/readiness.ts'
+import { priceListOf } from '../model/configured-prices.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { Self } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -42,22 +43,6 @@ export interface TaskPrice {
   readonly rates: TariffRates
   /** The tariff in the local ledger with these rates. Absent if there is none yet. */
   readonly sid?: Sid
-}
-
-/** Returns the configured price rows, followed by the default tariff. */
-export function priceListOf({
-  prices,
-  tariff,
-}: { readonly prices?: HostPrices | undefined } & Pick<Self, 'tariff'>): HostPrices {
-  const otherwise: HostPriceRow = {
-    name: defaultRowName,
-    task: tariff.task,
-    core_hour: tariff.coreHour,
-    gib_hour: tariff.gibHour,
-    gpu_hour: tariff.gpuHour ?? zeroMicrocredits,
-    factor_permille_max: tariff.loadFactorMaxPermille,
-  }
-  return { offset_minutes: 0, ...prices, rows: [...(prices?.rows ?? []), otherwise] }
 }
 
 /**

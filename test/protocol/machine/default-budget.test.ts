@@ -81,3 +81,10 @@ t('[JOB-15] until offers arrive it follows the own prices', () => {
   home.tables.get('offers')!.delete(hosts[0]!.name)
   assert.equal(of(), [400, 400])
 })
+
+t('[JOB-15] before the site has published an offer it follows the configured prices', () => {
+  const { of, home } = budgetsAmong(selling(2, limited), selling(1))
+  home.tables.get('offers')!.clear()
+  assert.equal(of(), [400, 400])
+  assert.equal(of({ place: 'home' }), [100, 0])
+})

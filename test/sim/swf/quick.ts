@@ -5,7 +5,7 @@
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { zeroMicrocredits } from '../../../protocol/base/units.ts'
-import { priceListOf } from '../../../protocol/machine/host/prices.ts'
+import { priceListOf } from '../../../protocol/machine/model/configured-prices.ts'
 import { capFor, price, type Rates } from '../../../protocol/rules/ledger/tariff.ts'
 import type { Announcement } from '../../../protocol/rules/market/announce.ts'
 import {

@@ -25,7 +25,13 @@ import {
   pricesOf,
   type ClusterOffer,
 } from '../../../rules/market/offer.ts'
-import { pricedTask, ratesFor, rowsAtAnyTime } from '../../../rules/market/prices.ts'
+import {
+  pricedTask,
+  ratesFor,
+  rowsAtAnyTime,
+  type PriceList,
+} from '../../../rules/market/prices.ts'
+import { priceListOf } from '../../model/configured-prices.ts'
 import { mismatchAt } from '../../model/site-platforms.ts'
 import type { CoreTables, Self } from '../../model/tables.ts'
 import { taskCapOf } from './task-cap.ts'
@@ -60,20 +66,26 @@ function capAtHome(reader: Reader, document: JobDocument): bigint {
   const { view, self } = reader
   const offer = view.get('offers', self.site)?.offer
   const factor = self.people?.ownWorkPermille ?? 0
-  if (!offer || factor === 0 || whyUnfit(reader, document, offer) === 'placement') return 0n
-  return highestCap(reader, document, offer, factor)
+  if (factor === 0 || (offer && whyUnfit(reader, document, offer) === 'placement')) return 0n
+  return highestCap(reader, document, ownPrices(reader), factor)
+}
+
+/** The site has no offer until its scheduler and its login shell have responded. */
+function ownPrices({ view, self }: Reader): PriceList {
+  const offer = view.get('offers', self.site)?.offer
+  return offer ? pricesOf(offer) : priceListOf(self)
 }
 
 /** Uses the lower median across sites, so that one site cannot inflate budgets with its prices. */
 function capElsewhere(reader: Reader, document: JobDocument): bigint {
-  const caps = offersToPrice(reader, document)
-    .map((offer) => highestCap(reader, document, offer))
+  const caps = pricesElsewhere(reader, document)
+    .map((prices) => highestCap(reader, document, prices))
     .sort((a, b) => Number(a - b))
   return caps[Math.floor((caps.length - 1) / 2)] ?? 0n
 }
 
-/** Returns the offers of other sites that could run the job now, or else of all permitted sites. */
-function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
+/** Returns the prices of other sites that could run the job now, or else of all permitted sites. */
+function pricesElsewhere(reader: Reader, document: JobDocument): readonly PriceList[] {
   const { view, self } = reader
   const mayLeave =
     document.place !== 'home' &&
@@ -84,11 +96,10 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
     .map(([, { offer }]) => ({ offer, reason: whyUnfit(reader, document, offer) }))
     .filter(({ reason }) => reason !== 'placement' && reason !== 'account')
   const fit = others.filter(({ reason }) => reason === undefined)
-  if (others.length > 0) return (fit.length > 0 ? fit : others).map(({ offer }) => offer)
+  if (others.length > 0) return (fit.length > 0 ? fit : others).map(({ offer }) => pricesOf(offer))
   // Offers are not persisted. Until they arrive after startup, local prices serve as the estimate.
-  const own = view.get('offers', self.site)?.offer
   const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
-  return own && isFederated ? [own] : []
+  return isFederated ? [ownPrices(reader)] : []
 }
 
 /**
@@ -139,7 +150,7 @@ function whyUnfit(
         ...priceAttributes(offer, pricedTask(self.site, document), now),
       },
       mayGo: own || mayExport(self.accounts, owner, offer.site),
-      taskCap: highestCap({ self }, document, offer, 1_000),
+      taskCap: highestCap({ self }, document, pricesOf(offer), 1_000),
       creditLeft: !usesCredit
         ? undefined
         : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
@@ -156,11 +167,11 @@ function whyUnfit(
 function highestCap(
   { self }: Pick<Reader, 'self'>,
   document: JobDocument,
-  offer: ClusterOffer,
+  prices: PriceList,
   factor?: number,
 ): Microcredits {
   const task = pricedTask(self.site, document)
-  return rowsAtAnyTime(pricesOf(offer), task)
+  return rowsAtAnyTime(prices, task)
     .map((row) => taskCapOf(document, ratesFor(row, task), factor ?? row.factor_permille_max))
     .reduce((max, cap) => (cap > max ? cap : max))
 }
