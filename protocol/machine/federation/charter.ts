@@ -38,6 +38,23 @@ export function sendCharter(turn: Turn, to: SiteName): void {
   }
 }
 
+/**
+ * [CHARTER-1] Sends a peer the latest policy or allocation that it has issued, which proves a
+ * rollback of its database before it can use the number again.
+ */
+export function presentCharter(turn: Turn, to: SiteName): void {
+  let latest: { readonly note: string; readonly e: number; readonly n: number } | undefined
+  for (const [, { note }] of turn.view.entries('charter')) {
+    const parsed = note.includes(to) ? parseStatement(note) : undefined
+    if (!parsed?.ok) continue
+    const { statement } = parsed.value
+    if (statement.kind === 'federation' || statement.from !== to) continue
+    const { e, n } = statement
+    if (!latest || (e - latest.e || n - latest.n) > 0) latest = { note, e, n }
+  }
+  if (latest) send(turn, to, { kind: 'charter', notes: [latest.note] })
+}
+
 /** [CHARTER-1] An allocation that arrives before the policy permitting it is resent later. */
 export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charter'>): void {
   for (const note of message.notes) {

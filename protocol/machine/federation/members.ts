@@ -61,7 +61,7 @@ import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { charterDigest, sendCharter } from './charter.ts'
+import { charterDigest, presentCharter, sendCharter } from './charter.ts'
 import { evictOffers } from './offers.ts'
 
 const exchangeMs = 15_000
@@ -102,6 +102,7 @@ export function onPeerUp(turn: Turn, site: SiteName): void {
     sendSummary(turn, site, links <= fullSyncLinks ? everySite : pageOf(turn.view, links))
     sendEvidenceKnown(turn, site)
   } else {
+    presentCharter(turn, site)
     sendHeads(turn, site)
     if (isChallenged(turn, site)) requestHead(turn, site)
   }

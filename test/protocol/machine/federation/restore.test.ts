@@ -41,6 +41,7 @@ import {
   submitJob,
   takeAll,
   tell,
+  untilHeardMs,
   view,
   type Site,
   type World,
@@ -423,4 +424,22 @@ t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
   pass(world, 10_000)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(77n))
   mirrored(a, b)
+})
+
+t('[CHARTER-1] [RECOVER-1] a non-neighbor presents a policy that a restored site has lost', () => {
+  const sparse = Array.from({ length: 5 }, () => ({ linkedToAll: 1 }))
+  const [world, founder, , distant] = federation(5, sparse) as [World, Site, Site, Site]
+  pass(world, untilHeardMs)
+  const old = backup(founder)
+  const policy = { witnesses: [distant.name], quorum: 1, authorities: [founder.name] }
+  happen(world, founder, { kind: 'policyRequested', request: 'p', policy })
+  carry(world)
+  restart(world, founder)
+  meet(world, founder, distant)
+  assert.equal(view(founder).get('quarantine', 'own'), undefined)
+
+  restore(founder, old)
+  restart(world, founder)
+  meet(world, founder, distant)
+  assert.match(view(founder).get('quarantine', 'own')?.detail ?? '', /it presented a policy/)
 })
