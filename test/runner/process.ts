@@ -4,6 +4,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { FileResult } from '../harness.ts'
@@ -52,7 +53,13 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     cwd: root,
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, ...env, TMPDIR: temporary, GRIDNODE_TEST_PROGRESS: progress },
+    env: {
+      ...process.env,
+      ...emptyHome(folder),
+      ...env,
+      TMPDIR: temporary,
+      GRIDNODE_TEST_PROGRESS: progress,
+    },
   })
   running.set(child, { name: batch.name, folder })
   const output = collect(child)
@@ -95,6 +102,21 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     output: text.replace(/^#test-result .*\n?/m, '').trimEnd(),
     seconds: (performance.now() - begin) / 1_000,
     cpuSeconds,
+  }
+}
+
+/**
+ * Every daemon runs a login shell, which must not read the developer's profile: a profile that
+ * takes a lock, as pyenv's does, blocks all later logins once a test has killed its holder.
+ */
+function emptyHome(folder: string): Record<string, string> {
+  const home = join(folder, 'home')
+  mkdirSync(home)
+  return {
+    HOME: home,
+    npm_config_userconfig: process.env['npm_config_userconfig'] ?? join(homedir(), '.npmrc'),
+    npm_config_cache: process.env['npm_config_cache'] ?? join(homedir(), '.npm'),
+    GIT_CONFIG_GLOBAL: process.env['GIT_CONFIG_GLOBAL'] ?? join(homedir(), '.gitconfig'),
   }
 }
 

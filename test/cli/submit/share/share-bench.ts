@@ -3,7 +3,7 @@
 // literal tilde.
 
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
-import { homedir } from 'node:os'
+import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { SharePolicy } from '../../../../node/http/api/quotes.ts'
 import {
@@ -21,7 +21,7 @@ import type { Layout } from '../software/software-bench.ts'
 /** The planner takes paths below /tmp for local to a node, so `ctx.tmp()` cannot hold a layout. */
 function layoutDirectory(ctx: Context): string {
   const cache = join(import.meta.dirname, '../../../../.cache')
-  const parent = /^(\/var)?\/tmp\//.test(cache) ? homedir() : cache
+  const parent = /^(\/var)?\/tmp\//.test(cache) ? userInfo().homedir : cache
   mkdirSync(parent, { recursive: true })
   const root = realpathSync(mkdtempSync(join(parent, 'share-')))
   ctx.after(() => rmSync(root, { recursive: true, force: true }))
