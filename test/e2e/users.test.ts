@@ -16,7 +16,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import type { AccountResponse } from '../../node/http/api/users.ts'
-import { assert, suite, type Context } from '../harness.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { withReadableCheckout } from '../readable-tree.ts'
 import { openFederation } from './federation.ts'
 import { program, type Site } from './site.ts'
@@ -242,7 +242,10 @@ t('the administrator sees who is known, and forgets a name', async () => {
   const people = as({ name: 'root', home: own.home }, ['people'])
   assert.match(people.out, new RegExp(`^${ada} `, 'm'))
   assert.match(as(own, ['people']).err, /administrator/)
-  const project = as({ name: 'root', home: own.home }, ['project', 'physics'])
+  const project = await eventually(() => {
+    const shown = as({ name: 'root', home: own.home }, ['project', 'physics'])
+    return shown.out.includes('no spending recorded') ? undefined : shown
+  })
   assert.match(project.out, /^physics +5000\.00\/quarter /m)
   assert.match(project.out, new RegExp(`^${ada} +0\\.00$`, 'm'))
   const forgotten = as({ name: 'root', home: own.home }, ['people', 'forget', ada])

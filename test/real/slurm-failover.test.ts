@@ -166,8 +166,13 @@ async function queued(states = 'pending,running,completing'): Promise<string[]> 
   return lines.split('\n').filter(Boolean).toSorted()
 }
 
+/** The driver may already have cancelled a job whose task another job has started. */
 async function startNow(slurmJobs: readonly string[]): Promise<void> {
   for (const id of slurmJobs) {
-    await cluster.command(['scontrol', 'update', `JobId=${id}`, 'StartTime=now'])
+    try {
+      await cluster.command(['scontrol', 'update', `JobId=${id}`, 'StartTime=now'])
+    } catch (error) {
+      if ((await queued('pending')).includes(id)) throw error
+    }
   }
 }

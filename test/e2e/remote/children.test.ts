@@ -15,7 +15,14 @@ import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { decodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { run, type Ran } from '../command.ts'
-import { booksHold, ended, jobOf, openFederation, type Federation } from '../federation.ts'
+import {
+  booksHold,
+  ended,
+  everybodyMeets,
+  jobOf,
+  openFederation,
+  type Federation,
+} from '../federation.ts'
 import { program, type Site } from '../site.ts'
 
 const t = suite('jobs that submit jobs')
@@ -134,6 +141,8 @@ t('the token survives restarts, has limits, and ends with the task', async () =>
 
   await Promise.all(federation.sites.map((site) => site.kill()))
   await Promise.all(federation.sites.map((site) => site.start()))
+  // A job that exceeds the budget is refused at submission only once the host's prices are known.
+  await everybodyMeets(federation)
   const listed = await eventually(async () => (await gridnode(task, 'status', '--json')).out)
   assert.equal(
     (JSON.parse(listed) as JobDetail[]).map((one) => one.job),
