@@ -43,7 +43,7 @@ import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { batchText, resultTree, treeFile } from '../../views/jobs/batch-view.ts'
+import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
 import { withFailures } from '../../views/jobs/failures.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
@@ -51,6 +51,7 @@ import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEnd, jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../../views/jobs/job-view.ts'
 import { resultDownload, resultsTar, resultsZip } from '../../views/jobs/result-downloads.ts'
+import { resultTree, treeFile } from '../../views/jobs/result-tree.ts'
 import { taskPage, taskPageMax } from '../../views/jobs/task-page.ts'
 import {
   asSeen,
@@ -346,7 +347,7 @@ export const jobEndpoints = [
       }),
       state: oneOf(['open', 'all'], 'open'),
       user: stringParam,
-      limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
+      limit: count({ min: 1, max: batchJobsMax, otherwise: jobsMax }),
       before: jobCursor,
       /** Omits the jobs that ended before this time, in epoch milliseconds. */
       since: count({ min: 0, max: 99_999_999_999_999, otherwise: undefined }),

@@ -1,12 +1,6 @@
-// Views for the batch commands: all jobs with all their tasks in one response, and a task's output
-// tree, from which changes are copied back to the submission directory.
-//
-// Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
+// The list for the batch commands: all jobs with all their tasks in one response.
 
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import {
   commonRanges,
   formatRanges,
@@ -15,31 +9,24 @@ import {
   subtractRanges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
-import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import {
-  linesBytesMax,
-  linesDigestOf,
-  redirectionsOf,
-} from '../../../protocol/rules/jobs/redirections.ts'
-import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
-import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
-import type { FileStream } from '../../http/endpoint.ts'
-import type { ApiRefusal } from '../../http/refusal.ts'
+import type { BatchRow } from '../../http/api/batch.ts'
 import { get, viewOf } from '../../loop/tables.ts'
-import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
 import { effectivePriority, schedulingOf, type QueueSource } from '../site/queue-order.ts'
+import { keysSpokenFor } from './archived-jobs.ts'
 import { firstJobs, type JobsQuery } from './job-list.ts'
-import { byHomeClock } from './job-results.ts'
-import { fileBytes } from './job-streams.ts'
 import { jobSummary, parkedWait, tasksOf } from './job-view.ts'
 import { newestFirst } from './lists/job-order.ts'
+import {
+  separator,
+  sharedListing,
+  withOwnRows,
+  type SerializedRow,
+} from './lists/shared-listing.ts'
+import { takeTurn } from './lists/take-turn.ts'
+import { overviewFor } from './overview.ts'
 import { taskRow } from './task-row.ts'
 import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
 
@@ -53,8 +40,11 @@ export interface BatchQuery {
   readonly since?: JobsQuery['since']
 }
 
+export const batchJobsMax = 10_000
 /** Number of job and task rows after which other requests get a turn. */
 const rowsPerBatch = 200
+/** A shorter listing is cheap enough to be computed for every request. */
+const sharedJobsMin = 1_000
 
 /** Streams the matching jobs, newest first, as a JSON array of `BatchRow`. */
 export async function* batchText(
@@ -62,12 +52,65 @@ export async function* batchText(
   query: BatchQuery,
   reader: Reader,
 ): AsyncIterable<Uint8Array> {
+  const pieces = (await sharedRows(source, query, reader)) ?? currentRows(source, query, reader)
+  let before = '['
+  for await (const piece of pieces) {
+    if (piece.length === 0) continue
+    yield Buffer.from(before)
+    yield piece.subarray(0, -separator.length)
+    before = separator
+  }
+  yield Buffer.from(before === '[' ? '[]\n' : ']\n')
+}
+
+async function* currentRows(
+  source: QueueSource,
+  query: BatchQuery,
+  reader: Reader,
+): AsyncIterable<Buffer> {
+  for await (const batch of serializedRows(source, query, reader)) {
+    yield Buffer.from(batch.map(({ text }) => text).join(''))
+  }
+}
+
+/** Returns undefined unless a user lists all open jobs of a busy site in one response. */
+async function sharedRows(
+  source: QueueSource,
+  query: BatchQuery,
+  reader: Reader,
+): Promise<AsyncIterable<Buffer> | undefined> {
   const { tables } = source
-  const jobs = query.jobs
-    ? namedJobs(tables, query, reader)
-    : await firstJobs(tables, { ...query, ...visibleTo(reader) })
-  let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
-  for (const { id } of jobs) {
+  if (reader === 'unrestricted' || reader.isAdmin || reader.others === 'none') return undefined
+  // Without a key, the reader's own jobs cannot be identified.
+  if (reader.key === '') return undefined
+  if (query.state !== 'open' || query.jobs || query.user !== undefined || query.before) {
+    return undefined
+  }
+  const open = overviewFor(tables).order.countOpen()
+  if (open < sharedJobsMin || open >= query.limit) return undefined
+  const stranger = { user: '', key: '', isAdmin: false, others: reader.others }
+  const listing = await sharedListing(tables, reader.others, () =>
+    serializedRows(source, { ...query, limit: batchJobsMax }, stranger),
+  )
+  const own = await firstJobs(tables, { ...query, ownedBy: reader.key })
+  if (!listing || listing.rows.length + own.length >= query.limit) return undefined
+  const signers = keysSpokenFor(tables, reader.key)
+  return withOwnRows(listing, signers, serializedRows(source, own, reader))
+}
+
+async function* serializedRows(
+  source: QueueSource,
+  selected: BatchQuery | Job[],
+  reader: Reader,
+): AsyncIterable<readonly SerializedRow[]> {
+  const { tables } = source
+  const jobs = Array.isArray(selected)
+    ? selected
+    : selected.jobs
+      ? namedJobs(tables, selected, reader)
+      : await firstJobs(tables, { ...selected, ...visibleTo(reader) })
+  let [batch, rows]: [SerializedRow[], number] = [[], 0]
+  for (const { id, submittedEpochMs } of jobs) {
     // The job may have been purged in the meantime.
     const job = get(tables, 'jobs', id)
     if (!job) continue
@@ -75,15 +118,15 @@ export async function* batchText(
     const row = maySee(tables, id, reader, 'contents')
       ? whole
       : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
-    texts.push(before, JSON.stringify(row))
-    before = ',\n'
+    const signer = get(tables, 'jobNotes', id)!.document.key
+    batch.push({ id, submittedEpochMs, signer, text: JSON.stringify(row) + separator })
     rows += 1 + row.taskRows.length
     if (rows < rowsPerBatch) continue
-    yield Buffer.from(texts.join(''))
-    ;[texts, rows] = [[], 0]
-    await clock.sleep(0)
+    yield batch
+    ;[batch, rows] = [[], 0]
+    await takeTurn()
   }
-  yield Buffer.from(before === '[' ? '[]\n' : `${texts.join('')}]\n`)
+  yield batch
 }
 
 function namedJobs(
@@ -154,124 +197,4 @@ function expectedStarts(tables: Tables, tasks: readonly HomeTask[]): [string, nu
     const round = get(tables, 'auctions', get(tables, 'auctionKeys', auction) ?? '')
     return round && queueSeconds > 0 ? [[id, round.closedEpochMs + queueSeconds * 1_000]] : []
   })
-}
-
-/** Identifies a file's content by hashing the hashes of its chunks. */
-function digestOf(file: ManifestFile): string {
-  return sha256Hex(file.chunks.join(','))
-}
-
-export interface TreeParts {
-  readonly tables: Tables
-  readonly chunks: ChunkStore
-}
-
-/** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function resultTree(
-  parts: TreeParts,
-  job: JobId,
-  number: number,
-): Promise<Outcome<ResultTree, ApiRefusal>> {
-  const tree = await declaredOutputs(parts, job, number)
-  if (!tree.ok) return tree
-  const { files, directories, links = [], directoryModes } = tree.value
-  const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
-  const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
-  const unreturned = task.report?.unreturned
-  const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
-  const inherited = firstInputs(viewOf(parts.tables), task)
-  const given = inherited ? (await loadTree(parts.chunks, inherited)).manifest : undefined
-  const lines = await linesOfChanged(parts.chunks, given, files)
-  const { document } = get(parts.tables, 'jobNotes', job)!
-  const { data } = document
-  const redirections = redirectionsOf(document)
-  return ok({
-    ...(given && { given: listingOf(given) }),
-    ...(directoryModes && { directoryModes }),
-    ...(hasAttributes && { links }),
-    ...(unreturned && { unreturned }),
-    ...(data?.out_to &&
-      task.report?.upload && {
-        uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },
-      }),
-    files: timed.map((file) => {
-      const { chunks: _, executable, ...attributes } = file
-      const [redirection, givenLines] = [redirections(file.path), lines.get(file.path)]
-      return {
-        ...attributes,
-        executable: executable === 1,
-        digest: digestOf(file),
-        ...(redirection && { redirection }),
-        ...(givenLines && { givenLines }),
-      }
-    }),
-    directories,
-  })
-}
-
-function listingOf({ files, directories, links = [], directoryModes = [] }: Manifest): TreeListing {
-  return {
-    files: files.map((file) => [
-      file.path,
-      digestOf(file),
-      file.executable,
-      file.modifiedEpochUs ?? 0,
-      file.sizeBytes,
-      file.mode ?? 0,
-    ]),
-    directories,
-    links,
-    directoryModes,
-  }
-}
-
-/** Returns the line digests of the inherited files that the task has changed. */
-async function linesOfChanged(
-  chunks: ChunkStore,
-  given: Manifest | undefined,
-  results: readonly ManifestFile[],
-): Promise<ReadonlyMap<string, string>> {
-  const left = new Map(given && results.map((file) => [file.path, file]))
-  const digests = new Map<string, string>()
-  for (const file of given?.files ?? []) {
-    const result = left.get(file.path)
-    // Appends are merged into a file that has no change time, because no task wrote it.
-    if (!result || file.changedEpochUs || hasSameContent(file, result)) continue
-    const [hash] = file.chunks
-    const bytes = hash && file.sizeBytes <= linesBytesMax ? await chunks.read(hash) : undefined
-    if (bytes) digests.set(file.path, linesDigestOf(Buffer.from(bytes).toString('latin1')))
-  }
-  return digests
-}
-
-/** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function treeFile(
-  parts: TreeParts,
-  job: JobId,
-  { task, path }: { readonly task: number; readonly path: string },
-): Promise<Outcome<FileStream, ApiRefusal>> {
-  const tree = await declaredOutputs(parts, job, task)
-  if (!tree.ok) return tree
-  const file = tree.value.files.find((one) => one.path === path)
-  if (!file)
-    return refuse({ reason: 'not_found', detail: `task ${task} has no output file ${path}` })
-  return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
-}
-
-async function declaredOutputs(
-  { tables, chunks }: TreeParts,
-  job: JobId,
-  number: number,
-): Promise<Outcome<Manifest, ApiRefusal>> {
-  const task = get(tables, 'homeTasks', taskKey(job, number))
-  const { document } = get(tables, 'jobNotes', job)!
-  const isFinished = task && ['done', 'failed', 'cancelled'].includes(task.state)
-  if (!isFinished) {
-    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not finished` })
-  }
-  const tree = parseHash(task.report?.tree ?? '')
-  if (!tree) {
-    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} has no results` })
-  }
-  return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
 }

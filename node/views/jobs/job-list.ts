@@ -17,10 +17,10 @@ import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { JobStateName, JobSummary } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { archivedRange } from '../../store/archive-range.ts'
-import { clock } from '../../system/clock.ts'
 import { archivedOwnersOf, keysSpokenFor } from './archived-jobs.ts'
 import { jobSummary, sitesOf, stateName } from './job-view.ts'
 import { newestFirst, type Ordered } from './lists/job-order.ts'
+import { takeTurn } from './lists/take-turn.ts'
 import { overviewFor } from './overview.ts'
 
 export interface JobsQuery {
@@ -112,7 +112,7 @@ export async function* matchingJobs(tables: Tables, query: JobsQuery): AsyncIter
     }
     if (!last) return
     after = last
-    await clock.sleep(0)
+    await takeTurn()
   }
 }
 

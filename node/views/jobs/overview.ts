@@ -62,7 +62,7 @@ export interface Overview {
   /** Returns the numbers of the tasks that have failed or are still at a host, unordered. */
   failedOrActiveOf(job: JobId): ReadonlySet<number>
   usedOf(job: JobId): TaskUsage
-  readonly order: Pick<JobOrder, 'page'>
+  readonly order: Pick<JobOrder, 'page' | 'countOpen'>
   /** Returns the user names under which a key has signed resident jobs. */
   usersOf(key: string): Iterable<string>
   /** Returns the size of the results of the resident jobs of a user, or of all users. */

@@ -19,6 +19,7 @@ export interface JobOrder {
   note(before: Job | undefined, after: Job | undefined): void
   /** Returns up to `size` jobs that follow `after`, newest first. */
   page(scope: JobScope, after: Ordered | undefined, size: number): Ordered[]
+  countOpen(): number
 }
 
 export function newestFirst(a: Ordered, b: Ordered): number {
@@ -59,6 +60,7 @@ export function openJobOrder(): JobOrder {
         .sort(newestFirst)
         .slice(0, size)
     },
+    countOpen: () => lists.get('open')?.length ?? 0,
   }
 }
 

@@ -47,11 +47,11 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
     'unrestricted',
   )) {
     parts.push(part)
-    setImmediate(() => turns++)
+    if (part.length > 2) setImmediate(() => turns++)
   }
   const rows = JSON.parse(Buffer.concat(parts).toString()) as BatchRow[]
   assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
-  assert.equal([parts.length, turns], [8, 7])
+  assert.equal([parts.filter(({ length }) => length > 2).length, turns], [8, 7])
   const noJobs = { ...asked, limit: 9, user: 'nobody' }
   for await (const none of batchText(
     { tables, self: { site: 'a.example' as never } },

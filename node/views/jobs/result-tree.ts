@@ -1,0 +1,146 @@
+// A task's output tree, from which the batch commands copy changes back to the submission directory.
+//
+// Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  linesBytesMax,
+  linesDigestOf,
+  redirectionsOf,
+} from '../../../protocol/rules/jobs/redirections.ts'
+import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import type { ResultTree, TreeListing } from '../../http/api/batch.ts'
+import type { FileStream } from '../../http/endpoint.ts'
+import type { ApiRefusal } from '../../http/refusal.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { loadTree } from '../../staging/stored-tree.ts'
+import { byHomeClock } from './job-results.ts'
+import { fileBytes } from './job-streams.ts'
+
+/** Identifies a file's content by hashing the hashes of its chunks. */
+function digestOf(file: ManifestFile): string {
+  return sha256Hex(file.chunks.join(','))
+}
+
+export interface TreeParts {
+  readonly tables: Tables
+  readonly chunks: ChunkStore
+}
+
+/** @throws CHUNK_MISSING, TREE_REFUSED */
+export async function resultTree(
+  parts: TreeParts,
+  job: JobId,
+  number: number,
+): Promise<Outcome<ResultTree, ApiRefusal>> {
+  const tree = await declaredOutputs(parts, job, number)
+  if (!tree.ok) return tree
+  const { files, directories, links = [], directoryModes } = tree.value
+  const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
+  const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
+  const unreturned = task.report?.unreturned
+  const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
+  const inherited = firstInputs(viewOf(parts.tables), task)
+  const given = inherited ? (await loadTree(parts.chunks, inherited)).manifest : undefined
+  const lines = await linesOfChanged(parts.chunks, given, files)
+  const { document } = get(parts.tables, 'jobNotes', job)!
+  const { data } = document
+  const redirections = redirectionsOf(document)
+  return ok({
+    ...(given && { given: listingOf(given) }),
+    ...(directoryModes && { directoryModes }),
+    ...(hasAttributes && { links }),
+    ...(unreturned && { unreturned }),
+    ...(data?.out_to &&
+      task.report?.upload && {
+        uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },
+      }),
+    files: timed.map((file) => {
+      const { chunks: _, executable, ...attributes } = file
+      const [redirection, givenLines] = [redirections(file.path), lines.get(file.path)]
+      return {
+        ...attributes,
+        executable: executable === 1,
+        digest: digestOf(file),
+        ...(redirection && { redirection }),
+        ...(givenLines && { givenLines }),
+      }
+    }),
+    directories,
+  })
+}
+
+function listingOf({ files, directories, links = [], directoryModes = [] }: Manifest): TreeListing {
+  return {
+    files: files.map((file) => [
+      file.path,
+      digestOf(file),
+      file.executable,
+      file.modifiedEpochUs ?? 0,
+      file.sizeBytes,
+      file.mode ?? 0,
+    ]),
+    directories,
+    links,
+    directoryModes,
+  }
+}
+
+/** Returns the line digests of the inherited files that the task has changed. */
+async function linesOfChanged(
+  chunks: ChunkStore,
+  given: Manifest | undefined,
+  results: readonly ManifestFile[],
+): Promise<ReadonlyMap<string, string>> {
+  const left = new Map(given && results.map((file) => [file.path, file]))
+  const digests = new Map<string, string>()
+  for (const file of given?.files ?? []) {
+    const result = left.get(file.path)
+    // Appends are merged into a file that has no change time, because no task wrote it.
+    if (!result || file.changedEpochUs || hasSameContent(file, result)) continue
+    const [hash] = file.chunks
+    const bytes = hash && file.sizeBytes <= linesBytesMax ? await chunks.read(hash) : undefined
+    if (bytes) digests.set(file.path, linesDigestOf(Buffer.from(bytes).toString('latin1')))
+  }
+  return digests
+}
+
+/** @throws CHUNK_MISSING, TREE_REFUSED */
+export async function treeFile(
+  parts: TreeParts,
+  job: JobId,
+  { task, path }: { readonly task: number; readonly path: string },
+): Promise<Outcome<FileStream, ApiRefusal>> {
+  const tree = await declaredOutputs(parts, job, task)
+  if (!tree.ok) return tree
+  const file = tree.value.files.find((one) => one.path === path)
+  if (!file)
+    return refuse({ reason: 'not_found', detail: `task ${task} has no output file ${path}` })
+  return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
+}
+
+async function declaredOutputs(
+  { tables, chunks }: TreeParts,
+  job: JobId,
+  number: number,
+): Promise<Outcome<Manifest, ApiRefusal>> {
+  const task = get(tables, 'homeTasks', taskKey(job, number))
+  const { document } = get(tables, 'jobNotes', job)!
+  const isFinished = task && ['done', 'failed', 'cancelled'].includes(task.state)
+  if (!isFinished) {
+    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not finished` })
+  }
+  const tree = parseHash(task.report?.tree ?? '')
+  if (!tree) {
+    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} has no results` })
+  }
+  return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
+}

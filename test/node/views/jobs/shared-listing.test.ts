@@ -1,0 +1,121 @@
+// The listing of open jobs that the users of a busy site share.
+
+import { json } from 'node:stream/consumers'
+import type { BatchRow } from '../../../../node/http/api/batch.ts'
+import { clock } from '../../../../node/system/clock.ts'
+import { batchText, type BatchQuery } from '../../../../node/views/jobs/batch-view.ts'
+import { sharedListingMs } from '../../../../node/views/jobs/lists/shared-listing.ts'
+import { takeTurn } from '../../../../node/views/jobs/lists/take-turn.ts'
+import { openOverview } from '../../../../node/views/jobs/overview.ts'
+import type { Reader } from '../../../../node/views/jobs/visibility.ts'
+import type { Write } from '../../../../protocol/base/tables.ts'
+import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+import { commit, federation, submitJob, view } from '../../../protocol/machine/pair.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+
+const t = suite('shared listing')
+const keyOf = (user: number): string => String(user + 1).repeat(64)
+const idOf = (at: number): string => at.toString(16).padStart(12, '0')
+const readerOf = (user: number) =>
+  ({ user: `user${user}`, key: keyOf(user), isAdmin: false, others: 'summary' }) as const
+
+/** A site with open jobs, of which job N belongs to user N modulo 3. Its clock stands still. */
+function busySite(ctx: Context, jobs: number) {
+  const [world, home] = federation(1)
+  submitJob(world, home!, jobWith({ seen_at: '/home/private' }))
+  const { tables, self } = home!
+  const [[, model] = []] = [...view(home!).entries('jobs')]
+  const note = view(home!).get('jobNotes', model!.id)!
+  const overview = openOverview(tables, self.site)
+  const write = (writes: Write[]): void => {
+    overview.writing(writes)
+    commit(home!, writes)
+  }
+  const put = (at: number, change: Partial<Job> = {}): void => {
+    const [id, user] = [idOf(at), `user${at % 3}`]
+    const document = { ...note.document, user, key: keyOf(at % 3) }
+    const submittedEpochMs = model!.submittedEpochMs + (at >> 1)
+    write([
+      { table: 'jobNotes', key: id, value: { ...note, document } },
+      { table: 'jobs', key: id, value: { ...model, id, user, submittedEpochMs, ...change } },
+    ])
+  }
+  for (let at = 0; at < jobs; at++) put(at)
+  const real = { ...clock }
+  let passedMs = 0
+  Object.assign(clock, { now: () => world.nowMs, monotonicMs: () => passedMs })
+  ctx.after(() => void Object.assign(clock, real))
+  const list = async (reader: Reader, more: Partial<BatchQuery> = {}): Promise<BatchRow[]> => {
+    const query = { jobs: undefined, state: 'open', user: undefined, limit: 10_000 } as const
+    return (await json(batchText({ tables, self }, { ...query, ...more }, reader))) as BatchRow[]
+  }
+  /** A cursor before all jobs selects the same rows without the shared listing. */
+  const current = (reader: Reader, more: Partial<BatchQuery> = {}) =>
+    list(reader, { ...more, before: { id: '', submittedEpochMs: 2 ** 50 } })
+  const remove = (at: number): void => write([{ table: 'jobs', key: idOf(at), value: undefined }])
+  return { put, remove, list, current, pass: (ms: number) => (passedMs += ms) }
+}
+
+const names = (rows: readonly BatchRow[], ...jobs: number[]) =>
+  jobs.map((at) => rows.find(({ job }) => job === idOf(at))?.name)
+
+t('each user gets the rows of an unshared listing, and no private field of others', async (ctx) => {
+  const { list, current } = busySite(ctx, 1_200)
+  for (const user of [0, 1, 2, 3]) {
+    const rows = await list(readerOf(user))
+    assert.equal(rows, await current(readerOf(user)))
+    assert.equal(
+      [rows.length, rows.filter(({ seenAt }) => seenAt).length],
+      [1_201, user < 3 ? 400 : 0],
+    )
+  }
+})
+
+t(
+  "a user's own jobs are current, and those of others are renewed after two seconds",
+  async (ctx) => {
+    const { put, remove, list, pass } = busySite(ctx, 1_200)
+    const [name] = names(await list(readerOf(2)), 0)
+    for (const at of [600, 601, 1_200, 1_201]) put(at, { name: 'new' })
+    for (const at of [3, 4]) remove(at)
+    const changed = [600, 1_200, 3, 601, 1_201, 4]
+    const [old, renewed] = [
+      [name, undefined, name],
+      ['new', 'new', undefined],
+    ]
+    assert.equal(names(await list(readerOf(0)), ...changed), [...renewed, ...old])
+    assert.equal(names(await list(readerOf(1)), ...changed), [...old, ...renewed])
+    const unshared: Reader[] = [
+      'unrestricted',
+      { ...readerOf(2), isAdmin: true },
+      { ...readerOf(2), key: '' },
+    ]
+    for (const reader of unshared) {
+      assert.equal(names(await list(reader), ...changed), [...renewed, ...renewed])
+    }
+    pass(sharedListingMs)
+    assert.equal(names(await list(readerOf(2)), ...changed), [...renewed, ...renewed])
+  },
+)
+
+t('a listing that is limited or hides other users is not taken from it', async (ctx) => {
+  const { list, current } = busySite(ctx, 1_200)
+  await list(readerOf(0))
+  for (const limit of [10, 1_201, 1_202]) {
+    assert.equal(await list(readerOf(1), { limit }), await current(readerOf(1), { limit }))
+  }
+  assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
+})
+
+t('the event loop runs between the pages of concurrent listings', async () => {
+  const order: string[] = []
+  const page = async (): Promise<void> => {
+    await takeTurn()
+    order.push('page')
+    setImmediate(() => order.push('other'))
+  }
+  await Promise.all([page(), page(), page()])
+  await takeTurn()
+  assert.equal(order, ['page', 'other', 'page', 'other', 'page', 'other'])
+})
