@@ -181,6 +181,11 @@ t('a promised output that is not there fails the task by name, the rest comes ba
 })
 
 t('a host whose spool is full refuses with that reason, and the job goes elsewhere', async () => {
+  // The home may still have the offer from when c was draining.
+  await eventually(async () => {
+    const offers = await home().client.get<OfferRow[]>('/v1/offers')
+    return offers.some((row) => row.site === 'c.example' && row.coresFree === 2)
+  })
   const work = {
     script: trivial,
     inputs: [inputOf(3)],
