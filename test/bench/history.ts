@@ -8,21 +8,17 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { init } from '../../node/site/enroll.ts'
-import { start } from '../../node/start.ts'
-import { createLogger } from '../../node/system/logger.ts'
 import { siteAt } from '../e2e/site.ts'
 import { eventually, type Context } from '../harness.ts'
-import { newIdentity, send, siteName, type Via } from '../node/api/revoked-callers.ts'
-import { addJob, servicesOf } from '../scale/fill-site.ts'
+import { send, siteName, type Via } from '../node/api/revoked-callers.ts'
 import { benchContext } from './context.ts'
 import { command, cpuSeconds } from './federation/sites.ts'
+import { generateSite } from './generated-site.ts'
 import { currentProgram } from './programs.ts'
 import { median, printRows, seconds, type Figure } from './results.ts'
 
 const finishedJobs = Number(process.env['GRIDNODE_BENCH_FINISHED'] ?? 1_000_000)
 const openJobs = Number(process.env['GRIDNODE_BENCH_OPEN'] ?? 200_000)
-const users = Array.from({ length: 500 }, (_, at) => newIdentity(`user${at}`))
 const rounds = 7
 
 /** In seconds, except for the sizes. */
@@ -58,40 +54,11 @@ export async function historyFigures(): Promise<Figure[]> {
   }
 }
 
-/** Returns the id of the oldest job. */
-async function generate(
-  directory: string,
-  admin: Via,
-  state: string,
-  jobs: number,
-): Promise<string> {
-  await init({ directory, site: siteName, found: 'bench', scheduler: 'none', listen: [], set: {} })
-  const logger = createLogger({
-    sink: process.stderr,
-    level: 'warn',
-    readable: true,
-    linesPerSecondMax: 10,
-  })
-  const daemon = await start({ directory, logger })
-  const node = await servicesOf(admin)
-  const oldest = addJob(node, users[0]!, state)
-  for (let at = 1; at < jobs; at++) {
-    addJob(node, users[at % users.length]!, state)
-    while (at % 500 === 0 && !node.loop.idle())
-      await new Promise((resolve) => setTimeout(resolve, 1))
-  }
-  await eventually(
-    () => node.loop.idle() && (state === 'open' || node.tables.get('jobs')!.size <= 1_100),
-  )
-  await daemon.stop()
-  return oldest
-}
-
 async function measure(ctx: Context, state: string, jobs: number): Promise<Measured> {
   const folder = ctx.tmp()
   const directory = join(folder, 'site')
   const admin: Via = () => ({ socketPath: join(directory, 'node.sock') })
-  const oldest = await generate(directory, admin, state, jobs)
+  const oldest = await generateSite(directory, state, jobs)
   const probe = `NODE_OPTIONS=--expose-gc --import=${join(import.meta.dirname, 'programs/live-heap.ts')}`
   const site = siteAt(
     ctx,

@@ -18,6 +18,8 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   submit: async () => (await import('./submit.ts')).submitFigures(),
   start: async () => (await import('./start.ts')).startFigures(),
   history: async () => (await import('./history.ts')).historyFigures(),
+  polling: async () => (await import('./polling.ts')).pollingFigures(),
+  sizes: () => measure('sizes', 'current'),
   failover: async () => (await import('./failover.ts')).failoverFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),
   crowd: async () => (await import('./crowd.ts')).crowdFigures(),

@@ -102,6 +102,17 @@ export function cpuSeconds(site: Site): number {
   return (Number(user) + Number(system)) / 100
 }
 
+export function peakMebibytes(site: Site): number {
+  const status = readFileSync(`/proc/${site.pid()}/status`, 'utf8')
+  return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024)
+}
+
+/** A sparse file with a random mark in every chunk takes no time to create, and no chunk repeats. */
+export function sparseFileScript(name: string, mebibytes: number): string {
+  const mark = `dd if=/dev/urandom of=${name} bs=32 count=1 conv=notrunc status=none`
+  return `truncate -s ${mebibytes}M ${name}; for i in $(seq 0 4 ${mebibytes - 1}); do ${mark} seek=$((i * 32768)); done`
+}
+
 async function succeed(
   [program = '', ...prefix]: readonly string[],
   args: readonly string[],

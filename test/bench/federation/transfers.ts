@@ -5,14 +5,14 @@
 // to the last data on the line, according to the packet counters of the receiving end.
 
 import { execFileSync } from 'node:child_process'
-import { appendFileSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Site } from '../../e2e/site.ts'
 import { assert, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { openLine, probeLine, receivedBytes, type Line } from '../../wan/line.ts'
 import { median, seconds, timeFigure, type Figure } from '../results.ts'
-import { command, openSites } from './sites.ts'
+import { command, openSites, peakMebibytes, sparseFileScript } from './sites.ts'
 import { openSsh } from './ssh.ts'
 
 const mebibytes = Number(process.env['GRIDNODE_BENCH_MIB'] ?? 512)
@@ -64,9 +64,7 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
         command(home, folder, [...submit, '--in', 'input', '--', ...check]),
       ),
     )
-    // A sparse file with a random mark in every chunk takes no time to create, and no chunk repeats.
-    const mark = 'dd if=/dev/urandom of=result bs=32 count=1 conv=notrunc status=none'
-    const create = `truncate -s ${sizeBytes} result; for i in $(seq 0 4 ${mebibytes - 1}); do ${mark} seek=$((i * 32768)); done`
+    const create = sparseFileScript('result', mebibytes)
     const job = ['--out', 'result', '--fetch', 'fetched', '--', 'sh', '-c', create]
     timings.result.push(await timed(home, probes, () => command(home, folder, [...submit, ...job])))
     assert.equal(statSync(join(folder, 'fetched/result')).size, sizeBytes)
@@ -134,11 +132,6 @@ async function timed(
     lead: (first.ms - samples[0]!.ms) / 1_000,
     transfer: (last.ms - first.ms) / 1_000,
   }
-}
-
-function peakMebibytes(site: Site): number {
-  const status = readFileSync(`/proc/${site.pid()}/status`, 'utf8')
-  return Math.round(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024)
 }
 
 async function scpSeconds(ctx: Context, line: Line, folder: string): Promise<number> {

@@ -1,0 +1,85 @@
+// Measures a site whose 500 users each send the request of `squeue` every ten seconds, and the delay
+// that this causes for other requests. The clients do not parse the responses.
+//
+//   GRIDNODE_BENCH_OPEN=5000   the number of open jobs
+
+import { join } from 'node:path'
+import { finished } from 'node:stream/promises'
+import { setTimeout as pause } from 'node:timers/promises'
+import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
+import type { Identity } from '../e2e/remote/callers.ts'
+import { siteAt, type Site } from '../e2e/site.ts'
+import { assert } from '../harness.ts'
+import { send, siteName } from '../node/api/revoked-callers.ts'
+import { benchContext } from './context.ts'
+import { cpuSeconds } from './federation/sites.ts'
+import { generateSite, users } from './generated-site.ts'
+import { currentProgram } from './programs.ts'
+import { median, seconds, type Figure } from './results.ts'
+
+const openJobs = Number(process.env['GRIDNODE_BENCH_OPEN'] ?? 5_000)
+const [intervalMs, rounds] = [10_000, 3]
+
+export async function pollingFigures(): Promise<Figure[]> {
+  const ctx = benchContext()
+  try {
+    const directory = join(ctx.tmp(), 'site')
+    await generateSite(directory, 'open', openJobs)
+    const site = siteAt(ctx, siteName, directory, [], currentProgram)
+    site.configure(ctx, { 'api.socket_mode': '"0660"' })
+    await site.start()
+    const path = '/v1/batch?state=open&limit=10000'
+    return [
+      await measure(site, 'squeue --me', ({ user }) => `${path}&user=${user}`),
+      await measure(site, 'squeue', () => path),
+    ]
+  } finally {
+    await ctx.end()
+  }
+}
+
+function timedRequest(site: Site, { user, signer }: Identity, path: string): Promise<number> {
+  const caller = signCaller(user, signer.key, { target: `GET ${path}`, nowMs: Date.now() })
+  const socketPath = join(site.directory, 'node.sock')
+  const via = () => ({ socketPath, headers: { 'x-gridnode-caller': caller } })
+  return seconds(async () => {
+    const response = await send(via, `GET ${path}`)
+    assert.equal(response.statusCode, 200)
+    await finished(response.resume())
+  })
+}
+
+async function measure(
+  site: Site,
+  name: string,
+  pathOf: (user: Identity) => string,
+): Promise<Figure> {
+  const alone: number[] = []
+  for (const user of users.slice(0, 5)) alone.push(await timedRequest(site, user, pathOf(user)))
+  const [startMs, before] = [performance.now(), cpuSeconds(site)]
+  const [polls, others]: [number[], number[]] = [[], []]
+  const polling = users.map(async (user, at) => {
+    for (let round = 0; round < rounds; round++) {
+      const dueMs = startMs + (round + at / users.length) * intervalMs
+      await pause(Math.max(0, dueMs - performance.now()))
+      polls.push(await timedRequest(site, user, pathOf(user)))
+    }
+  })
+  const bystander = async (): Promise<void> => {
+    while (polls.length < users.length * rounds) {
+      others.push(await timedRequest(site, users[0]!, '/v1/info'))
+      await pause(100)
+    }
+  }
+  await Promise.all([...polling, bystander()])
+  const load = (cpuSeconds(site) - before) / ((performance.now() - startMs) / 1_000)
+  const ms = (value: number): string => `${(value * 1_000).toFixed(1)} ms`
+  const spread = (all: number[]): string => `${ms(median(all))} (at most ${ms(Math.max(...all))})`
+  return {
+    name: `${name}, ${users.length} users, ${openJobs} open jobs`,
+    ours: `${spread(polls)}, other requests ${spread(others)}, ${load.toFixed(2)} cores`,
+    peerName: 'one user',
+    peer: ms(median(alone)),
+    ratio: (median(alone) / median(polls)).toFixed(2),
+  }
+}
