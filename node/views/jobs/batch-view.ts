@@ -92,9 +92,10 @@ async function sharedRows(
   const listing = await sharedListing(tables, reader.others, () =>
     serializedRows(source, { ...query, limit: batchJobsMax }, stranger),
   )
+  // Both must use the same keys, which can change while the jobs are read.
+  const signers = keysSpokenFor(tables, reader.key)
   const own = await firstJobs(tables, { ...query, ownedBy: reader.key })
   if (!listing || listing.rows.length + own.length >= query.limit) return undefined
-  const signers = keysSpokenFor(tables, reader.key)
   return withOwnRows(listing, signers, serializedRows(source, own, reader))
 }
 

@@ -54,7 +54,7 @@ function busySite(ctx: Context, jobs: number) {
   const current = (reader: Reader, more: Partial<BatchQuery> = {}) =>
     list(reader, { ...more, before: { id: '', submittedEpochMs: 2 ** 50 } })
   const remove = (at: number): void => write([{ table: 'jobs', key: idOf(at), value: undefined }])
-  return { put, remove, list, current, pass: (ms: number) => (passedMs += ms) }
+  return { write, put, remove, list, current, pass: (ms: number) => (passedMs += ms) }
 }
 
 const names = (rows: readonly BatchRow[], ...jobs: number[]) =>
@@ -106,6 +106,16 @@ t('a listing that is limited or hides other users is not taken from it', async (
     assert.equal(await list(readerOf(1), { limit }), await current(readerOf(1), { limit }))
   }
   assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
+})
+
+t('a key that is added during a listing neither hides nor repeats jobs', async (ctx) => {
+  const { write, list } = busySite(ctx, 1_200)
+  const addKey = (user: number): void =>
+    write([{ table: 'keys', key: keyOf(user), value: { user: 'user0', state: 'good' } }])
+  addKey(0)
+  await list(readerOf(0))
+  const [rows] = await Promise.all([list(readerOf(0)), takeTurn().then(() => addKey(1))])
+  assert.equal([rows.length, new Set(rows.map(({ job }) => job)).size], [1_201, 1_201])
 })
 
 t('the event loop runs between the pages of concurrent listings', async () => {
