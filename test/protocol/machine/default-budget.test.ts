@@ -88,3 +88,18 @@ t('[JOB-15] before the site has published an offer it follows the configured pri
   assert.equal(of(), [400, 400])
   assert.equal(of({ place: 'home' }), [100, 0])
 })
+
+t(
+  '[JOB-15] before the first offer it covers both the row of a queue and the default tariff',
+  () => {
+    const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
+    const budgets = [1, 7].map((credits) => {
+      const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]
+      const own = selling(2, { ...limited, prices: { offset_minutes: 0, rows } })
+      const { of, home } = budgetsAmong(own, selling(1))
+      home.tables.get('offers')!.clear()
+      return of()[0]
+    })
+    assert.equal(budgets, [400, 700])
+  },
+)

@@ -67,25 +67,29 @@ function capAtHome(reader: Reader, document: JobDocument): bigint {
   const offer = view.get('offers', self.site)?.offer
   const factor = self.people?.ownWorkPermille ?? 0
   if (factor === 0 || (offer && whyUnfit(reader, document, offer) === 'placement')) return 0n
-  return highestCap(reader, document, ownPrices(reader), factor)
+  return capAtOwnPrices(reader, document, factor)
 }
 
 /** The site has no offer until its scheduler and its login shell have responded. */
-function ownPrices({ view, self }: Reader): PriceList {
-  const offer = view.get('offers', self.site)?.offer
-  return offer ? pricesOf(offer) : priceListOf(self)
+function capAtOwnPrices(reader: Reader, document: JobDocument, factor?: number): bigint {
+  const offer = reader.view.get('offers', reader.self.site)?.offer
+  if (offer) return highestCap(reader, document, pricesOf(offer), factor)
+  // The limits of the scheduler's queues are unknown, so the job may or may not fit their rows.
+  const all = priceListOf(reader.self)
+  const withoutQueues = { ...all, rows: all.rows.filter(({ queue }) => queue === undefined) }
+  return [all, withoutQueues]
+    .map((prices) => highestCap(reader, document, prices, factor))
+    .reduce((max, cap) => (cap > max ? cap : max))
 }
 
 /** Uses the lower median across sites, so that one site cannot inflate budgets with its prices. */
 function capElsewhere(reader: Reader, document: JobDocument): bigint {
-  const caps = pricesElsewhere(reader, document)
-    .map((prices) => highestCap(reader, document, prices))
-    .sort((a, b) => Number(a - b))
+  const caps = capsElsewhere(reader, document).sort((a, b) => Number(a - b))
   return caps[Math.floor((caps.length - 1) / 2)] ?? 0n
 }
 
-/** Returns the prices of other sites that could run the job now, or else of all permitted sites. */
-function pricesElsewhere(reader: Reader, document: JobDocument): readonly PriceList[] {
+/** Returns the caps at other sites that could run the job now, or else of all permitted sites. */
+function capsElsewhere(reader: Reader, document: JobDocument): bigint[] {
   const { view, self } = reader
   const mayLeave =
     document.place !== 'home' &&
@@ -96,10 +100,12 @@ function pricesElsewhere(reader: Reader, document: JobDocument): readonly PriceL
     .map(([, { offer }]) => ({ offer, reason: whyUnfit(reader, document, offer) }))
     .filter(({ reason }) => reason !== 'placement' && reason !== 'account')
   const fit = others.filter(({ reason }) => reason === undefined)
-  if (others.length > 0) return (fit.length > 0 ? fit : others).map(({ offer }) => pricesOf(offer))
+  const priced = fit.length > 0 ? fit : others
+  if (priced.length > 0)
+    return priced.map(({ offer }) => highestCap(reader, document, pricesOf(offer)))
   // Offers are not persisted. Until they arrive after startup, local prices serve as the estimate.
   const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
-  return isFederated ? [ownPrices(reader)] : []
+  return isFederated ? [capAtOwnPrices(reader, document)] : []
 }
 
 /**
