@@ -27,6 +27,7 @@ import {
   ownNamespace,
   storedKey,
 } from './keyspace.ts'
+import { pointReads, type PointReads } from './point-reads.ts'
 import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
@@ -135,6 +136,7 @@ function storeOn(
   { found, commits }: { found: Survey & { layout: number }; commits: CommitCount },
 ): Store {
   const { checks } = found
+  const reads = pointReads(database)
   let { layout } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
@@ -166,6 +168,7 @@ function storeOn(
     batch.push({ type: 'put', key, value: sealRecord(key, { sequence, count, sum }) })
     if (sequence > marksRetained)
       batch.push({ type: 'del', key: markKey(sequence - marksRetained) })
+    reads.beforeBatch(batch)
     await database.batch(batch, { sync: true })
     commits.set(sequence)
   }
@@ -178,7 +181,7 @@ function storeOn(
         for await (const [key, value] of recordsIn(database, first, end)) records.set(key, value)
         if (records.size > 0) tables.set(table, records)
       }
-      const archive = archiveIn(database, directory)
+      const archive = archiveIn(database, reads, directory)
       attachArchive(tables, archive.read)
       attachRanges(tables, archive.range)
       return tables
@@ -194,8 +197,7 @@ function storeOn(
     async get(table, key) {
       const stored = storedKey(namespaceOf(table), key)
       try {
-        const value = await database.get(stored)
-        return value === undefined ? undefined : openRecord(stored, value)
+        return await reads.get(stored)
       } catch (error) {
         throw storeError(error, `reading ${table} in ${directory}`)
       }
@@ -221,14 +223,14 @@ function storeOn(
 
 function archiveIn(
   database: Level,
+  reads: PointReads,
   directory: string,
 ): { read: (key: string) => unknown; range: ReadRange } {
   const stored = (key: string): string => storedKey(namespaceOf('archive'), key)
   return {
     read(key) {
       try {
-        const value = database.getSync(stored(key))
-        return value === undefined ? undefined : openRecord(stored(key), value)
+        return reads.getSync(stored(key))
       } catch (error) {
         throw storeError(error, `reading the archive in ${directory}`)
       }

@@ -1,0 +1,59 @@
+// Reads single records. The keys of the archive and the spool, which are often looked up before
+// they exist, pass through a filter (key-filter.ts).
+
+import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
+import { keyFilter } from './key-filter.ts'
+import { boundsOf, namespaceOf } from './keyspace.ts'
+import { openRecord } from './sealed-record.ts'
+
+interface Database {
+  get(key: string): Promise<string | undefined>
+  getSync(key: string): string | undefined
+  keys(range: { gte?: string; gt?: string; lt: string; limit: number }): {
+    all(): Promise<string[]>
+  }
+}
+
+/** All keys are stored keys. */
+export interface PointReads {
+  get(key: string): Promise<unknown>
+  getSync(key: string): unknown
+  /** Must be called before each batch is written, and after the previous one is. */
+  beforeBatch(batch: readonly { readonly type: 'put' | 'del'; readonly key: string }[]): void
+}
+
+const filteredRanges = (['archive', ...spoolTables] as const)
+  .map(namespaceOf)
+  .sort((a, b) => a - b)
+  .map(boundsOf)
+
+function isFiltered(key: string): boolean {
+  return filteredRanges.some(({ first }) => key.startsWith(first))
+}
+
+export function pointReads(database: Database): PointReads {
+  const filter = keyFilter(async (after, limit) => {
+    for (const { first, end } of filteredRanges) {
+      if (after >= end) continue
+      const from = after < first ? { gte: first } : { gt: after }
+      const keys = await database.keys({ ...from, lt: end, limit }).all()
+      if (keys.length > 0) return keys
+    }
+    return []
+  })
+  const isAbsent = (key: string): boolean => isFiltered(key) && !filter.mayHave(key)
+  const opened = (key: string, value: string | undefined): unknown => {
+    if (value !== undefined) return openRecord(key, value)
+    if (isFiltered(key)) void filter.missed()
+    return undefined
+  }
+  return {
+    get: async (key) => (isAbsent(key) ? undefined : opened(key, await database.get(key))),
+    getSync: (key) => (isAbsent(key) ? undefined : opened(key, database.getSync(key))),
+    beforeBatch(batch) {
+      const filtered = batch.filter(({ key }) => isFiltered(key))
+      const put = filtered.flatMap(({ type, key }) => (type === 'put' ? key : []))
+      filter.beforeCommit(put, filtered.length - put.length)
+    },
+  }
+}

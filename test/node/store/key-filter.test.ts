@@ -1,0 +1,108 @@
+// Tests the filter that answers reads of absent keys, alone and in the store.
+
+import { join } from 'node:path'
+import { Level } from 'level'
+import { keyFilter } from '../../../node/store/key-filter.ts'
+import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
+import { pointReads } from '../../../node/store/point-reads.ts'
+import { sealRecord } from '../../../node/store/sealed-record.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+
+const t = suite('key filter')
+
+function keysFrom(first, count) {
+  return Array.from({ length: count }, (_, at) => `jobs/${String(first + at).padStart(8, '0')}`)
+}
+
+function filterOver(stored, capacity) {
+  const counts = { pages: 0 }
+  const filter = keyFilter(async (after, limit) => {
+    counts.pages++
+    return [...stored]
+      .filter((key) => key > after)
+      .sort()
+      .slice(0, limit)
+  }, capacity)
+  const commit = (put, deleted = []) => {
+    filter.beforeCommit(put, deleted.length)
+    for (const key of put) stored.add(key)
+    for (const key of deleted) stored.delete(key)
+  }
+  const falsePositives = () => keysFrom(9_000_000, 10_000).filter(filter.mayHave).length
+  return { filter, commit, counts, falsePositives }
+}
+
+t(
+  'each miss scans one page, and no key is reported absent until the scan is complete',
+  async () => {
+    const stored = new Set(keysFrom(10, 5_000))
+    const { filter, commit, counts, falsePositives } = filterOver(stored, 5_010)
+    assert.equal(counts.pages, 0)
+    await filter.missed()
+    assert.equal([counts.pages, falsePositives()], [1, 10_000])
+    // The scan has already passed these keys.
+    commit(keysFrom(0, 10))
+    await filter.missed()
+    await filter.missed()
+    assert.ok([...stored].every(filter.mayHave))
+    assert.ok(falsePositives() < 60, `${falsePositives()} false positives`)
+  },
+)
+
+t('a full filter is rebuilt without deleted keys, and never omits a stored key', async () => {
+  const stored = new Set()
+  const { filter, commit, falsePositives } = filterOver(stored, 500)
+  for (let round = 0; round < 200; round++) {
+    const scan = filter.missed()
+    commit(keysFrom(round * 100, 100), round < 10 ? [] : keysFrom((round - 10) * 100, 100))
+    assert.ok([...stored].every(filter.mayHave), `round ${round}, during the scan`)
+    await scan
+    assert.ok([...stored].every(filter.mayHave), `round ${round}`)
+  }
+  await filter.missed()
+  assert.ok(falsePositives() < 100, `${falsePositives()} false positives`)
+})
+
+t('a failed scan leaves all reads to the database, and the next miss resumes it', async () => {
+  let isBroken = true
+  const filter = keyFilter(async () => {
+    if (isBroken) throw new Error('I/O error')
+    return []
+  })
+  await filter.missed()
+  assert.ok(filter.mayHave('a'))
+  isBroken = false
+  await filter.missed()
+  assert.ok(!filter.mayHave('a'))
+})
+
+t('reads of absent keys stop reaching LevelDB, and all stored records are found', async (ctx) => {
+  const database = new Level(join(ctx.tmp(), 'db'))
+  ctx.after(() => database.close())
+  const tables = ['archive', 'spoolChunks', 'spoolTotals', 'ledgerEntries']
+  const keys = tables.flatMap((table) =>
+    ['', 'a', 'straße', '😀', '\uffff'].map((key) => storedKey(namespaceOf(table), key)),
+  )
+  await database.batch(keys.map((key) => ({ type: 'put', key, value: sealRecord(key, key) })))
+  let misses = 0
+  const reads = pointReads({
+    keys: (range) => database.keys(range),
+    get: (key) => database.get(key),
+    getSync(key) {
+      misses++
+      return database.getSync(key)
+    },
+  })
+  const absent = storedKey(namespaceOf('archive'), 'jobs/new')
+  await eventually(() => {
+    const before = misses
+    assert.equal(reads.getSync(absent), undefined)
+    return misses === before
+  })
+  assert.equal(keys.map(reads.getSync), keys)
+  assert.equal(await Promise.all(keys.map(reads.get)), keys)
+  const batch = [{ type: 'put', key: absent, value: sealRecord(absent, 1) }]
+  reads.beforeBatch(batch)
+  await database.batch(batch)
+  assert.equal(reads.getSync(absent), 1)
+})
