@@ -16,14 +16,15 @@ export async function* receiptMessages(
   request: { readonly to: SiteName; readonly numbers: readonly ReceiptNumber[] },
 ): AsyncGenerator<MessageOf<'receipts'>, undefined> {
   const { note } = await log.checkpoint()
-  let proofs: MessageOf<'receipts'>['proofs'][number][] = []
-  for (const { e, n } of request.numbers) {
+  const prove = async ({ e, n }: ReceiptNumber): Promise<MessageOf<'receipts'>['proofs']> => {
     const index = await log.indexOf(numberKey(request.to, log.self, { e, n }))
     const proof = index === undefined ? undefined : await log.receipt(index, note)
-    if (proof !== undefined) proofs.push({ e, n, proof })
-    if (proofs.length < receiptsPerMessage) continue
-    yield { kind: 'receipts', proofs }
-    proofs = []
+    return proof === undefined ? [] : [{ e, n, proof }]
   }
-  if (proofs.length > 0) yield { kind: 'receipts', proofs }
+  for (let at = 0; at < request.numbers.length; at += receiptsPerMessage) {
+    // On a busy daemon, sequential reads would fall behind the statements that arrive.
+    const numbers = request.numbers.slice(at, at + receiptsPerMessage)
+    const proofs = (await Promise.all(numbers.map(prove))).flat()
+    if (proofs.length > 0) yield { kind: 'receipts', proofs }
+  }
 }

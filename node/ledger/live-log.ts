@@ -21,7 +21,7 @@ import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts
 import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
 import { prunedName, snapshotsName } from '../store/ledger-export.ts'
 import type { Store } from '../store/level.ts'
-import { prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
+import { cachingNodes, prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { StoreError } from '../store/store-error.ts'
 import { Failure } from '../system/failure.ts'
@@ -98,6 +98,9 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
   const first = await readHead(store)
   const origin = originOf(first)
   const signing = openSigning(parts, origin)
+  const nodes = cachingNodes(store)
+  /** A batch of receipts shares its checkpoint, which is verified once. */
+  let verified: ({ readonly text: string } & ReturnType<typeof openOwn>) | undefined
   const live: LiveLog = {
     self: first.site,
     origin,
@@ -112,11 +115,11 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
       const index = await store.get('ledgerNumbers', number)
       return typeof index === 'number' ? index : undefined
     },
-    rootAt: (size) => withNodes(store, (nodeAt) => root(frontierAt(size, nodeAt))),
+    rootAt: (size) => withNodes(nodes, (nodeAt) => root(frontierAt(size, nodeAt))),
     inclusionProof: ({ index, size }) =>
-      withNodes(store, (nodeAt) => inclusionProof(index, size, nodeAt)),
+      withNodes(nodes, (nodeAt) => inclusionProof(index, size, nodeAt)),
     consistencyProof: ({ from, to }) =>
-      withNodes(store, (nodeAt) => consistencyProof(from, to, nodeAt)),
+      withNodes(nodes, (nodeAt) => consistencyProof(from, to, nodeAt)),
     async tile(tile) {
       return isWithin(tile, signing.sizeShown()) ? readTile(store, tile) : undefined
     },
@@ -138,7 +141,9 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
       return bytes && { kind: tile.level === 'entries' ? 'entries' : 'tile', bytes }
     },
     async receipt(index, under) {
-      const note = openOwn(parts, origin, under ?? (await signing.newest()).note)
+      const text = under ?? (await signing.newest()).note
+      if (verified?.text !== text) verified = { text, ...openOwn(parts, origin, text) }
+      const note = verified
       const { size } = note.checkpoint
       if (!Number.isSafeInteger(index) || index < 0 || index >= size) return undefined
       const hashes = await live.inclusionProof({ index, size })

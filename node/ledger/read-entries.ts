@@ -43,12 +43,15 @@ export async function readPlaces(
   site: SiteName,
   places: readonly string[],
 ): Promise<Omit<EventOf<'placeTaken'>, 'at'>[]> {
-  const found: Omit<EventOf<'placeTaken'>, 'at'>[] = []
-  for (const place of new Set(places)) {
-    const conflicting: Included[] = []
+  const search = async (place: string): Promise<Omit<EventOf<'placeTaken'>, 'at'>[]> => {
+    const sids: string[] = []
     // '0' is the character after '/'.
     for await (const [key] of store.range('receiptPlaces', `${place}/`, `${place}0`)) {
-      const sid = key.slice(place.length + 1)
+      sids.push(key.slice(place.length + 1))
+    }
+    if (sids.length < 2) return []
+    const conflicting: Included[] = []
+    for (const sid of sids) {
       const receipt = (await store.get('receipts', sid)) as StoredReceipt | undefined
       const number = receipt && numberKey(site, receipt.peer, receipt)
       const index = number && (await store.get('ledgerNumbers', number))
@@ -58,7 +61,7 @@ export async function readPlaces(
       if (conflicting.length === 2) break
     }
     const [first, second] = conflicting
-    if (first && second) found.push({ kind: 'placeTaken', first, second })
+    return first && second ? [{ kind: 'placeTaken', first, second }] : []
   }
-  return found
+  return (await Promise.all(Array.from(new Set(places), search))).flat()
 }

@@ -72,16 +72,41 @@ export async function withNodes<T>(
     return new Uint8Array(32)
   })
   const nodes = new Map<string, Uint8Array>()
-  for (const key of keys) {
-    const node = await store.get('ledgerNodes', key)
-    if (!(node instanceof Uint8Array)) throw missing(`tree node ${key}`)
-    nodes.set(key, node)
-  }
+  // On a busy daemon, each sequential read would wait for a turn of the event loop.
+  await Promise.all(
+    Array.from(keys, async (key) => {
+      const node = await store.get('ledgerNodes', key)
+      if (!(node instanceof Uint8Array)) throw missing(`tree node ${key}`)
+      nodes.set(key, node)
+    }),
+  )
   return work((level, index) => {
     const node = nodes.get(nodeKey(level, index))
     assert(node, 'both passes request the same nodes')
     return node
   })
+}
+
+const nodesCachedMax = 4_096
+
+/** Caches the nodes of one log for `withNodes`. They never change, and proofs share the upper ones. */
+export function cachingNodes(store: Pick<Reading, 'get'>): Pick<Reading, 'get'> {
+  const cache = new Map<string, Promise<unknown>>()
+  const read = async (table: string, key: string): Promise<unknown> => {
+    let node: unknown
+    try {
+      return (node = await store.get(table, key))
+    } finally {
+      if (node === undefined) cache.delete(key)
+    }
+  }
+  return {
+    get(table, key) {
+      if (cache.size >= nodesCachedMax) cache.clear()
+      if (!cache.has(key)) cache.set(key, read(table, key))
+      return cache.get(key)!
+    },
+  }
 }
 
 function missing(what: string): StoreError {

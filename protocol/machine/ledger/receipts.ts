@@ -126,7 +126,8 @@ export function onWantedDue(turn: Turn, peer: SiteName): void {
   const young = left
     .map(({ saidEpochMs: issuedEpochMs }) => issuedEpochMs + requestMs)
     .filter((due) => due > now)
-  setTimer(turn, `wanted/${peer}`, Math.min(now + retryMs, ...young))
+  // Each run scans all missing receipts, so those that become overdue together share one.
+  setTimer(turn, `wanted/${peer}`, Math.max(now + batchMs, Math.min(now + retryMs, ...young)))
   const numbers = left
     .filter(({ saidEpochMs: issuedEpochMs }) => now - issuedEpochMs >= requestMs)
     .toSorted((a, b) => a.e - b.e || a.n - b.n)

@@ -2,6 +2,7 @@
 // raised mark and never in quarantine, and nothing handed out beyond them.
 
 import { join } from 'node:path'
+import { receiptMessages } from '../../../node/ledger/create-receipts.ts'
 import { openLiveLog, type LiveLog, type LiveLogParts } from '../../../node/ledger/live-log.ts'
 import { markOf, raiseMark, readMark } from '../../../node/store/high-water-mark.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -25,6 +26,7 @@ import {
   keyFor,
   say,
   start,
+  tell,
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
@@ -222,4 +224,31 @@ t('tiles are those of the newest signed head, in any width, and nothing beyond i
   const again = await open(at, folder)
   assert.equal(again.sizeShown(), 300)
   assert.ok(await again.file('tile/entries/001.p/44'))
+})
+
+t('a batch of receipts reads each tree node once, and its reads overlap', async (ctx) => {
+  const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
+  const numbers = Array.from({ length: 128 }, (_, at) => {
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(at) })
+    return { e: 1, n: at + 1 }
+  })
+  const store = readingStore(home)
+  const nodes: string[] = []
+  let [reads, turns, turn] = [0, 0, undefined as Promise<unknown> | undefined]
+  const get = async (table: string, key: string): Promise<unknown> => {
+    reads++
+    if (table === 'ledgerNodes') nodes.push(key)
+    // All pending reads complete in the next turn of the event loop.
+    await (turn ??= new Promise(setImmediate).then(() => (turns++, (turn = undefined))))
+    return store.get(table, key)
+  }
+  const live = await open(home, ctx.tmp(), { store: { ...store, get } })
+  const messages = await Array.fromAsync(receiptMessages(live, { to: host.name, numbers }))
+  const proofs = messages.flatMap((message) => message.proofs)
+  assert.equal(
+    proofs.map(({ e, n }) => ({ e, n })),
+    numbers,
+  )
+  assert.equal(nodes.length, new Set(nodes).size)
+  assert.ok(reads > 256 && turns < 10, `${reads} reads in ${turns} turns`)
 })
