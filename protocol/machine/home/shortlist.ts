@@ -342,6 +342,7 @@ export function attributesOf(
   offer: ClusterOffer,
   text: string,
 ): Attributes {
+  if (!text.includes('price_') && !text.includes('reputation')) return offerAttributes(offer)
   return {
     ...offerAttributes(offer),
     ...(text.includes('price_') &&

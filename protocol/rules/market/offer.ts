@@ -275,6 +275,14 @@ function readOffer(sealed: Sealed): Outcome<ClusterOffer, OfferRefusal> {
 
 /** Returns the values that expressions can read: an offer's fields and named attributes. */
 export function offerAttributes(offer: ClusterOffer): Attributes {
+  if (!attributesByOffer.has(offer)) attributesByOffer.set(offer, deriveAttributes(offer))
+  return attributesByOffer.get(offer)!
+}
+
+/** Every pass of the dispatcher evaluates each offer for each class of pending jobs. */
+const attributesByOffer = new WeakMap<ClusterOffer, Attributes>()
+
+function deriveAttributes(offer: ClusterOffer): Attributes {
   const attributes: Record<string, string | number> = {}
   for (const { name, value } of offer.attributes) attributes[name] = value
   const { libc, distribution, cpu_features, programs } = offer.platform ?? {}
