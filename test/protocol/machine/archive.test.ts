@@ -144,6 +144,25 @@ t('[ARCHIVE-3] a change of the retention period applies to existing jobs', () =>
   assert.equal(ids.map(where), ['purged', 'purged'])
 })
 
+t('[ARCHIVE-3] the jobs of a busy hour are purged in bursts, at most 15 minutes late', () => {
+  const keepMs = 2 * 86_400_000
+  const { world, attempt, ask, where } = scene({ keepResultsSeconds: keepMs / 1_000 })
+  pair.pass(world, 3_600_000 - (world.nowMs % 3_600_000))
+  const startMs = world.nowMs
+  const ids: JobId[] = []
+  for (let at = 0; at < 240; at++) {
+    pair.pass(world, 5_000)
+    ids.push(attempt({ sites: ['absent.example'] as never }).id)
+    ask(ids.at(-1)!, 'cancel')
+  }
+  const purgedAfter = (minutes: number): number => {
+    world.nowMs = startMs + keepMs + minutes * 60_000
+    pair.pass(world, 2_000)
+    return ids.filter((id) => where(id) === 'purged').length
+  }
+  assert.equal([14, 16, 29, 31].map(purgedAfter), [0, 180, 180, 240])
+})
+
 t('[ARCHIVE-4] purge deletes the results of a finished job and keeps its record', () => {
   const { world, home, attempt, finish, ask, where } = scene()
   const { id } = attempt()

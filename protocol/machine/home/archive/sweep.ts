@@ -21,6 +21,12 @@ const weightPerJob = 40
 const largeGraceMs = 300_000
 const sweepDelayMs = 1_000
 const retryMs = 60_000
+/**
+ * The jobs of an hour with at least this many are purged at long intervals. Scattered reads of old
+ * records make LevelDB rewrite its files (node/store/key-filter.ts), but a burst does so only once.
+ */
+const busyHourJobs = 200
+const busyPurgeIntervalMs = 900_000
 /** The weight that a sweep moves, beyond the job with which it crosses this limit. */
 const sweepWeightMax = 4_000
 
@@ -130,9 +136,11 @@ function purgeArchived(turn: Turn): number {
   for (let hour = oldestHour(turn); hour; hour = oldestHour(turn)) {
     let { first } = hour
     let nextMs: number | undefined
+    const busyUnitMs = Math.min(busyPurgeIntervalMs, 10 * turn.self.keepResultsSeconds)
+    const unitMs = hour.next < busyHourJobs ? 1 : Math.max(1, busyUnitMs)
     for (; first < hour.next; first++) {
       const entry = view.get('purgeQueue', queueKey(hour.hour, first))
-      const dueMs = entry ? purgeTime(turn, entry.endedEpochMs) : now
+      const dueMs = entry ? Math.ceil(purgeTime(turn, entry.endedEpochMs) / unitMs) * unitMs : now
       // A busy site purges in groups, and a backlog at once.
       if (dueMs > now) nextMs = Math.max(dueMs, moved > 0 ? now + sweepDelayMs : 0)
       else if (moved >= sweepWeightMax) nextMs = now + 1
