@@ -4,17 +4,13 @@
 // Invariant: the number of series is bounded regardless of the number of jobs, users and sites. No
 // label contains a user, job, contract, project, queue or address.
 
-import type { JobId } from '../../protocol/base/ids.ts'
-import { rangesSize } from '../../protocol/base/ranges.ts'
 import { loadFactor, postedPrices, priceForTask } from '../../protocol/machine/host/prices.ts'
 import type { Turn } from '../../protocol/machine/model/turn.ts'
 import { smallTask } from '../../protocol/rules/market/prices.ts'
 import { counterGroups } from '../http/api/counter-table.ts'
 import { healthChecks, type HealthResponse } from '../http/api/health.ts'
-import type { JobStateName } from '../http/api/jobs.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Histogram, Measurements } from '../system/measurements.ts'
-import { isAllHeld, stateName } from '../views/jobs/job-view.ts'
 import { activeStates, type Overview } from '../views/jobs/overview.ts'
 import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { creditFamilies, type CreditFacts } from './credit-metrics.ts'
@@ -107,25 +103,8 @@ function siteFamilies(facts: MetricsFacts): AnyFamily[] {
 }
 
 function jobFamilies({ tables, overview, tally, now, self }: MetricsFacts): AnyFamily[] {
-  const jobs: Partial<Record<JobStateName, number>> = {
-    waiting: 0,
-    held: 0,
-    auctioning: 0,
-    active: 0,
-  }
-  let [waiting, held, oldestMs] = [0, 0, now]
-  for (const id of overview.open()) {
-    const job = get(tables, 'jobs', id as JobId)
-    if (!job) continue
-    const state = stateName(tables, job)
-    jobs[state] = (jobs[state] ?? 0) + 1
-    const unplaced = rangesSize(job.waiting) + rangesSize(job.parked)
-    if (isAllHeld(tables, job)) held += unplaced
-    else waiting += unplaced
-    if (state === 'waiting' || state === 'auctioning') {
-      oldestMs = Math.min(oldestMs, job.submittedEpochMs)
-    }
-  }
+  const { jobs, tasks: unplaced, oldestEpochMs } = tally.open.totals()
+  const oldestMs = Math.min(now, oldestEpochMs)
   const tasks = activeStates.flatMap((state) =>
     (['home', 'away'] as const).map((place) => ({
       labels: { state, place },
@@ -152,8 +131,8 @@ function jobFamilies({ tables, overview, tally, now, self }: MetricsFacts): AnyF
     gauge(
       'tasks',
       'Number of tasks of open jobs, by state and location.',
-      { labels: { state: 'waiting', place: 'none' }, value: waiting },
-      { labels: { state: 'held', place: 'none' }, value: held },
+      { labels: { state: 'waiting', place: 'none' }, value: unplaced.waiting },
+      { labels: { state: 'held', place: 'none' }, value: unplaced.held },
       ...tasks,
     ),
     gauge(

@@ -14,9 +14,11 @@ import type { AnsweredCall, HostTask } from '../../protocol/machine/model/host-r
 import type { Account } from '../../protocol/rules/ledger/tables.ts'
 import { get } from '../loop/tables.ts'
 import { openHistogram, type Histogram } from '../system/measurements.ts'
+import { openJobStates, type JobStates } from './job-states.ts'
 
 export interface Tally {
   writing(writes: readonly Write[]): void
+  readonly open: JobStates
   readonly ended: Record<'done' | 'failed' | 'cancelled' | 'expired', number>
   readonly rounds: Record<'placed' | 'part' | 'nothing', number>
   /** Time from the submission of a job to the start of its first task. */
@@ -37,8 +39,12 @@ export interface Tally {
 export function openTally(tables: Tables, own: string): Tally {
   const tally: Tally = {
     writing(writes) {
-      for (const write of writes) readers[write.table]?.(write, writes)
+      for (const write of writes) {
+        readers[write.table]?.(write, writes)
+        tally.open.writing(write)
+      }
     },
+    open: openJobStates(tables),
     ended: { done: 0, failed: 0, cancelled: 0, expired: 0 },
     rounds: { placed: 0, part: 0, nothing: 0 },
     startWait: openHistogram([10, 60, 600, 3_600, 21_600, 86_400]),

@@ -76,8 +76,6 @@ for (const state of ['finished', 'open']) {
       const route = `GET ${path.replace(':id', job)}${parameters.includes('limit') ? '?limit=20' : ''}`
       requests.set(route, async () => text(await send(via, route)))
     }
-    // The count of jobs by state reads every open job.
-    if (state === 'open') requests.delete('GET /v1/metrics')
     for (const request of requests.values()) await request()
     const real = { ...clock }
     ctx.after(() => Object.assign(clock, real))

@@ -166,6 +166,30 @@ t('tasks, waits and ends are counted as they are written', (ctx) => {
   assert.equal(valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
 })
 
+t('job counts and the oldest wait follow the changes between scrapes', (ctx) => {
+  const at = scene(ctx)
+  const scrape = (): unknown[] => [
+    ...['waiting', 'auctioning', 'held', 'active'].map((state) =>
+      valueOf(at, `gridnode_jobs{state="${state}"}`),
+    ),
+    valueOf(at, 'gridnode_tasks{state="held",place="none"}'),
+    at.tally.open.totals().oldestEpochMs - startMs,
+  ]
+  at.write(job('a'), job('b', { submittedEpochMs: startMs + 5 }))
+  assert.equal(scrape(), [2, 0, 0, 0, 0, 0])
+  at.write({
+    table: 'auctions',
+    key: 'b/000000',
+    value: { job: 'b', closedEpochMs: 0, entries: {} },
+  })
+  at.write(job('a', { waiting: [], parked: [[1, 2]] as never }))
+  assert.equal(scrape(), [1, 1, 0, 0, 0, 0])
+  at.write({ table: 'jobOrders', key: 'a', value: { held: [[1, 2]] } })
+  assert.equal(scrape(), [0, 1, 1, 0, 2, 5])
+  at.write(job('b', { waiting: [] }), { table: 'jobs', key: 'a', value: undefined })
+  assert.equal(scrape(), [0, 0, 0, 1, 0, Infinity])
+})
+
 t('what came of bids and tasks is counted once', (ctx) => {
   const { tally, write, site } = scene(ctx)
   const call = (kind: string): Write => ({
