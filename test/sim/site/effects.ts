@@ -180,8 +180,10 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
       () => `${id} is too large`,
     )
     const { site } = machine.identity
+    // An owner who clears the requirements allows every site.
+    const isCleared = read(home.process!, 'jobOrders', job.job)?.changed.requirements === ''
     demand(
-      tranche.home === site || hasModules(world.profile, job.document, site),
+      tranche.home === site || isCleared || hasModules(world.profile, job.document, site),
       'PLATFORM-5',
       () => `${id} runs at a site without its module`,
     )
