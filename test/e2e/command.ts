@@ -20,17 +20,18 @@ interface Around {
   readonly cwd?: string
   /** What it reads from its standard input, which then ends. */
   readonly input?: string
+  readonly timeoutMs?: number
 }
 
 /** `own` is the program itself, whichever version it is. */
 export async function run(
   own: string,
   words: readonly string[],
-  { env, cwd, input = '' }: Around = {},
+  { env, cwd, input = '', timeoutMs = longestMs }: Around = {},
 ): Promise<Ran> {
   const child = spawn(own, words, {
     env: { ...process.env, ...env },
-    timeout: longestMs,
+    timeout: timeoutMs,
     killSignal: 'SIGKILL',
     ...(cwd === undefined ? {} : { cwd }),
   })

@@ -11,6 +11,9 @@ import type { Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 import type { LineEnd } from '../../wan/line.ts'
 
+/** The largest cases take longer than any test. */
+export const timeoutMs = 7_200_000
+
 export interface SitePlan {
   readonly name: string
   /** Additional options of `gridnode init`. The default scheduler is the embedded executor. */
@@ -89,7 +92,7 @@ export function command(
   variables: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   const env = { GRIDNODE_DIR: site.directory, GRIDNODE_USER_KEY: join(site.directory, '../key') }
-  return succeed([site.program], args, { env: { ...env, ...variables }, cwd: folder })
+  return succeed([site.program], args, { env: { ...env, ...variables }, cwd: folder, timeoutMs })
 }
 
 /** The CPU time of all threads of a daemon so far, without its child processes. */

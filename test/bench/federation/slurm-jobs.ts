@@ -10,7 +10,7 @@ import { run } from '../../e2e/command.ts'
 import { assert, type Context } from '../../harness.ts'
 import { slurmBin, slurmMissing, startSlurmCluster } from '../../real/slurm-cluster.ts'
 import { paired, seconds, timeFigure, type Figure } from '../results.ts'
-import { command, cpuSeconds, openSites } from './sites.ts'
+import { command, cpuSeconds, openSites, timeoutMs } from './sites.ts'
 
 const jobs = Number(process.env['GRIDNODE_BENCH_JOBS'] ?? 2_000)
 const slots = 64
@@ -48,7 +48,7 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
       STAMPS: stamps,
     }
     return seconds(async () => {
-      const { code, out, err } = await run('sh', ['-c', script], { env, cwd: ctx.tmp() })
+      const { code, out, err } = await run('sh', ['-c', script], { env, cwd: ctx.tmp(), timeoutMs })
       assert.equal([code, readdirSync(stamps).length], [0, jobs], err)
       // The second line of `times` is for the shell's children.
       submitMs.push(parseTimes(out.split('\n')[1]!) / jobs)
