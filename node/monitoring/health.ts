@@ -129,6 +129,15 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
+  snapshot({ tables }) {
+    return (
+      get(tables, 'pendingSnapshot', 'own') && {
+        text: 'a ledger snapshot is being written, so the site starts no work with other sites',
+        todo: 'wait: work resumes when the snapshot is complete',
+      }
+    )
+  },
+
   federation: checkFederation,
   federation_costs: reportFederationCosts,
   data: checkData,

@@ -38,6 +38,7 @@ export const healthChecks = {
   backup: 'warning',
   root_key: 'warning',
   drained: 'info',
+  snapshot: 'info',
   config: 'info',
   images: 'info',
   federation_costs: 'info',

@@ -224,6 +224,10 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
       reason: 'new disks',
     })
   },
+  snapshot({ home }) {
+    const pending = { size: 1, attempts: 1, requests: [], heard: [] }
+    home.tables.set('pendingSnapshot', new Map([['own', pending]]))
+  },
   config: () => ({ restartKeys: ['network.listen'] }),
 }
 
