@@ -37,7 +37,7 @@ import type { Watchers } from './loop/watchers.ts'
 import type { Network } from './net/interface.ts'
 import type { Store } from './store/level.ts'
 import type { SnapshotFiles } from './store/snapshot-files.ts'
-import { withinShare } from './views/site/result-share.ts'
+import { withinShare } from './views/site/spool-share.ts'
 
 export interface PerformParts {
   readonly host: HostParts

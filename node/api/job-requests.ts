@@ -307,7 +307,7 @@ async function applyCommand(
   const notMember = document && (await parts.users.checkMembership(document))
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
-  if (inputs && (await retainInputs(chunks, job.id, inputs)) > 0) {
+  if (inputs && (await retainInputs(chunks, job.id, inputs)).missing > 0) {
     return refused('conflict', 'some inputs are missing; upload them first')
   }
   // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.

@@ -20,10 +20,12 @@ import { refusalOf, requestReasons, stagingRefusal } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import { StagingError } from '../staging/staging-error.ts'
 import { clock } from '../system/clock.ts'
 import { defaultNotifications } from '../users/default-notifications.ts'
 import type { GatewayInfo } from '../users/gateway-info.ts'
 import type { Users } from '../users/users.ts'
+import { whyInputsExceedShare } from '../views/site/spool-share.ts'
 import type { Uploads } from './uploads.ts'
 
 export interface SubmissionParts {
@@ -84,13 +86,20 @@ export async function submit(
   const noChildren = constraints.value?.change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
   const inputs = parseHash(document.inputs)
+  let inputBytesAdded = 0
   if (inputs) {
     const notUploaded = await uploads.checkInputs(viewer, inputs)
     if (notUploaded) return notUploaded
     try {
-      const missing = await retainInputs(chunks, id, inputs)
+      const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
       if (missing > 0) {
         return refused('conflict', `${missing} input chunks are missing; upload them first`)
+      }
+      inputBytesAdded = get(loop.tables, 'jobs', id) ? 0 : addedBytes
+      const overShare = whyInputsExceedShare(loop.tables, chunks.usage(), user, inputBytesAdded)
+      if (overShare !== undefined) {
+        await chunks.release(inputsOwner(id), { discard: true })
+        throw new StagingError('SPOOL_FULL', overShare)
       }
     } catch (error) {
       return stagingRefusal(error)
@@ -104,6 +113,7 @@ export async function submit(
         request,
         job: job.value,
         ...(pieces && { pieces }),
+        ...(inputBytesAdded > 0 && { inputBytesAdded }),
         ...(constraints.value && { alter: constraints.value }),
         ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
       }),

@@ -51,13 +51,19 @@ function checkpointOwner(job: string, task: number): string {
 
 /**
  * Returns the number of missing input chunks. If none is missing, retains the inputs for the job.
+ * `addedBytes` is the size of those that nothing else retains.
  */
-export async function retainInputs(store: ChunkStore, job: string, inputs: Hash): Promise<number> {
+export async function retainInputs(
+  store: ChunkStore,
+  job: string,
+  inputs: Hash,
+): Promise<{ readonly missing: number; readonly addedBytes: number }> {
   const { manifest, packing } = await loadPackedTree(store, inputs)
   const chunks = chunksOf(manifest)
   const missing = await store.missing(chunks)
-  if (missing.size === 0) await store.retain(inputsOwner(job), [...chunks.keys(), ...packing])
-  return missing.size
+  if (missing.size > 0) return { missing: missing.size, addedBytes: 0 }
+  const addedBytes = await store.retain(inputsOwner(job), [...chunks.keys(), ...packing])
+  return { missing: 0, addedBytes }
 }
 
 /**

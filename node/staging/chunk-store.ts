@@ -95,8 +95,8 @@ export interface ChunkStore {
   put(hash: Hash, bytes: Uint8Array): Promise<void>
   /** Stores a regular file's chunks. @throws FILE_CHANGED, SPOOL_FULL, PATH_REFUSED */
   addFile(source: string | FileHandle, path: string): Promise<ManifestFile>
-  /** Adds these chunks to those that the owner retains, until `release`. */
-  retain(owner: string, hashes: Iterable<Hash>): Promise<void>
+  /** Retains chunks for the owner until `release`. Returns the size of those that had no owner. */
+  retain(owner: string, hashes: Iterable<Hash>): Promise<number>
   /** Releases all of the owner's chunks except these. */
   narrow(owner: string, hashes: ReadonlySet<Hash>): Promise<void>
   release(owner: string, options?: ReleaseOptions): Promise<void>
@@ -249,7 +249,7 @@ class Spool implements ChunkStore {
     })
   }
 
-  retain(owner: string, hashes: Iterable<Hash>): Promise<void> {
+  retain(owner: string, hashes: Iterable<Hash>): Promise<number> {
     return this.#parts.owners.retain(owner, hashes)
   }
 

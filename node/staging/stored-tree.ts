@@ -72,7 +72,7 @@ function noteStored(store: ChunkStore, treeHash: Hash, all: readonly Hash[]): vo
  */
 export async function retainTree(store: ChunkStore, treeHash: Hash, owner: string): Promise<void> {
   const known = recent.get(store)?.get(treeHash)
-  if (known && (await store.has(treeHash))) return store.retain(owner, known)
+  if (known && (await store.has(treeHash))) return void (await store.retain(owner, known))
   const { manifest, packing } = await loadTree(store, treeHash)
   await store.retain(owner, [...chunksOf(manifest).keys(), ...packing])
 }

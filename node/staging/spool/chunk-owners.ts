@@ -22,7 +22,7 @@ export interface ChunkOwners {
     owner: string,
     hashes: Iterable<Hash>,
     marks?: Pick<OwnerRecord, 'hasFiles'>,
-  ): Promise<void>
+  ): Promise<number>
   /** Releases all of the owner's chunks except these. */
   narrow(owner: string, kept: ReadonlySet<Hash>, options?: ReleaseOptions): Promise<void>
   /** Resolves when the changes in progress have ended. */
@@ -43,8 +43,8 @@ const retainBatchSize = 8 * pageSize
 export function openChunkOwners(parts: OwnersParts): ChunkOwners {
   const tails = new Map<string, Promise<void>>()
   /** Calls of `retain` that have not started are applied together. */
-  const waiting = new Map<string, { readonly hashes: Set<Hash>; readonly done: Promise<void> }>()
-  const inOrder = (owner: string, work: () => Promise<void>): Promise<void> => {
+  const waiting = new Map<string, { readonly hashes: Set<Hash>; readonly done: Promise<number> }>()
+  const inOrder = <T>(owner: string, work: () => Promise<T>): Promise<T> => {
     assert(ownerPattern.test(owner), `a chunk owner must be a plain name: ${owner}`)
     const done = (tails.get(owner) ?? Promise.resolve()).then(work)
     const forget = (): void => void (tails.get(owner) === tail && tails.delete(owner))
@@ -64,7 +64,7 @@ export function openChunkOwners(parts: OwnersParts): ChunkOwners {
         waiting.set(owner, (group = { hashes: all, done }))
       }
       for (const hash of hashes) group.hashes.add(hash)
-      await group.done
+      return group.done
     },
     narrow(owner, kept, options = {}) {
       waiting.delete(owner)
@@ -79,9 +79,10 @@ async function addHashes(
   owner: string,
   hashes: Set<Hash>,
   marks: Pick<OwnerRecord, 'hasFiles'> | undefined,
-): Promise<void> {
+): Promise<number> {
   const known = await records.read('spoolOwners', owner)
-  if (!known && hashes.size === 0) return
+  let addedBytes = 0
+  if (!known && hashes.size === 0) return addedBytes
   for (const hash of known?.hashes ?? []) hashes.delete(hash)
   const fresh = [...hashes]
   let record: OwnerRecord = { pages: 0, hashes: [], ...known, ...marks, retainedEpochMs: now() }
@@ -90,6 +91,7 @@ async function addHashes(
     await index.update(batch, () => {
       for (const hash of batch) {
         const { isDiscarded: _, ...chunk } = index.get(hash)
+        if (chunk.references === 0) addedBytes += chunk.sizeBytes
         index.set(hash, { ...chunk, references: chunk.references + 1 })
       }
       const last = [...record.hashes, ...batch]
@@ -101,6 +103,7 @@ async function addHashes(
       records.set('spoolOwners', owner, record)
     })
   } while (fresh.length > 0)
+  return addedBytes
 }
 
 async function removeHashes(

@@ -67,6 +67,8 @@ export interface Overview {
   usersOf(key: string): Iterable<string>
   /** Returns the size of the results of the resident jobs of a user, or of all users. */
   resultBytesOf(user: string | undefined): number
+  /** Returns the size of the inputs that the open jobs of a user, or of all users, have added. */
+  inputBytesOf(user: string | undefined): number
   /** Returns the ids of the unfinished jobs. */
   open(): ReadonlySet<JobId>
   /** Returns the number of unplaced tasks that are eligible for placement. */
@@ -140,6 +142,7 @@ function indexOf(tables: Tables, own: string): Overview {
   /** By key and user: the number of jobs. */
   const signers = new Map<string, Map<string, number>>()
   const resultBytes = new Map<string | undefined, number>()
+  const inputBytes = new Map<string | undefined, number>()
   const open = new Set<JobId>()
   const active = new Map<string, number>()
   let waitingTasks = 0
@@ -188,6 +191,9 @@ function indexOf(tables: Tables, own: string): Overview {
     const { id } = (now ?? old)!
     order.note(old, now)
     waitingTasks += waitingOf(now) - waitingOf(old)
+    const bytes = inputBytesOf(now) - inputBytesOf(old)
+    if (bytes !== 0)
+      for (const user of [(now ?? old)!.user, undefined]) addTo(inputBytes, user, bytes)
 
     if (now) entryOf(id).user = now.user
     if (now && now.state.kind !== 'ended') open.add(id)
@@ -287,6 +293,7 @@ function indexOf(tables: Tables, own: string): Overview {
     order,
     usersOf: (key) => signers.get(key)?.keys() ?? [],
     resultBytesOf: (user) => resultBytes.get(user) ?? 0,
+    inputBytesOf: (user) => inputBytes.get(user) ?? 0,
     open: () => open,
     waitingTasks: () => waitingTasks,
     active: (state, place) => active.get(`${state}/${place}`) ?? 0,
@@ -301,4 +308,9 @@ function addTo<K>(sums: Map<K, number>, key: K, amount: number): void {
   const sum = (sums.get(key) ?? 0) + amount
   if (sum === 0) sums.delete(key)
   else sums.set(key, sum)
+}
+
+/** The inputs of a job are released when it finishes. */
+function inputBytesOf(job: Job | undefined): number {
+  return job?.state.kind === 'ended' ? 0 : (job?.inputBytesAdded ?? 0)
 }

@@ -243,8 +243,10 @@ t('a batch of receipts reads each tree node once, and its reads overlap', async 
     return store.get(table, key)
   }
   const live = await open(home, ctx.tmp(), { store: { ...store, get } })
-  const messages = await Array.fromAsync(receiptMessages(live, { to: host.name, numbers }))
-  const proofs = messages.flatMap((message) => message.proofs)
+  const proofs = []
+  for await (const message of receiptMessages(live, { to: host.name, numbers })) {
+    proofs.push(...message.proofs)
+  }
   assert.equal(
     proofs.map(({ e, n }) => ({ e, n })),
     numbers,

@@ -123,7 +123,7 @@ t('startup and garbage collection read no record of a retained job', async (ctx)
   const readsWith = async (jobs: number): Promise<number> => {
     const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
     const first = await open(ctx, { directory, database })
-    const addJob = async (_: unknown, job: number): Promise<void> =>
+    const addJob = async (_: unknown, job: number): Promise<unknown> =>
       first.store.retain(`result-${job}`, [await first.put(`${job}`, job % 2 === 0 ? 5_000 : 0)])
     await Promise.all(Array.from({ length: jobs }, addJob))
     await first.store.close()

@@ -10,11 +10,11 @@ import { assert, eventually, suite } from '../../harness.ts'
 
 const t = suite('key filter')
 
-function keysFrom(first, count) {
+function keysFrom(first: number, count: number) {
   return Array.from({ length: count }, (_, at) => `jobs/${String(first + at).padStart(8, '0')}`)
 }
 
-function filterOver(stored, capacity) {
+function filterOver(stored: Set<string>, capacity: number) {
   const counts = { pages: 0 }
   const filter = keyFilter(async (after, limit) => {
     counts.pages++
@@ -23,7 +23,7 @@ function filterOver(stored, capacity) {
       .sort()
       .slice(0, limit)
   }, capacity)
-  const commit = (put, deleted = []) => {
+  const commit = (put: string[], deleted: string[] = []) => {
     filter.beforeCommit(put, deleted.length)
     for (const key of put) stored.add(key)
     for (const key of deleted) stored.delete(key)
@@ -50,7 +50,7 @@ t(
 )
 
 t('a full filter is rebuilt without deleted keys, and never omits a stored key', async () => {
-  const stored = new Set()
+  const stored = new Set<string>()
   const { filter, commit, falsePositives } = filterOver(stored, 500)
   for (let round = 0; round < 200; round++) {
     const scan = filter.missed()
@@ -101,7 +101,7 @@ t('reads of absent keys stop reaching LevelDB, and all stored records are found'
   })
   assert.equal(keys.map(reads.getSync), keys)
   assert.equal(await Promise.all(keys.map(reads.get)), keys)
-  const batch = [{ type: 'put', key: absent, value: sealRecord(absent, 1) }]
+  const batch = [{ type: 'put' as const, key: absent, value: sealRecord(absent, 1) }]
   reads.beforeBatch(batch)
   await database.batch(batch)
   assert.equal(reads.getSync(absent), 1)

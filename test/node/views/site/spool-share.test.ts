@@ -1,7 +1,7 @@
 // Tests each user's share of the space for results.
 
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
-import { resultShareOf, withinShare } from '../../../../node/views/site/result-share.ts'
+import { resultShareOf, withinShare } from '../../../../node/views/site/spool-share.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'

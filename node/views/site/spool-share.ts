@@ -1,4 +1,4 @@
-// [SHARE-2] Limits the part of the spool that the retained results of one user can take.
+// [SHARE-2] [SHARE-3] Limits the part of the spool that the results and inputs of one user can take.
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
@@ -15,6 +15,35 @@ export interface ResultShare {
 }
 
 export function resultShareOf(tables: Tables, spool: ChunkStoreUsage, user: string): ResultShare {
+  const { own, all } = storedResults(tables, spool, user)
+  return { resultBytes: own, resultBytesMax: shareOf({ own, all, max: spool.bytesMax }) }
+}
+
+/** Returns why a job may not add inputs of this size. A user's first inputs may take all free space. */
+export function whyInputsExceedShare(
+  tables: Tables,
+  spool: ChunkStoreUsage,
+  user: string,
+  addedBytes: number,
+): string | undefined {
+  const overview = overviewOf(tables)
+  const own = overview?.inputBytesOf(user) ?? 0
+  if (!overview || own === 0 || addedBytes === 0 || spool.bytes < spool.bytesMax / 2)
+    return undefined
+  const all = overview.inputBytesOf(undefined) + storedResults(tables, spool, user).all
+  const share = shareOf({ own, all, max: spool.bytesMax })
+  if (own + addedBytes <= share) return undefined
+  return (
+    `the inputs of the active jobs of ${user} would take ${formatBytes(own + addedBytes)} of a ` +
+    `share of ${formatBytes(share)} of staging.spool_max; wait for some jobs to finish, or cancel them`
+  )
+}
+
+function storedResults(
+  tables: Tables,
+  spool: ChunkStoreUsage,
+  user: string,
+): { readonly own: number; readonly all: number } {
   const overview = overviewOf(tables)
   let [own, all] = [overview?.resultBytesOf(user) ?? 0, overview?.resultBytesOf(undefined) ?? 0]
   for (const [, owner] of viewOf(tables).entries('archivedOwners')) {
@@ -23,11 +52,7 @@ export function resultShareOf(tables: Tables, spool: ChunkStoreUsage, user: stri
   }
   // Equal files are stored once, so the results cannot take more than the spool holds.
   const scale = all > spool.bytes ? spool.bytes / all : 1
-  const resultBytes = Math.round(own * scale)
-  return {
-    resultBytes,
-    resultBytesMax: shareOf({ own: resultBytes, all: all * scale, max: spool.bytesMax }),
-  }
+  return { own: Math.round(own * scale), all: all * scale }
 }
 
 /** By tables and user: the size of the results that are being transferred. */
