@@ -9,6 +9,7 @@ import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { jsrunProgram } from './jsrun.ts'
+import { joined, manyNames, nodeFile, nodesSetup, slotsSetup } from './node-list.ts'
 import { ownJobCommands } from './own-job.ts'
 import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
@@ -135,25 +136,6 @@ function quoted(text: string | number): string {
   return `'${String(text).replaceAll("'", "'\\''")}'`
 }
 
-/**
- * [VAR-3] Saves the node list of the host's scheduler in gn_nodes, one name per line, before the
- * scheduler's variables are removed.
- */
-const nodesSetup = `gn_here=$(hostname 2>/dev/null || uname -n)
-gn_nodes= gn_tasks= gn_gpus=\${SLURM_JOB_GPUS:-\${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}}
-if [ -n "$SLURM_JOB_NODELIST" ]; then
-  gn_tasks=$SLURM_TASKS_PER_NODE
-  gn_nodes=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}
-    scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null)
-elif [ -n "$PBS_NODEFILE" ] && [ -r "$PBS_NODEFILE" ]; then
-  gn_nodes=$(awk '!seen[$1]++ { print $1 }' "$PBS_NODEFILE")
-elif [ -n "$PE_HOSTFILE" ] && [ -r "$PE_HOSTFILE" ]; then
-  gn_nodes=$(awk '{ print $1 }' "$PE_HOSTFILE")
-elif [ -n "$LSB_MCPU_HOSTS" ]; then
-  gn_nodes=$(printf '%s\\n' $LSB_MCPU_HOSTS | awk 'NR % 2')
-fi
-[ -n "$gn_nodes" ] || gn_nodes=$gn_here`
-
 /** Grid Engine, PBS and LSF variables that lack the usual prefix. */
 const plainNames =
   'ARC ENVIRONMENT JOB_ID JOB_NAME JOB_SCRIPT NCPUS NHOSTS NQUEUES NSLOTS PE ' +
@@ -230,7 +212,7 @@ esac`,
 function slurmNodesSetup(): string {
   return `if [ -n "$gn_slurm_job" ] && [ "$gn_count" -gt 1 ]; then
   export SLURM_JOBID="$gn_slurm_job" SLURM_NNODES="$gn_count"
-  export SLURM_NODELIST=${joined(commaNames)} SLURM_TASKS_PER_NODE=${joined(runs)}
+  export SLURM_NODELIST="$gn_names" SLURM_TASKS_PER_NODE="$gn_cores_each"
 fi`
 }
 
@@ -263,30 +245,6 @@ function unsetHostVariables(dialect: Dialect, given: ReadonlySet<string>): strin
 done`
 }
 
-/**
- * Writes the hosts file. gn_slots is `COUNTxSLOTS …`, in node order. Without the variables of a
- * scheduler, Open MPI would count the physical cores of a single node instead.
- */
-function slotsSetup(document: JobDocument): string {
-  const specified = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
-  const slots =
-    specified !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(specified)
-      ? specified
-      : (document.chunks?.map(({ nodes, cores }) => `${nodes}x${cores}`).join(' ') ??
-        `1x${document.cores}`)
-  const expand =
-    'BEGIN { n = split(slots, part, " "); for (i = 1; i <= n; i++) { ' +
-    'split(part[i], x, "x"); for (j = 0; j < x[1]; j++) each[++all] = x[2] } }'
-  return `gn_slots='${slots}'
-printf '%s\\n' "$gn_nodes" | awk -v slots="$gn_slots" '${expand}
-  { print $1, (NR <= all) ? each[NR] : 1 }' >.gridnode/hosts
-gn_count=$(awk 'END { print NR }' .gridnode/hosts)
-gn_all=$(awk '{ sum += $2 } END { print sum }' .gridnode/hosts)
-[ "$gn_count" -gt 1 ] || export \\
-  OMPI_MCA_orte_set_default_slots="\${OMPI_MCA_orte_set_default_slots:-$gn_all}" \\
-  PRTE_MCA_prte_set_default_slots="\${PRTE_MCA_prte_set_default_slots:-$gn_all}"`
-}
-
 /** [VAR-1] Returns the variables of the job's dialect. */
 function variablesOf(facts: TaskFacts, dialect: Dialect): Assigned[] {
   switch (dialect) {
@@ -302,15 +260,6 @@ function variablesOf(facts: TaskFacts, dialect: Dialect): Assigned[] {
       return gridEngine(facts)
   }
 }
-
-const nodeFile = (action: string, file: string): string =>
-  `$(awk '${action}' .gridnode/hosts >.gridnode/${file}; printf %s "$PWD/.gridnode/${file}")`
-const joined = (action: string): string => `"$(awk '${action}' .gridnode/hosts)"`
-const commaNames = `BEGIN { ORS = "" } NR > 1 { print "," } { print $1 }`
-const manyNames = `BEGIN { ORS = "" } { for (i = 0; i < $2; i++) { print gap $1; gap = " " } }`
-/** Compresses repeated counts in Slurm's notation: 4(x2),3. */
-const runs = `function out() { if (n) { print gap last (n > 1 ? "(x" n ")" : ""); gap = "," } }
-  BEGIN { ORS = "" } $2 != last { out(); n = 0; last = $2 } { n++ } END { out() }`
 
 function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts): Assigned[] {
   const id = decimalOf(job)
@@ -345,11 +294,11 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
     ['SLURM_JOB_ACCOUNT', quoted(document.project ?? '')],
     ['SLURM_SUBMIT_HOST', quoted(home)],
     ['SLURM_SUBMIT_DIR', '"$PWD"'],
-    ['SLURM_JOB_NODELIST', joined(commaNames)],
+    ['SLURM_JOB_NODELIST', '"$gn_names"'],
     ['SLURM_NODELIST', '"$SLURM_JOB_NODELIST"'],
     ['SLURM_JOB_NUM_NODES', '$gn_count'],
     ['SLURM_NNODES', '$gn_count'],
-    ['SLURM_JOB_CPUS_PER_NODE', joined(runs)],
+    ['SLURM_JOB_CPUS_PER_NODE', '"$gn_cores_each"'],
     ['SLURMD_NODENAME', '$gn_here'],
     ['SLURM_CPUS_ON_NODE', String(chunk?.cores ?? document.cores)],
     ['SLURM_MEM_PER_NODE', String(perNode)],
