@@ -5,7 +5,7 @@
 // looks up about twenty keys that do not exist yet.
 //
 // Invariant: once the filter is complete, it contains every stored key. It is not persisted. Each
-// miss pays for one page of the scan that fills it, so a process that rarely reads never scans.
+// miss advances the scan that fills it by one page, so a process that rarely reads scans little.
 
 /** Returns the next stored keys in order, beginning after `after`. An empty page is the end. */
 export type ReadKeys = (after: string, limit: number) => Promise<readonly string[]>

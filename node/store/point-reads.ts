@@ -9,7 +9,8 @@ import { openRecord } from './sealed-record.ts'
 interface Database {
   get(key: string): Promise<string | undefined>
   getSync(key: string): string | undefined
-  keys(range: { gte?: string; gt?: string; lt: string; limit: number }): {
+  readonly status: string
+  keys(range: { gte?: string; gt?: string; lt?: string; lte?: string; limit?: number }): {
     all(): Promise<string[]>
   }
 }
@@ -36,12 +37,15 @@ export function pointReads(database: Database): PointReads {
     for (const { first, end } of filteredRanges) {
       if (after >= end) continue
       const from = after < first ? { gte: first } : { gt: after }
-      const keys = await database.keys({ ...from, lt: end, limit }).all()
-      if (keys.length > 0) return keys
+      const last = (await database.keys({ ...from, lt: end, limit }).all()).at(-1)
+      if (last === undefined) continue
+      // An iterator skips damaged blocks, and reports them only if it reaches the end of its range.
+      return [...new Set([...(await database.keys({ ...from, lte: last }).all()), last])]
     }
     return []
   })
-  const isAbsent = (key: string): boolean => isFiltered(key) && !filter.mayHave(key)
+  const isAbsent = (key: string): boolean =>
+    database.status === 'open' && isFiltered(key) && !filter.mayHave(key)
   const opened = (key: string, value: string | undefined): unknown => {
     if (value !== undefined) return openRecord(key, value)
     if (isFiltered(key)) void filter.missed()

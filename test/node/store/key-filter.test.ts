@@ -1,5 +1,6 @@
 // Tests the filter that answers reads of absent keys, alone and in the store.
 
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { keyFilter } from '../../../node/store/key-filter.ts'
@@ -86,6 +87,7 @@ t('reads of absent keys stop reaching LevelDB, and all stored records are found'
   await database.batch(keys.map((key) => ({ type: 'put', key, value: sealRecord(key, key) })))
   let misses = 0
   const reads = pointReads({
+    status: 'open',
     keys: (range) => database.keys(range),
     get: (key) => database.get(key),
     getSync(key) {
@@ -105,4 +107,53 @@ t('reads of absent keys stop reaching LevelDB, and all stored records are found'
   reads.beforeBatch(batch)
   await database.batch(batch)
   assert.equal(reads.getSync(absent), 1)
+})
+
+t('the filter does not report the keys of a damaged block as absent', async (ctx) => {
+  const directory = join(ctx.tmp(), 'db')
+  const keys = keysFrom(0, 9_000).map((key) => storedKey(namespaceOf('archive'), key))
+  const first = new Level(directory)
+  await first.batch(keys.map((key) => ({ type: 'put', key, value: sealRecord(key, key) })))
+  // Reopening turns the write-ahead log into a table.
+  for (const step of ['close', 'open', 'close'] as const) await first[step]()
+  const table = join(
+    directory,
+    readdirSync(directory).find((name) => name.endsWith('.ldb'))!,
+  )
+  const bytes = readFileSync(table)
+  writeFileSync(table, bytes.fill(0xff, bytes.length >> 3, (bytes.length >> 3) + 4_096))
+  const database = new Level(directory)
+  ctx.after(() => database.close())
+  await database.open()
+  const failing = (read: (key: string) => unknown): string[] =>
+    keys.filter((key) => {
+      try {
+        read(key)
+        return false
+      } catch (error) {
+        return (error as { code?: string }).code === 'LEVEL_CORRUPTION'
+      }
+    })
+  const damaged = failing((key) => database.getSync(key))
+  assert.ok(damaged.length > 0)
+  let scanning = 0
+  const reads = pointReads({
+    status: 'open',
+    get: (key) => database.get(key),
+    getSync: (key) => database.getSync(key),
+    keys: (range) => ({
+      all: () => (
+        scanning++,
+        database
+          .keys(range)
+          .all()
+          .finally(() => scanning--)
+      ),
+    }),
+  })
+  for (let miss = 0; miss < 10; miss++) {
+    reads.getSync(storedKey(namespaceOf('archive'), 'zzz'))
+    await eventually(() => scanning === 0)
+  }
+  assert.equal(failing(reads.getSync), damaged)
 })
