@@ -86,7 +86,6 @@ export async function submit(
   const noChildren = constraints.value?.change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
   const inputs = parseHash(document.inputs)
-  let inputBytesAdded = 0
   if (inputs) {
     const notUploaded = await uploads.checkInputs(viewer, inputs)
     if (notUploaded) return notUploaded
@@ -95,10 +94,16 @@ export async function submit(
       if (missing > 0) {
         return refused('conflict', `${missing} input chunks are missing; upload them first`)
       }
-      inputBytesAdded = get(loop.tables, 'jobs', id) ? 0 : addedBytes
-      const overShare = whyInputsExceedShare(loop.tables, chunks.usage(), user, inputBytesAdded)
+      const overShare = get(loop.tables, 'jobs', id)
+        ? undefined
+        : whyInputsExceedShare(
+            loop.tables,
+            { ...chunks.usage(), bytes: chunks.retainedBytes() },
+            user,
+            addedBytes,
+          )
       if (overShare !== undefined) {
-        await chunks.release(inputsOwner(id), { discard: true })
+        await chunks.release(inputsOwner(id), { discard: true, skipGrace: true })
         throw new StagingError('SPOOL_FULL', overShare)
       }
     } catch (error) {
@@ -113,7 +118,6 @@ export async function submit(
         request,
         job: job.value,
         ...(pieces && { pieces }),
-        ...(inputBytesAdded > 0 && { inputBytesAdded }),
         ...(constraints.value && { alter: constraints.value }),
         ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
       }),

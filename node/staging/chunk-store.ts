@@ -107,6 +107,8 @@ export interface ChunkStore {
   /** Like `gc`, but only for discarded chunks, and the oldest ones beyond `unownedMax`. */
   trim(unownedMax: number, signal?: AbortSignal): Promise<void>
   usage(): ChunkStoreUsage
+  /** Returns the size of the chunks that garbage collection cannot remove. */
+  retainedBytes(): number
   /** Every chunk that was used after this time is still stored, unless it was discarded. */
   keptSinceEpochMs(): number
   /** Delegates the I/O of small files to `worker`, while it is available. */
@@ -284,6 +286,10 @@ class Spool implements ChunkStore {
   usage(): ChunkStoreUsage {
     const { bytes, chunks } = this.#parts.index.totals()
     return { bytes, bytesMax: this.#bytesMax, chunks, corrupt: this.#corrupt }
+  }
+
+  retainedBytes(): number {
+    return this.#parts.index.totals().retainedBytes ?? 0
   }
 
   keptSinceEpochMs(): number {

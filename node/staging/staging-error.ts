@@ -40,7 +40,7 @@ export function spoolFull(where: string, need: { sizeBytes: number; limit: strin
   return new StagingError(
     'SPOOL_FULL',
     `the spool ${where} is full: another ${more} would exceed ` +
-      `${need.limit}; fetch or cancel finished jobs, or raise the limit in the configuration`,
+      `${need.limit}; purge finished jobs, wait for others to finish, or raise the limit`,
   )
 }
 

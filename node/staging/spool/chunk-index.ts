@@ -53,6 +53,10 @@ export async function openChunkIndex(records: RecordBuffer): Promise<ChunkIndex>
         bytes: totals.bytes + after.sizeBytes - before.sizeBytes,
         chunks: totals.chunks + change(isStored),
         unowned: totals.unowned + change(isUnowned),
+        retainedBytes: Math.max(
+          0,
+          (totals.retainedBytes ?? 0) + retainedBytesOf(after) - retainedBytesOf(before),
+        ),
         revision: totals.revision + 1,
       }
       records.set('spoolTotals', 'totals', totals)
@@ -74,6 +78,10 @@ export async function openChunkIndex(records: RecordBuffer): Promise<ChunkIndex>
 
 function isStored(record: ChunkRecord): boolean {
   return record.sizeBytes > 0
+}
+
+function retainedBytesOf({ references, sizeBytes }: ChunkRecord): number {
+  return references > 0 ? sizeBytes : 0
 }
 
 export function isInFile(record: ChunkRecord): boolean {

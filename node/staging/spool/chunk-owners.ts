@@ -13,6 +13,8 @@ import type { RecordBuffer } from './record-buffer.ts'
 export interface ReleaseOptions {
   /** Chunks without another owner are removed after the grace period, instead of being cached. */
   readonly discard?: boolean
+  /** Such chunks can be removed at once, unless they are used again. */
+  readonly skipGrace?: boolean
   /** Evaluated once all earlier changes of the owner are applied. */
   readonly onlyIf?: (retainedEpochMs: number) => boolean
 }
@@ -110,7 +112,7 @@ async function removeHashes(
   { records, index, removeFiles }: OwnersParts,
   owner: string,
   kept: ReadonlySet<Hash>,
-  { discard, onlyIf }: ReleaseOptions,
+  { discard, skipGrace, onlyIf }: ReleaseOptions,
 ): Promise<void> {
   const known = await records.read('spoolOwners', owner)
   if (!known || onlyIf?.(known.retainedEpochMs) === false) return
@@ -127,7 +129,8 @@ async function removeHashes(
         const chunk = index.get(hash)
         const references = Math.max(0, chunk.references - 1)
         const isDiscarded = discard && references === 0
-        index.set(hash, { ...chunk, references, ...(isDiscarded && { isDiscarded }) })
+        const usedEpochMs = isDiscarded && skipGrace ? 0 : chunk.usedEpochMs
+        index.set(hash, { ...chunk, references, usedEpochMs, ...(isDiscarded && { isDiscarded }) })
       }
       save(left)
     })

@@ -67,8 +67,8 @@ export interface Overview {
   usersOf(key: string): Iterable<string>
   /** Returns the size of the results of the resident jobs of a user, or of all users. */
   resultBytesOf(user: string | undefined): number
-  /** Returns the size of the inputs that the open jobs of a user, or of all users, have added. */
-  inputBytesOf(user: string | undefined): number
+  /** Returns the sum of the input sizes of a user's open jobs. */
+  inputBytesOf(user: string): number
   /** Returns the ids of the unfinished jobs. */
   open(): ReadonlySet<JobId>
   /** Returns the number of unplaced tasks that are eligible for placement. */
@@ -142,7 +142,7 @@ function indexOf(tables: Tables, own: string): Overview {
   /** By key and user: the number of jobs. */
   const signers = new Map<string, Map<string, number>>()
   const resultBytes = new Map<string | undefined, number>()
-  const inputBytes = new Map<string | undefined, number>()
+  const inputBytes = new Map<string, number>()
   const open = new Set<JobId>()
   const active = new Map<string, number>()
   let waitingTasks = 0
@@ -192,8 +192,7 @@ function indexOf(tables: Tables, own: string): Overview {
     order.note(old, now)
     waitingTasks += waitingOf(now) - waitingOf(old)
     const bytes = inputBytesOf(now) - inputBytesOf(old)
-    if (bytes !== 0)
-      for (const user of [(now ?? old)!.user, undefined]) addTo(inputBytes, user, bytes)
+    if (bytes !== 0) addTo(inputBytes, (now ?? old)!.user, bytes)
 
     if (now) entryOf(id).user = now.user
     if (now && now.state.kind !== 'ended') open.add(id)
@@ -312,5 +311,5 @@ function addTo<K>(sums: Map<K, number>, key: K, amount: number): void {
 
 /** The inputs of a job are released when it finishes. */
 function inputBytesOf(job: Job | undefined): number {
-  return job?.state.kind === 'ended' ? 0 : (job?.inputBytesAdded ?? 0)
+  return job?.state.kind === 'ended' ? 0 : (job?.inputBytes ?? 0)
 }

@@ -19,23 +19,25 @@ export function resultShareOf(tables: Tables, spool: ChunkStoreUsage, user: stri
   return { resultBytes: own, resultBytesMax: shareOf({ own, all, max: spool.bytesMax }) }
 }
 
-/** Returns why a job may not add inputs of this size. A user's first inputs may take all free space. */
+/**
+ * Returns why a job may not add inputs of this size. `spool.bytes` counts the retained chunks only,
+ * including the added ones. A user's first inputs may take all free space.
+ */
 export function whyInputsExceedShare(
   tables: Tables,
   spool: ChunkStoreUsage,
   user: string,
   addedBytes: number,
 ): string | undefined {
-  const overview = overviewOf(tables)
-  const own = overview?.inputBytesOf(user) ?? 0
-  if (!overview || own === 0 || addedBytes === 0 || spool.bytes < spool.bytesMax / 2)
-    return undefined
-  const all = overview.inputBytesOf(undefined) + storedResults(tables, spool, user).all
-  const share = shareOf({ own, all, max: spool.bytesMax })
-  if (own + addedBytes <= share) return undefined
+  const stated = overviewOf(tables)?.inputBytesOf(user) ?? 0
+  if (stated === 0 || addedBytes === 0 || spool.bytes < spool.bytesMax / 2) return undefined
+  // Jobs may have files in common, but cannot take more than all inputs together.
+  const own = Math.min(stated + addedBytes, spool.bytes - storedResults(tables, spool, user).all)
+  if (own <= shareOf({ own, all: spool.bytes, max: spool.bytesMax })) return undefined
   return (
-    `the inputs of the active jobs of ${user} would take ${formatBytes(own + addedBytes)} of a ` +
-    `share of ${formatBytes(share)} of staging.spool_max; wait for some jobs to finish, or cancel them`
+    `the inputs of this job would leave only ${formatBytes(Math.max(0, spool.bytesMax - spool.bytes))} ` +
+    `of the spool free, and ${user} has other unfinished jobs with inputs; the remaining space is ` +
+    'reserved for other users, so submit this job after some have finished'
   )
 }
 

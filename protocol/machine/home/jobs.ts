@@ -99,7 +99,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     user: document.user,
     submittedEpochMs,
     ...(sequence > 0 && { sequence }),
-    ...(event.inputBytesAdded !== undefined && { inputBytesAdded: event.inputBytesAdded }),
+    ...(document.inputs_bytes > 0 && { inputBytes: document.inputs_bytes }),
     total: rangesSize(signed.tasks),
     waiting: signed.tasks,
     parked: emptyRanges,

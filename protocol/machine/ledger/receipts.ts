@@ -126,7 +126,7 @@ export function onWantedDue(turn: Turn, peer: SiteName): void {
   const young = left
     .map(({ saidEpochMs: issuedEpochMs }) => issuedEpochMs + requestMs)
     .filter((due) => due > now)
-  // Each run scans all missing receipts, so those that become overdue together share one.
+  // Each run scans all missing receipts, so runs are at least one batch interval apart.
   setTimer(turn, `wanted/${peer}`, Math.max(now + batchMs, Math.min(now + retryMs, ...young)))
   const numbers = left
     .filter(({ saidEpochMs: issuedEpochMs }) => now - issuedEpochMs >= requestMs)

@@ -133,7 +133,6 @@ export type Event = { readonly at: number } & (
       /** The owner's defaults for all jobs; `alter` overrides them. */
       readonly usual?: NoticeConstraints
       readonly pieces?: JobPieces
-      readonly inputBytesAdded?: number
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */
   | {

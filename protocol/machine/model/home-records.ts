@@ -51,8 +51,8 @@ export interface Job {
   readonly eligibleEpochMs?: number
   /** Set once the job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
-  /** [SHARE-3] The size of the inputs that no other job retained at submission. */
-  readonly inputBytesAdded?: number
+  /** [SHARE-3] The size of the inputs at submission, if there are any. */
+  readonly inputBytes?: number
   /** [ARCHIVE-4] Set once its results have been deleted on request. */
   readonly isPurged?: true
   /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */

@@ -30,6 +30,8 @@ export interface SpoolTotals {
   readonly chunks: number
   /** Number of stored chunks without an owner. */
   readonly unowned: number
+  /** Size of the stored chunks that have an owner. */
+  readonly retainedBytes?: number
   /** Increases with every change of a chunk record. */
   readonly revision: number
   /** Whether the owners and chunks that versions up to 0.3.0 left have their records. */

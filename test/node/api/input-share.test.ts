@@ -28,18 +28,21 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
       inputs: [{ path, name: 'data' }],
       options: { hold: true },
     })
-  const [large, small, last] = [fileOf(8_000), fileOf(1_000), fileOf(500)]
-  // Jobs with the same inputs count once.
-  for (let jobs = 0; jobs < 3; jobs++) await submitWith(ada, large)
-  const second = await submitWith(ada, small)
+  const [large, refused] = [fileOf(8_000), fileOf(2_000)]
+  const first = await submitWith(ada, large)
+  const second = await submitWith(ada, large)
+  // The files still count after the job that brought them has finished.
+  await cancel(site, first, ada)
   const refusal =
-    /the inputs of the active jobs of ada would take 9\.3 MiB of a share of 9(\.0)? MiB/
-  await assert.rejects(submitWith(ada, last), refusal)
+    /would leave only 2\d\d(\.\d)? KiB of the spool free, and ada has other unfinished jobs/
+  await assert.rejects(submitWith(ada, refused), refusal)
   await site.stop()
   await site.start()
-  await assert.rejects(submitWith(ada, last), refusal)
-  await submitWith(ada, large)
-  await submitWith(bob, fileOf(400))
-  await cancel(site, second, ada)
-  await submitWith(ada, last)
+  await assert.rejects(submitWith(ada, refused), refusal)
+  // The rejected upload makes way at once.
+  const other = await submitWith(bob, fileOf(1_500))
+  // A job that adds no files is accepted.
+  const third = await submitWith(ada, large)
+  await Promise.all([cancel(site, second, ada), cancel(site, third, ada), cancel(site, other, bob)])
+  await submitWith(ada, fileOf(500))
 })

@@ -133,7 +133,7 @@ t('a full quota refuses with the way out, and leaves nothing half-done', async (
   writeFileSync(source, randomBytes(11 * MiB))
   const error = await assert.rejects(
     store.addFile(source, 'big'),
-    /is full: another .* would exceed its limit of 10 MiB \(.* in use\); fetch or cancel/,
+    /is full: another .* would exceed its limit of 10 MiB \(.* in use\); purge finished jobs/,
   )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.ok(store.usage().bytes <= 10 * MiB)
