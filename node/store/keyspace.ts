@@ -47,6 +47,8 @@ type StoredTable = Exclude<keyof CoreTables, Volatile>
 /** The store's own records: the layout version and the commit marks. */
 export const ownNamespace = 0
 
+const prefixDigits = 3
+
 const numbers: Readonly<Record<StoredTable, number>> = {
   ledgerHead: 1,
   ledgerDirections: 2,
@@ -178,7 +180,7 @@ export function isStored(table: string): boolean {
 }
 
 /** Stored tables that are also held in memory while the daemon runs. */
-export const hotStoredTables: readonly string[] = storedTables.filter(isHot)
+const hotStoredTables: readonly string[] = storedTables.filter(isHot)
 
 export function isHot(table: string): boolean {
   return table !== 'archive' && !coldTables.has(table)
@@ -187,6 +189,28 @@ export function isHot(table: string): boolean {
 export function namespaceOf(table: string): number {
   assert(Object.hasOwn(numbers, table), `the table ${table} has a number in the keyspace`)
   return numbers[table as StoredTable]
+}
+
+const hotTablesByPrefix = new Map(
+  hotStoredTables.map((table) => [prefixOf(namespaceOf(table)), table]),
+)
+
+/** Returns the table of a stored key, if it is hot. */
+export function hotTableOf(stored: string): string | undefined {
+  return hotTablesByPrefix.get(stored.slice(0, prefixDigits))
+}
+
+/** Returns the fewest key ranges that cover all hot tables and no cold one. */
+export function hotRanges(): ReturnType<typeof boundsOf>[] {
+  const ranges: { first: string; end: string }[] = []
+  let last: (typeof ranges)[number] | undefined
+  for (const table of storedTables.toSorted((a, b) => namespaceOf(a) - namespaceOf(b))) {
+    const { first, end } = boundsOf(namespaceOf(table))
+    if (!isHot(table)) last = undefined
+    else if (last) last.end = end
+    else ranges.push((last = { first, end }))
+  }
+  return ranges
 }
 
 export function storedKey(namespace: number, key: string): string {
@@ -203,8 +227,6 @@ export function boundsOf(namespace: number): { readonly first: string; readonly 
 export function innerKey(stored: string): string {
   return stored.slice(prefixDigits + 1)
 }
-
-const prefixDigits = 3
 
 function prefixOf(namespace: number): string {
   return String(namespace).padStart(prefixDigits, '0')

@@ -19,7 +19,8 @@ import { commitCountPath, openCommitCount, type CommitCount } from './commit-cou
 import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
 import {
   boundsOf,
-  hotStoredTables,
+  hotRanges,
+  hotTableOf,
   innerKey,
   isHot,
   isStored,
@@ -61,7 +62,7 @@ const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTab
 const versionKey = storedKey(ownNamespace, 'version')
 /** Number of marks retained: more commits than fit in the 4 MiB write-ahead log. */
 const marksRetained = 16_384
-const copyBatchSize = 1_000
+const pageSize = 1_000
 
 export interface OpenOptions {
   /** Opens a database that has lost its newest commits. Only for starting a new epoch. */
@@ -175,12 +176,10 @@ function storeOn(
   return {
     async loadAll() {
       const tables: Tables = new Map()
-      for (const table of hotStoredTables) {
-        const { first, end } = boundsOf(namespaceOf(table))
-        const records = new Map<string, unknown>()
-        for await (const [key, value] of recordsIn(database, first, end)) records.set(key, value)
-        if (records.size > 0) tables.set(table, records)
-      }
+      await readHot(database, (table, key, value) => {
+        if (!tables.has(table)) tables.set(table, new Map())
+        tables.get(table)!.set(innerKey(key), openRecord(key, value))
+      })
       const archive = archiveIn(database, reads, directory)
       attachArchive(tables, archive.read)
       attachRanges(tables, archive.range)
@@ -260,7 +259,7 @@ async function copyAll(database: Level, directory: string): Promise<Copied> {
   let [commits, records] = [0, 0]
   try {
     for (;;) {
-      const found = await iterator.nextv(copyBatchSize)
+      const found = await iterator.nextv(pageSize)
       if (found.length === 0) break
       for (const [key] of found) {
         if (key.startsWith(markKeys)) commits = Number(key.slice(markKeys.length))
@@ -291,6 +290,34 @@ async function* recordsIn(
     for await (const [key, value] of database.iterator({ gte: first, lt: end })) {
       yield [innerKey(key), openRecord(key, value)]
     }
+  } catch (error) {
+    throw storeError(error, 'reading the database')
+  }
+}
+
+/** Tables share iterators, because each one skips all the deleted records that follow its range. */
+async function readHot(
+  database: Level,
+  visit: (table: string, key: string, value: string) => void,
+): Promise<void> {
+  for (const { first, end } of hotRanges()) {
+    await readPages(database, { gte: first, lt: end }, (page) => {
+      for (const [key, value] of page) {
+        const table = hotTableOf(key)
+        if (table !== undefined) visit(table, key, value)
+      }
+    })
+  }
+}
+
+async function readPages(
+  database: Level,
+  range: { readonly gte: string; readonly lt: string },
+  visit: (page: readonly [key: string, value: string][]) => void,
+): Promise<void> {
+  try {
+    await using iterator = database.iterator({ ...range, highWaterMarkBytes: 2 ** 20 })
+    for (let page; (page = await iterator.nextv(pageSize)).length > 0;) visit(page)
   } catch (error) {
     throw storeError(error, 'reading the database')
   }
@@ -343,14 +370,11 @@ async function survey(database: Level, directory: string): Promise<Survey> {
   const mark = await lastMark(database, directory)
   const checks = new Map<string, number>()
   let sum = 0
-  for (const table of hotStoredTables) {
-    const { first, end } = boundsOf(namespaceOf(table))
-    for await (const [key, value] of database.iterator({ gte: first, lt: end })) {
-      const check = checksumOf(value)
-      checks.set(key, check)
-      sum = (sum + check) % sumModulus
-    }
-  }
+  await readHot(database, (_, key, value) => {
+    const check = checksumOf(value)
+    checks.set(key, check)
+    sum = (sum + check) % sumModulus
+  })
   if (checks.size !== mark.count || sum !== mark.sum) {
     throw lost(
       directory,
@@ -363,15 +387,18 @@ async function survey(database: Level, directory: string): Promise<Survey> {
 async function lastMark(database: Level, directory: string): Promise<Mark> {
   const { first, end } = boundsOf(ownNamespace)
   let last: Mark | undefined
-  for await (const [key, value] of recordsIn(database, first, end)) {
-    if (!key.startsWith(markPrefix)) continue
-    const mark = shaped(markShape, value)
-    if (!mark.ok) throw lost(directory, `the mark ${key} is ${mark.refusal.detail}`)
-    if (last && mark.value.sequence !== last.sequence + 1) {
-      throw lost(directory, `commit ${last.sequence + 1} is missing`)
+  await readPages(database, { gte: first, lt: end }, (page) => {
+    for (const [stored, sealed] of page) {
+      const [key, value] = [innerKey(stored), openRecord(stored, sealed)]
+      if (!key.startsWith(markPrefix)) continue
+      const mark = shaped(markShape, value)
+      if (!mark.ok) throw lost(directory, `the mark ${key} is ${mark.refusal.detail}`)
+      if (last && mark.value.sequence !== last.sequence + 1) {
+        throw lost(directory, `commit ${last.sequence + 1} is missing`)
+      }
+      last = mark.value
     }
-    last = mark.value
-  }
+  })
   return last ?? { sequence: 0, count: 0, sum: 0 }
 }
 
