@@ -1,4 +1,4 @@
-// The health check of the file systems of the data directory and of `staging.jobs`.
+// The health checks of the spool, and of the file systems of the data directory and `staging.jobs`.
 
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Finding } from '../http/api/health.ts'
@@ -20,5 +20,16 @@ export function checkDisks({
   return {
     text: `the site accepts no work: ${jobsFault}`,
     todo: 'free some space there, or check its quota and mount; the site then resumes by itself',
+  }
+}
+
+export function checkSpool({
+  spool: { bytes, bytesMax },
+}: HealthFacts): Pick<Finding, 'text' | 'todo'> | undefined {
+  if (bytes * 10 <= bytesMax * 9) return undefined
+  const part = Math.floor((100 * bytes) / bytesMax)
+  return {
+    text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
+    todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode purge'",
   }
 }

@@ -4,7 +4,7 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { timeText } from '../../protocol/base/iso-time.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import { isFrozen } from '../../protocol/machine/ledger/evidence.ts'
 import { alarmText } from '../../protocol/machine/links/quarantine.ts'
 import { isNear } from '../../protocol/machine/links/reach.ts'
@@ -26,7 +26,7 @@ import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
-import { checkDisks } from './disk-findings.ts'
+import { checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFederation, reportFederationCosts } from './federation-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { overdueDebts } from './overdue-debts.ts'
@@ -249,15 +249,7 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
-  spool({ spool: { bytes, bytesMax } }) {
-    if (bytes * 10 <= bytesMax * 9) return undefined
-    const part = Math.floor((100 * bytes) / bytesMax)
-    return {
-      text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
-      todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode purge'",
-    }
-  },
-
+  spool: checkSpool,
   credit_received: (input) => checkCredit(input, 'received'),
   credit_given: (input) => checkCredit(input, 'given'),
 

@@ -27,8 +27,8 @@ const retryMs = 60_000
  */
 const busyHourJobs = 200
 const busyPurgeIntervalMs = 900_000
-/** The interval is at most this fraction of the retention period. */
-const busyPurgeFraction = 0.01
+/** A retention period has at least this many intervals. */
+const busyPurgesMin = 100
 /** The weight that a sweep moves, beyond the job with which it crosses this limit. */
 const sweepWeightMax = 4_000
 
@@ -138,10 +138,7 @@ function purgeArchived(turn: Turn): number {
   for (let hour = oldestHour(turn); hour; hour = oldestHour(turn)) {
     let { first } = hour
     let nextMs: number | undefined
-    const busyUnitMs = Math.min(
-      busyPurgeIntervalMs,
-      Math.ceil(busyPurgeFraction * purgeTime(turn, 0)),
-    )
+    const busyUnitMs = Math.min(busyPurgeIntervalMs, Math.ceil(purgeTime(turn, 0) / busyPurgesMin))
     const unitMs = hour.next < busyHourJobs ? 1 : Math.max(1, busyUnitMs)
     for (; first < hour.next; first++) {
       const entry = view.get('purgeQueue', queueKey(hour.hour, first))
