@@ -69,8 +69,6 @@ export interface Overview {
   resultBytesOf(user: string | undefined): number
   /** Returns the sum of the input sizes of a user's open jobs. */
   inputBytesOf(user: string): number
-  /** Returns the ids of the unfinished jobs. */
-  open(): ReadonlySet<JobId>
   /** Returns the number of unplaced tasks that are eligible for placement. */
   waitingTasks(): number
   active(state: ActiveState, place: Place): number
@@ -143,7 +141,6 @@ function indexOf(tables: Tables, own: string): Overview {
   const signers = new Map<string, Map<string, number>>()
   const resultBytes = new Map<string | undefined, number>()
   const inputBytes = new Map<string, number>()
-  const open = new Set<JobId>()
   const active = new Map<string, number>()
   let waitingTasks = 0
   const lists = openCachedLists(tables)
@@ -195,8 +192,6 @@ function indexOf(tables: Tables, own: string): Overview {
     if (bytes !== 0) addTo(inputBytes, (now ?? old)!.user, bytes)
 
     if (now) entryOf(id).user = now.user
-    if (now && now.state.kind !== 'ended') open.add(id)
-    else open.delete(id)
     entryOf(id).records += Number(now !== undefined) - Number(old !== undefined)
   }
 
@@ -293,7 +288,6 @@ function indexOf(tables: Tables, own: string): Overview {
     usersOf: (key) => signers.get(key)?.keys() ?? [],
     resultBytesOf: (user) => resultBytes.get(user) ?? 0,
     inputBytesOf: (user) => inputBytes.get(user) ?? 0,
-    open: () => open,
     waitingTasks: () => waitingTasks,
     active: (state, place) => active.get(`${state}/${place}`) ?? 0,
   }

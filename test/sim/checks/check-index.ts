@@ -51,7 +51,8 @@ function whatDiffers(
   if (String(listed.map(({ id }) => id)) !== String(newest)) return 'the list of all jobs'
   if (listed.some((job) => !jobs.includes(job))) return 'jobs in the list of all'
   const open = newest.filter((id) => jobs.find((job) => job.id === id)!.state.kind !== 'ended')
-  if (String([...overview.open()].toSorted()) !== String(open.toSorted())) return 'open jobs'
+  const indexed = overview.order.page({ user: undefined, state: 'open' }, undefined, Infinity)
+  if (String(indexed.map(({ id }) => id)) !== String(open)) return 'open jobs'
   const byJob = Map.groupBy(tasks, ({ job }) => job)
   for (const { id } of jobs) {
     const own = (byJob.get(id) ?? []).toSorted((a, b) => a.task - b.task)
