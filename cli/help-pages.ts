@@ -264,7 +264,7 @@ export const tablePages: Readonly<
   },
   counters: {
     summary: "the daemon's counters",
-    load: async () => (await import('../node/http/api/counter-table.ts')).countersHelp(),
+    load: async () => (await import('../protocol/api/counter-table.ts')).countersHelp(),
   },
 }
 

@@ -15,7 +15,6 @@ import { openConsole } from './console/listener.ts'
 import { roleOf } from './console/sign-on/identity.ts'
 import { openSignOn } from './console/sign-on/sign-on.ts'
 import { sourceLookups } from './data/lookups.ts'
-import { openGateway } from './gateway/open-gateway.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
@@ -29,6 +28,7 @@ import { lastLines } from './notify/last-lines.ts'
 import { openNotices } from './notify/notifier.ts'
 import type { Core, CoreParts } from './open-core.ts'
 import { checkConfigUsable } from './open-driver.ts'
+import { openRemoteApi } from './remote-api/open-remote-api.ts'
 import { isJobRequest } from './serving.ts'
 import { readStandby } from './site/failover/status-files.ts'
 import { machineLabel } from './site/failover/token-name.ts'
@@ -63,7 +63,7 @@ export function openFrontends(parts: FrontendParts, core: Core): Promise<Fronten
     const listening = { directory, config, opened, logger }
     const socketPath = await openSockets(listening, node)
     await openConsole(listening, node)
-    await openGateway(listening, node)
+    await openRemoteApi(listening, node)
     await serveLog(listening, core.liveLog)
     await serveMetrics({ ...listening, metrics: node.metrics, health: node.health })
     return { socketPath, health: node.health, reload: node.reload }

@@ -1,8 +1,8 @@
 // Notifies systemd of startup, shutdown, status and liveness (sd_notify). Node has no Unix datagram
 // sockets, so the messages are sent with `systemd-notify`.
 
+import type { HealthResponse } from '../protocol/api/health.ts'
 import { printable } from '../protocol/base/printable.ts'
-import type { HealthResponse } from './http/api/health.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { run } from './scheduler/processes/exec.ts'
 import { clock, type Timer } from './system/clock.ts'

@@ -10,7 +10,7 @@ import { importsOf, type Import } from './source-text.ts'
  * joined by `|` do not import each other. Directories that are not listed have no order.
  */
 export const orders: Readonly<Record<string, string>> = {
-  protocol: 'machine | scripts | accounting → rules → base',
+  protocol: 'api → machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
     'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
@@ -21,9 +21,9 @@ export const orders: Readonly<Record<string, string>> = {
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
-    'self | open-driver | perform → console → gateway → api → notify | monitoring | users → ' +
+    'self | open-driver | perform → console → remote-api → api → notify | monitoring | users → ' +
     'views | serving → home | host | site → attachments | config | ledger → ' +
-    'loop → data → http | net | scheduler | staging → store → system',
+    'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver → job-account',
@@ -80,7 +80,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['@chainsafe/', ['node/net/', 'test/']],
   ['@multiformats/', ['node/net/', 'test/']],
   ['level', ['node/store/level.ts', 'test/']],
-  ['ws', ['node/http/api/websocket.ts', 'node/http/upgrade.ts', 'test/']],
+  ['ws', ['node/web/websocket.ts', 'node/http/upgrade.ts', 'test/']],
   ['@seriousme/', ['test/']],
   ['openid-client', ['node/console/sign-on/']],
   ['oidc-provider', ['test/']],
@@ -131,9 +131,6 @@ const dataResolvers = ['resolve-data', 'remote-inputs', 'pin'].map(
   (name) => `cli/submit/data/${name}.ts`,
 )
 
-/** Connection code that the daemon's lower layers share with the command line. */
-const sharedTransports = ['node/http/api/websocket.ts', 'node/http/api/web-connection.ts']
-
 /** Returns the import violations of one file, each with its line number. */
 export function importViolations(path: string, source: string): string[] {
   return importsOf(source, path).flatMap((one) => {
@@ -148,7 +145,7 @@ export function importViolations(path: string, source: string): string[] {
 const sides: Readonly<Record<string, readonly string[]>> = {
   protocol: ['protocol/'],
   node: ['protocol/', 'node/'],
-  cli: ['protocol/', 'cli/', 'node/http/api/'],
+  cli: ['protocol/', 'cli/', 'node/web/'],
 }
 
 function relativeProblem(path: string, one: Import): string | undefined {
@@ -160,7 +157,6 @@ function relativeProblem(path: string, one: Import): string | undefined {
   const seen = sides[folder]
   if (seen === undefined) return `${folder} is not a directory of the architecture`
   if (dataResolvers.includes(path) && /^node\/(data\/|system\/clock)/.test(target)) return undefined
-  if (/^node\/(net|data)\//.test(path) && sharedTransports.includes(target)) return undefined
   if (folder === 'cli' && lazyForCli.includes(target)) {
     return one.dynamic ? undefined : `${target} is loaded with import(), where it is needed`
   }

@@ -126,7 +126,7 @@ plant('node/, cli/ and test/ keep to their sides', [
   [loop, "import { step } from '../../protocol/machine/step.ts'", undefined],
   [loop, "import { a } from '../../cli/base/output.ts'", /node\/ imports only/],
   [loop, "import { a } from '../../test/harness.ts'", /nothing outside test/],
-  [command, "import { a } from '../../node/http/api/jobs.ts'", undefined],
+  [command, "import { a } from '../../node/web/websocket.ts'", undefined],
   [command, "import { a } from '../../node/config/config.ts'", /cli\/ imports only/],
   [command, "import { a } from '../../node/start.ts'", /loaded with import\(\)/],
   [command, "const { a } = await import('../../node/start.ts')", undefined],

@@ -5,7 +5,6 @@
 // The entries read afterwards must hash to the root of the signed checkpoint.
 
 import { resolve } from 'node:path'
-import type { LedgerNote, LedgerSummary } from '../../node/http/api/ledger.ts'
 import {
   openHistory,
   type History,
@@ -15,6 +14,7 @@ import {
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import type { LogReport, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
+import type { LedgerNote, LedgerSummary } from '../../protocol/api/ledger.ts'
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'

@@ -1,7 +1,7 @@
 // Renders a usage report as a printable HTML page.
 
-import type { ReportResponse } from '../../node/http/api/report.ts'
 import { element } from '../../protocol/accounting/markup.ts'
+import type { ReportResponse } from '../../protocol/api/report.ts'
 import { instant } from '../base/output.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 import { reportTable } from './report-table.ts'

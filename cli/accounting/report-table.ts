@@ -1,8 +1,8 @@
 // Builds the table of `gridnode report`, for the terminal and for the printable page.
 
-import type { ReportResponse, ReportSumsResponse } from '../../node/http/api/report.ts'
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
+import type { ReportResponse, ReportSumsResponse } from '../../protocol/api/report.ts'
 import { credits } from '../base/output.ts'
 
 type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]

@@ -2,7 +2,7 @@
 
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { ApiError } from '../../node/http/api/jobs.ts'
+import type { ApiError } from '../../protocol/api/jobs.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
@@ -87,7 +87,7 @@ export async function requestBody(carrier: Carrier, call: Call): Promise<Buffer>
 }
 
 export async function requestUpgrade(carrier: Carrier, call: Call): Promise<Duplex> {
-  const { openWebSocket, UpgradeRefused } = await import('../../node/http/api/websocket.ts')
+  const { openWebSocket, UpgradeRefused } = await import('../../node/web/websocket.ts')
   const url = `http://localhost${carrier.prefix}${call.path}`
   const { headers } = carrier
   try {

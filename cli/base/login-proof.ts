@@ -4,7 +4,7 @@
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import type { NonceResponse } from '../../node/http/api/users.ts'
+import type { NonceResponse } from '../../protocol/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'

@@ -1,6 +1,6 @@
 // Warns that the daemon is quarantined and no longer issues ledger statements.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import { wrap, type Context } from './command.ts'
 import { printable } from './output.ts'
 

@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import type { AccountResponse, KeyRow } from '../../node/http/api/users.ts'
+import type { AccountResponse, KeyRow } from '../../protocol/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { formatBytes } from '../../protocol/base/units.ts'

@@ -1,6 +1,6 @@
 // `gridnode admin-log`: lists administrative actions with their time and user.
 
-import type { ActsPage } from '../../node/http/api/console.ts'
+import type { ActsPage } from '../../protocol/api/console.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, jsonText, printable, table } from '../base/output.ts'

@@ -1,7 +1,7 @@
 // `gridnode bids`: lists recent calls for bids from other sites, with the price offered and the
 // outcome.
 
-import type { BidsResponse, CallRow } from '../../node/http/api/bids.ts'
+import type { BidsResponse, CallRow } from '../../protocol/api/bids.ts'
 import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'

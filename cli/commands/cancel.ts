@@ -1,6 +1,6 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, plural, printable } from '../base/output.ts'

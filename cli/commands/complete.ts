@@ -1,7 +1,7 @@
 // `gridnode complete`: lists the most recent jobs for the scripts of `gridnode completion`. Errors
 // are suppressed, because they would disrupt the user's command line.
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { siteClient } from '../base/client.ts'
 import { selectSite } from '../base/site-selection.ts'

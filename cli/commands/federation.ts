@@ -2,7 +2,7 @@
 // local ledger. The founder can set the policy, and an authority named in the policy can grant
 // allocations.
 
-import type { FederationResponse } from '../../node/http/api/jobs.ts'
+import type { FederationResponse } from '../../protocol/api/jobs.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import {
   formatCredits,

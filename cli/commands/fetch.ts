@@ -1,6 +1,6 @@
 // `gridnode fetch`: downloads the results of a job into a directory.
 
-import type { ResultFile } from '../../node/http/api/jobs.ts'
+import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'

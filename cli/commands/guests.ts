@@ -1,8 +1,8 @@
 // `gridnode guests`: lists the guest jobs at this site, and lets the administrator cancel or block
 // them.
 
-import type { GuestRow, GuestsEnded, GuestsResponse } from '../../node/http/api/guests.ts'
-import type { BlockRow } from '../../node/http/api/relations.ts'
+import type { GuestRow, GuestsEnded, GuestsResponse } from '../../protocol/api/guests.ts'
+import type { BlockRow } from '../../protocol/api/relations.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'

@@ -3,8 +3,8 @@
 
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { FailoverStatus, Finding, HealthResponse } from '../../node/http/api/health.ts'
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { FailoverStatus, Finding, HealthResponse } from '../../protocol/api/health.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, hasCode, messageOf, usageFailure } from '../base/failure.ts'

@@ -1,7 +1,7 @@
 // `gridnode invite` and `gridnode join`: add a site to the federation. A member creates a token,
 // and the new site redeems it.
 
-import type { InviteResponse, InvitesResponse } from '../../node/http/api/site.ts'
+import type { InviteResponse, InvitesResponse } from '../../protocol/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { readAtMost } from '../base/bounded-read.ts'
 import type { Command, Context } from '../base/command.ts'

@@ -1,6 +1,6 @@
 // `gridnode users link`, `links` and `unlink`: login links that stay valid for days.
 
-import { linkSecondsMax, type LinkRow, type NewLink } from '../../node/http/api/sign-on.ts'
+import { linkSecondsMax, type LinkRow, type NewLink } from '../../protocol/api/sign-on.ts'
 import { dateTimeText } from '../../protocol/base/months.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { auditSecondsMax } from '../../protocol/rules/jobs/users/login.ts'

@@ -1,6 +1,6 @@
 // `gridnode logs` and `gridnode peek`: show the output and files of tasks, including running ones.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'

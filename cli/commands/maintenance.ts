@@ -1,7 +1,7 @@
 // `gridnode reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
-import type { BackupResponse, ReloadResponse } from '../../node/http/api/site.ts'
+import type { BackupResponse, ReloadResponse } from '../../protocol/api/site.ts'
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'

@@ -1,8 +1,8 @@
 // `gridnode offers`: lists the capacity and prices of each site, according to the offers that the
 // daemon has received.
 
-import type { OfferRow } from '../../node/http/api/jobs.ts'
 import { rentalsText } from '../../protocol/accounting/price-list.ts'
+import type { OfferRow } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'

@@ -1,6 +1,6 @@
 // `gridnode peers`: lists the other members of the federation, as seen by the daemon.
 
-import type { PeerRow, PeerTransfer } from '../../node/http/api/jobs.ts'
+import type { PeerRow, PeerTransfer } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'

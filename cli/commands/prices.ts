@@ -1,6 +1,5 @@
 // `gridnode prices`: shows the price list of the local site or another site.
 
-import type { PricesResponse } from '../../node/http/api/prices.ts'
 import {
   describePriceTerms,
   formatMultiplier,
@@ -8,6 +7,7 @@ import {
   rentalsText,
   timeText,
 } from '../../protocol/accounting/price-list.ts'
+import type { PricesResponse } from '../../protocol/api/prices.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'

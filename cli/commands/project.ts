@@ -1,8 +1,8 @@
 // `gridnode project`: shows the remaining allowance of the site's projects and their spending per
 // user.
 
-import type { ProjectHomesResponse } from '../../node/http/api/relations.ts'
-import type { ProjectRow } from '../../node/http/api/users.ts'
+import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
+import type { ProjectRow } from '../../protocol/api/users.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'

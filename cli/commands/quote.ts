@@ -1,6 +1,6 @@
 // `gridnode quote`: estimates the cost and completion time of a job before it is submitted.
 
-import type { QuoteResponse } from '../../node/http/api/quotes.ts'
+import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'

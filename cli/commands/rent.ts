@@ -1,7 +1,7 @@
 // `gridnode rent`: searches for starts at which sites have machines free, and reserves one of them.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
-import type { RentalPlan, RentalQuoteResponse } from '../../node/http/api/quotes.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { RentalPlan, RentalQuoteResponse } from '../../protocol/api/quotes.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'

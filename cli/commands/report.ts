@@ -1,9 +1,9 @@
 // `gridnode report`: reports usage and cost by month, site, home, user, project, queue or job.
 
-import type { ReportResponse } from '../../node/http/api/report.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
 import { jobRecords, type RecordFormat } from '../../protocol/accounting/usage-records.ts'
+import type { ReportResponse } from '../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportHtml } from '../accounting/report-html.ts'
 import { reportTable } from '../accounting/report-table.ts'

@@ -4,7 +4,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 

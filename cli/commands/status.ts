@@ -1,6 +1,6 @@
 // `gridnode status`: lists jobs, or shows the details of a job.
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Query } from '../base/client.ts'

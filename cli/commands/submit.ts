@@ -1,7 +1,7 @@
 // `gridnode submit`: reads the script and its directives, uploads the inputs to the daemon, and
 // signs and submits the job.
 
-import type { SubmitResponse } from '../../node/http/api/jobs.ts'
+import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'

@@ -1,6 +1,6 @@
 // `gridnode users`: lets the administrator list the site's users and manage their keys.
 
-import type { ForgetResponse, UserRow } from '../../node/http/api/users.ts'
+import type { ForgetResponse, UserRow } from '../../protocol/api/users.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'

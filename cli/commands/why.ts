@@ -1,11 +1,11 @@
 // `gridnode why`: shows the auctions of a job, with each site's bid or its reason for not bidding.
 
-import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
+import type { WhyResponse, WhyRow } from '../../protocol/api/jobs.ts'
 import {
   noRoundYetText,
   revisionText,
   schedulingFacts,
-} from '../../node/http/api/scheduling-text.ts'
+} from '../../protocol/api/scheduling-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'

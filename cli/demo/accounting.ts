@@ -1,8 +1,8 @@
 // Shows the balances between the sites and checks that they agree with each other and with the cost
 // of the jobs.
 
-import type { JobDetail, PeerRow } from '../../node/http/api/jobs.ts'
-import type { LedgerSummary } from '../../node/http/api/ledger.ts'
+import type { JobDetail, PeerRow } from '../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { credits, table, type Column, type Style } from '../base/output.ts'
 import { home, siteNames, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'

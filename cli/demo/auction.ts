@@ -1,6 +1,6 @@
 // Waits for a job's first auction to close and shows the bids.
 
-import type { WhyResponse } from '../../node/http/api/jobs.ts'
+import type { WhyResponse } from '../../protocol/api/jobs.ts'
 import { credits, plural } from '../base/output.ts'
 import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'

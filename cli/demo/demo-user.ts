@@ -2,7 +2,7 @@
 // screen as its terminal, a temporary user key, and a site's data directory in its environment.
 
 import { join } from 'node:path'
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { openClient, type Client } from '../base/client.ts'
 import { exitCodes } from '../base/failure.ts'
 import type { Terminal } from '../base/terminal.ts'

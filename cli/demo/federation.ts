@@ -2,8 +2,8 @@
 // that differ in size, speed and price.
 
 import { readFileSync } from 'node:fs'
-import type { NodeInfo, OfferRow, PeerRow } from '../../node/http/api/jobs.ts'
-import type { InviteResponse } from '../../node/http/api/site.ts'
+import type { NodeInfo, OfferRow, PeerRow } from '../../protocol/api/jobs.ts'
+import type { InviteResponse } from '../../protocol/api/site.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { cut, printable } from '../base/output.ts'
 import type { DemoUser } from './demo-user.ts'

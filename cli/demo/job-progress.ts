@@ -1,7 +1,7 @@
 // Follows a job until it finishes. With `--verbose`, prints awards, transfers and task output as
 // they arrive, with the task and its site before each line of output.
 
-import type { JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
 import { plural, printable, type Style } from '../base/output.ts'

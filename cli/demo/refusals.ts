@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { WhyResponse } from '../../node/http/api/jobs.ts'
+import type { WhyResponse } from '../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { exitCodes } from '../base/failure.ts'
 import { home, type Demo } from './federation.ts'

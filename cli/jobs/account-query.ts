@@ -1,6 +1,6 @@
 // Requests the user's own account from a site: keys, projects and allowances.
 
-import type { AccountResponse } from '../../node/http/api/users.ts'
+import type { AccountResponse } from '../../protocol/api/users.ts'
 import type { Context } from '../base/command.ts'
 import { requestValue, type RequestParams } from './job-home.ts'
 

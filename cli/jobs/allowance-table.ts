@@ -1,6 +1,6 @@
 // Formats a table of allowances with their limit, spending and remaining credits.
 
-import type { AllowanceRow } from '../../node/http/api/users.ts'
+import type { AllowanceRow } from '../../protocol/api/users.ts'
 import type { Context } from '../base/command.ts'
 import { credits, table } from '../base/output.ts'
 import { exhaustedText, lastDay } from './allowance-text.ts'

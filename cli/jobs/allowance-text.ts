@@ -1,6 +1,6 @@
 // Describes the remaining allowance of a user or a project.
 
-import type { AllowanceRow } from '../../node/http/api/users.ts'
+import type { AllowanceRow } from '../../protocol/api/users.ts'
 import { credits, day } from '../base/output.ts'
 
 /** The effect on jobs when an allowance is exhausted. */

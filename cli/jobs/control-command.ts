@@ -1,7 +1,7 @@
 // Shared implementation of the job control commands: selects jobs by id or filter, sends the signed
 // requests, and waits a limited time for the hosts to respond.
 
-import type { AskedRow, JobDetail } from '../../node/http/api/jobs.ts'
+import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { wrap, type Context } from '../base/command.ts'

@@ -1,6 +1,6 @@
 // Selects the user whose jobs a command lists or searches by name.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import type { Context } from '../base/command.ts'
 import { isSharedSite } from '../base/identify.ts'
 

@@ -1,6 +1,6 @@
 // Formats the failed tasks of a job: one paragraph per cause, with the end of the log.
 
-import type { FailureGroup, JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
+import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'

@@ -5,7 +5,7 @@
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import type { JobDetail, ResultFile } from '../../node/http/api/jobs.ts'
+import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
 import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'

@@ -1,6 +1,6 @@
 // Selects the results that `gridnode fetch` downloads, by task and by pattern.
 
-import type { ResultFile } from '../../node/http/api/jobs.ts'
+import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   formatRanges,

@@ -8,8 +8,8 @@ import {
   bundleChunksMax,
   bundledBytesMax,
   decodeBundle,
-} from '../../node/http/api/chunk-bundle.ts'
-import type { ResultFile } from '../../node/http/api/jobs.ts'
+} from '../../protocol/api/chunk-bundle.ts'
+import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import { resultMode, setMode } from '../base/file-modes.ts'
 import type { JobReader } from './job-home.ts'

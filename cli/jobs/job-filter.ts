@@ -1,6 +1,6 @@
 // Filters jobs by name, user, state, site, queue or project.
 
-import type { JobStateName, JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobStateName, JobSummary } from '../../protocol/api/jobs.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name-pattern.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'

@@ -8,15 +8,15 @@ import type {
   ResultFile,
   SignedRequest,
   WhyResponse,
-} from '../../node/http/api/jobs.ts'
-import type { LogLine } from '../../node/http/api/log-lines.ts'
+} from '../../protocol/api/jobs.ts'
+import type { LogLine } from '../../protocol/api/log-lines.ts'
 import type {
   AskArgs,
   AskBody,
   AskResponse,
   Located,
   VerbResponse,
-} from '../../node/http/api/requests.ts'
+} from '../../protocol/api/requests.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'

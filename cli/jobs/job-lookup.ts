@@ -1,6 +1,6 @@
 // Finds a job by id or by name. An id takes precedence; a name selects the newest job of that name.
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, usageFailure } from '../base/failure.ts'

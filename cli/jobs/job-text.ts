@@ -1,6 +1,6 @@
 // Formats the job descriptions that several commands share.
 
-import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
+import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { age, credits, inLocalTime, plural, printable, type Style } from '../base/output.ts'

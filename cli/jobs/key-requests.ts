@@ -1,7 +1,7 @@
 // Sends signed key requests, with which commands add logins, vouch for keys and manage tokens.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
-import type { KeyInfo, KeyResponses } from '../../node/http/api/tokens.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { KeyInfo, KeyResponses } from '../../protocol/api/tokens.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signKeyRequest, type KeyAction } from '../../protocol/rules/jobs/users/key-request.ts'

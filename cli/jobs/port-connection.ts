@@ -4,7 +4,7 @@
 // the task's server; otherwise the connection is reset.
 
 import type { Socket } from 'node:net'
-import { parsePortEnd } from '../../node/http/api/session.ts'
+import { parsePortEnd } from '../../node/web/session.ts'
 import type { Session } from './session.ts'
 
 const errorCharactersMax = 1_000

@@ -1,6 +1,6 @@
 // Formats the times of a rental.
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { age, clockText } from '../base/output.ts'
 
 /** Like `clockText`, with the seconds unless they are zero, because a rental starts on time. */

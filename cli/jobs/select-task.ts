@@ -1,6 +1,6 @@
 // Selects the task that a command applies to: the specified task, or the only candidate.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'

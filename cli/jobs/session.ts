@@ -4,7 +4,7 @@
 // and output is acknowledged only when it has been read, so neither side buffers without limit.
 
 import { Duplex, Readable } from 'node:stream'
-import { readFrames } from '../../node/http/api/session.ts'
+import { readFrames } from '../../node/web/session.ts'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import {

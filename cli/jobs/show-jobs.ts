@@ -7,8 +7,8 @@ import {
   type JobDetail,
   type TaskRow,
   type UsedRow,
-} from '../../node/http/api/jobs.ts'
-import { recallText, schedulingFacts } from '../../node/http/api/scheduling-text.ts'
+} from '../../protocol/api/jobs.ts'
+import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'

@@ -1,6 +1,6 @@
 // Describes the unreachable hosts of a job, and what happens to their tasks.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { clockText, plural } from '../base/output.ts'
 
 export function silenceTexts({ contracts }: JobDetail, nowEpochMs: number): string[] {

@@ -4,7 +4,7 @@
 // ends with the task, so the job's status is polled only while there is none. A session that cannot
 // be opened is retried until the task has finished, wherever it runs by then [PORT-3].
 
-import { parsePortReply, type PortCommand, type PortReply } from '../../node/http/api/session.ts'
+import { parsePortReply, type PortCommand, type PortReply } from '../../node/web/session.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import { freshNonce } from '../base/user-key.ts'

@@ -1,12 +1,7 @@
 // Fetches the rows of a job's tasks that are no longer waiting. The daemon limits the number of
 // rows per response, so several requests may be needed.
 
-import {
-  namedRowsMax,
-  taskRowsMax,
-  type JobDetail,
-  type TaskRow,
-} from '../../node/http/api/jobs.ts'
+import { namedRowsMax, taskRowsMax, type JobDetail, type TaskRow } from '../../protocol/api/jobs.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   commonRanges,

@@ -1,7 +1,7 @@
 // Formats the files that a job's tasks left at their hosts, and the work that was lost, for
 // `status`, `fetch` and `--wait`.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import {
   checkpointWarnings,

@@ -1,7 +1,7 @@
 // Shows the progress of a job for `--wait`: one line per event, plus a status line on a terminal.
 // Ctrl-C stops watching without cancelling the job. The command reconnects if the daemon restarts.
 
-import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobDetail, JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'

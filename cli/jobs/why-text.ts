@@ -1,6 +1,6 @@
 // Formats a site's response to a call for bids as one line.
 
-import type { WhyRow } from '../../node/http/api/jobs.ts'
+import type { WhyRow } from '../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { credits, plural } from '../base/output.ts'
 

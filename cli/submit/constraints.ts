@@ -1,7 +1,7 @@
 // Builds the constraints that accompany a job, such as its deadline and site limit. They are signed
 // as a separate request that is submitted with the job and is visible only to the home.
 
-import type { NodeInfo, SubmitResponse } from '../../node/http/api/jobs.ts'
+import type { NodeInfo, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'

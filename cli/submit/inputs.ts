@@ -18,7 +18,7 @@ import {
 } from 'node:fs'
 import { open, realpath, type FileHandle } from 'node:fs/promises'
 import { basename, isAbsolute, join, normalize, resolve } from 'node:path'
-import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
+import { bundledBytesMax } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'

@@ -1,6 +1,6 @@
 // Determines the size of a whole node for jobs submitted at this site: its most common node size.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { DirectivesRefusal, NodeSize } from '../../protocol/scripts/directives.ts'
 import type { Context } from '../base/command.ts'

@@ -2,8 +2,8 @@
 // plan's terms with the job [QUOTE-5], and reports what has changed if the plan is no longer
 // available.
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
-import type { PlanRow, QuoteResponse } from '../../node/http/api/quotes.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
+import type { PlanRow, QuoteResponse } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'

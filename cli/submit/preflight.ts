@@ -1,6 +1,6 @@
 // Requests a job's default budget and advisory notes from the daemon before the job is signed.
 
-import type { PreflightNote, PreflightResponse } from '../../node/http/api/quotes.ts'
+import type { PreflightNote, PreflightResponse } from '../../protocol/api/quotes.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'

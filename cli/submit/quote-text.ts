@@ -1,6 +1,6 @@
 // Formats a quote as a table of plans.
 
-import type { PlanRow, QuotedSite, QuoteResponse } from '../../node/http/api/quotes.ts'
+import type { PlanRow, QuotedSite, QuoteResponse } from '../../protocol/api/quotes.ts'
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'

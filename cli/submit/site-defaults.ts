@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SiteDefaults } from '../../node/http/api/drafts.ts'
+import type { SiteDefaults } from '../../protocol/api/drafts.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import type { Context } from '../base/command.ts'

@@ -2,7 +2,7 @@
 
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Template, TemplateNames } from '../../node/http/api/drafts.ts'
+import type { Template, TemplateNames } from '../../protocol/api/drafts.ts'
 import {
   templateFile,
   templateNames,

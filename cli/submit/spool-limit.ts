@@ -1,6 +1,6 @@
 // Rejects inputs that exceed the site's spool limit before they are read.
 
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'

@@ -1,7 +1,7 @@
 // Resolves a job's start conditions: converts dependencies and begin times into fields of the job
 // document.
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { isPattern } from '../../protocol/base/name-pattern.ts'

@@ -8,7 +8,7 @@ import {
   bundledBytesMax,
   encodeBundle,
   type MissingChunks,
-} from '../../node/http/api/chunk-bundle.ts'
+} from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'

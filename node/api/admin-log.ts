@@ -1,9 +1,9 @@
 // The admin log: records each site-wide admin action as a command line, with its time and user.
 
+import type { ActsPage } from '../../protocol/api/console.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
-import type { ActsPage } from '../http/api/console.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
 import type { Store } from '../store/level.ts'

@@ -1,5 +1,6 @@
 // Cancels a job of this site on a cancel request signed by its owner.
 
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { fromHex } from '../../protocol/base/crypto.ts'
 import { parseSealed, verifySealed } from '../../protocol/base/envelope.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -8,7 +9,6 @@ import { integer, jobId, literal, record, shaped } from '../../protocol/base/sha
 import { keysOf, mayControl } from '../../protocol/machine/home/users/users.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
-import type { JobDetail } from '../http/api/jobs.ts'
 import type { Viewer } from '../http/caller.ts'
 import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
 import { refusalOf } from '../loop/refusals.ts'

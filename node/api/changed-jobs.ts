@@ -1,7 +1,7 @@
 // Long polling for the console: reports which jobs have changed since a page's last request, so
 // that the page reloads only those.
 
-import type { ChangedJobs, ChangesResponse } from '../http/api/console.ts'
+import type { ChangedJobs, ChangesResponse } from '../../protocol/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { isOwn, maySee } from '../views/jobs/visibility.ts'

@@ -5,6 +5,7 @@
 // Invariants: an unauthorized user gets the same response as if the job did not exist [ASK-3]. The
 // size, rate and duration of requests and responses are bounded.
 
+import type { AskArgs, AskBody, AskResponse } from '../../protocol/api/requests.ts'
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import { parseHash, parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
@@ -24,7 +25,6 @@ import {
 } from '../../protocol/rules/jobs/request.ts'
 import { retainInputs } from '../home/home-work.ts'
 import { taskRequestPrefix } from '../host/task-access.ts'
-import type { AskArgs, AskBody, AskResponse } from '../http/api/requests.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
 import { refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'

@@ -1,6 +1,7 @@
 // Requests quotes from the state machine and caches them in memory, so that a user can select a
 // plan. Nothing is persisted.
 
+import type { PlanRow, QuoteResponse, RentalQuoteResponse } from '../../protocol/api/quotes.ts'
 import { compareBytes, type Hash } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { Quoted, QuotedPlan } from '../../protocol/machine/model/quote-records.ts'
@@ -9,7 +10,6 @@ import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { tasksOf, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { unknownPieces, type JobPieces } from '../../protocol/rules/market/locality/pieces.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
-import type { PlanRow, QuoteResponse, RentalQuoteResponse } from '../http/api/quotes.ts'
 import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
 import { refusalOf } from '../loop/refusals.ts'
@@ -18,7 +18,7 @@ import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import { whyRow } from '../views/jobs/job-view.ts'
 import { searchRentals, type RentalSearch } from './rental-quotes.ts'
-import { checkJobDocument } from './submission.ts'
+import { checkJobDocument } from './submit/submission.ts'
 
 export interface Quotes {
   /** Requests a new quote [QUOTE-4]. */

@@ -1,11 +1,16 @@
 // Searches for the starts at which sites can rent out machines, by a series of quotes [RENT-5].
 
+import type {
+  PlanRow,
+  QuotedSite,
+  QuoteResponse,
+  RentalQuoteResponse,
+} from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import type { Rental } from '../../protocol/rules/jobs/constraints.ts'
 import { undominated } from '../../protocol/rules/market/plans.ts'
-import type { PlanRow, QuotedSite, QuoteResponse, RentalQuoteResponse } from '../http/api/quotes.ts'
 import type { Reply } from '../http/refusal.ts'
 
 export interface RentalSearch {

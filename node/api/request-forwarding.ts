@@ -1,11 +1,11 @@
 // Forwards a user's signed request to the job's home at another site, and searches the members for
 // that home [ASK-1].
 
+import type { AskArgs, AskBody, AskResponse } from '../../protocol/api/requests.ts'
 import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
 import { mayBeReachable, type LinkContext } from '../../protocol/machine/links/reach.ts'
-import type { AskArgs, AskBody, AskResponse } from '../http/api/requests.ts'
 import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'

@@ -1,5 +1,7 @@
 // The services available to the endpoints of the local API.
 
+import type { TodayResponse } from '../../protocol/api/console.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -8,8 +10,6 @@ import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
-import type { TodayResponse } from '../http/api/console.ts'
-import type { NodeInfo } from '../http/api/jobs.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Watchers } from '../loop/watchers.ts'

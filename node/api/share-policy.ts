@@ -1,11 +1,11 @@
 // Tells a client which of the site's paths may be sent with a job, and where a job with roots can run.
 
 import { userInfo } from 'node:os'
+import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { accountFor } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { HomeAccess, SharePolicy } from '../http/api/quotes.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Services } from './services.ts'
 

@@ -1,8 +1,8 @@
 // The sign-on service as the endpoints see it. node/console/sign-on implements it.
 
 import type { IncomingMessage } from 'node:http'
+import type { SignOnFinish, SignOnInfo, SignOnStart } from '../../protocol/api/sign-on.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import type { SignOnFinish, SignOnInfo, SignOnStart } from '../http/api/sign-on.ts'
 import type { PageFile } from '../http/authentication.ts'
 import type { ApiRefusal, Reply } from '../http/refusal.ts'
 

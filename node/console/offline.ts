@@ -2,8 +2,8 @@
 // copy of the program.
 
 import { join } from 'node:path'
+import type { DoorResponse } from '../../protocol/api/console.ts'
 import { ok } from '../../protocol/base/outcome.ts'
-import type { DoorResponse } from '../http/api/console.ts'
 import { endpointsFor } from '../http/endpoint.ts'
 import { noParams } from '../http/params.ts'
 import type { Reply } from '../http/refusal.ts'

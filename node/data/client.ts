@@ -5,10 +5,10 @@
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
-import { proxyHeaders } from '../http/api/web-connection.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
+import { proxyHeaders } from '../web/web-connection.ts'
 import {
   forbiddenAddress,
   openConnection,

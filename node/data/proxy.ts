@@ -1,7 +1,7 @@
 // Selects an outgoing HTTP proxy, and opens tunnels through it with CONNECT.
 
 import type { Socket } from 'node:net'
-import { hostOf, portOf, requestConnect } from '../http/api/web-connection.ts'
+import { hostOf, portOf, requestConnect } from '../web/web-connection.ts'
 import { isInNetwork } from './guard.ts'
 import { DataError } from './interface.ts'
 import { statusText } from './status.ts'

@@ -5,8 +5,8 @@
 // stored, never expires, and stays valid when the addresses change.
 
 import { isIPv4, isIPv6 } from 'node:net'
+import { publicKeyInfo } from '../../protocol/api/gateway.ts'
 import { sha256, sign, type KeyPair } from '../../protocol/base/crypto.ts'
-import { publicKeyInfo } from './api/gateway.ts'
 
 const tags = {
   boolean: 1,

@@ -4,9 +4,9 @@
 // A response is sent as JSON, with three exceptions: an async iterable is sent as JSON lines, a
 // `FileStream` as bytes, and undefined as an empty response.
 
+import type { Schema } from '../../protocol/api/schemas/schema.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
-import type { Schema } from './api/schemas/schema.ts'
 import type {
   Access,
   AllowedCaller,

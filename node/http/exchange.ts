@@ -6,9 +6,9 @@
 // proper ending, so a client cannot mistake a partial response for a complete one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ApiError } from '../../protocol/api/jobs.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { clock } from '../system/clock.ts'
-import type { ApiError } from './api/jobs.ts'
 import { movePiece } from './body-buffers.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'

@@ -83,7 +83,7 @@ export function openUpgrades(
       const { req: request } = response
       const { socket } = request
       // Loaded on first use, because most daemons never need it.
-      const { acceptWebSocket } = await import('./api/websocket.ts')
+      const { acceptWebSocket } = await import('../web/websocket.ts')
       signal.throwIfAborted()
       const head = heads.get(socket)
       if (!head) {

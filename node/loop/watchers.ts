@@ -1,9 +1,9 @@
 // Connects API callers to the state machine: matches responses to requests, and notifies the
 // watchers of a job. Both happen through effects, so the change is already durable.
 
+import type { JobEvent } from '../../protocol/api/jobs.ts'
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
-import type { JobEvent } from '../http/api/jobs.ts'
 import { clock } from '../system/clock.ts'
 
 export interface Watchers {

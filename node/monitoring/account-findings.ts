@@ -1,8 +1,8 @@
 // The health checks of job accounts: unusable accounts, the state of the pool, and stray jobs.
 
+import type { Finding } from '../../protocol/api/health.ts'
 import { poolOf } from '../../protocol/machine/host/accounts.ts'
 import { poolShares } from '../../protocol/rules/jobs/users/account-pool.ts'
-import type { Finding } from '../http/api/health.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { HealthFacts } from './health-facts.ts'
 

@@ -1,11 +1,11 @@
 // Computes the metrics of members, credit and the ledger. The members with the most trade have
 // their own series; the others share one.
 
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { account, ledgerHead } from '../../protocol/rules/ledger/tables.ts'
-import type { PeerRow } from '../http/api/jobs.ts'
 import { viewOf } from '../loop/tables.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { peerRows } from '../views/site/site-view.ts'

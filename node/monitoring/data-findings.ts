@@ -1,6 +1,6 @@
 // The health checks for the data of jobs: missing data sets and missing programs for images.
 
-import type { Finding } from '../http/api/health.ts'
+import type { Finding } from '../../protocol/api/health.ts'
 import { get } from '../loop/tables.ts'
 import type { HealthFacts } from './health-facts.ts'
 

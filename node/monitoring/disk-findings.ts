@@ -1,7 +1,7 @@
 // The health checks of the spool, and of the file systems of the data directory and `staging.jobs`.
 
+import type { Finding } from '../../protocol/api/health.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Finding } from '../http/api/health.ts'
 import type { HealthFacts } from './health-facts.ts'
 
 export function checkDisks({

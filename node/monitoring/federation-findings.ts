@@ -1,7 +1,7 @@
 // The health checks of a gateway site: its token for the other federation, and what it pays there.
 
+import type { Finding } from '../../protocol/api/health.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
-import type { Finding } from '../http/api/health.ts'
 import { sorted } from '../loop/tables.ts'
 import type { HealthFacts } from './health-facts.ts'
 

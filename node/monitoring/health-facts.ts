@@ -1,10 +1,10 @@
 // The inputs of the health checks, which site-health.ts collects.
 
+import type { StrayJobRow } from '../../protocol/api/guests.ts'
+import type { Finding } from '../../protocol/api/health.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { StrayJobRow } from '../http/api/guests.ts'
-import type { Finding } from '../http/api/health.ts'
 import type { RouteStatus } from '../net/interface.ts'
 
 type HealthSelf =

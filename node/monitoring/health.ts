@@ -1,6 +1,14 @@
 // The health checks behind `gridnode health`, /healthz and the metrics. They only read existing
 // records and measurements, and send no requests.
 
+import {
+  healthChecks,
+  type Finding,
+  type HealthCheck,
+  type HealthResponse,
+  type Severity,
+} from '../../protocol/api/health.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { timeText } from '../../protocol/base/iso-time.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
@@ -10,14 +18,6 @@ import { alarmText } from '../../protocol/machine/links/quarantine.ts'
 import { isNear } from '../../protocol/machine/links/reach.ts'
 import { creditLimit, exposure } from '../../protocol/rules/ledger/ledger.ts'
 import { policyOf } from '../../protocol/rules/ledger/tables.ts'
-import {
-  healthChecks,
-  type Finding,
-  type HealthCheck,
-  type HealthResponse,
-  type Severity,
-} from '../http/api/health.ts'
-import type { PeerRow } from '../http/api/jobs.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
 import { manualDrain, refusedWork } from '../views/site/admission-status.ts'

@@ -1,9 +1,9 @@
 // Counts the open jobs by state for the metrics. A scrape reads only the jobs that have changed
 // since the previous one, and nothing is tracked before the first.
 
+import type { JobStateName } from '../../protocol/api/jobs.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
-import type { JobStateName } from '../http/api/jobs.ts'
 import { resident } from '../loop/tables.ts'
 import { isAllHeld, stateName } from '../views/jobs/job-view.ts'
 

@@ -4,11 +4,11 @@
 // Invariant: the number of series is bounded regardless of the number of jobs, users and sites. No
 // label contains a user, job, contract, project, queue or address.
 
+import { counterGroups } from '../../protocol/api/counter-table.ts'
+import { healthChecks, type HealthResponse } from '../../protocol/api/health.ts'
 import { loadFactor, postedPrices, priceForTask } from '../../protocol/machine/host/prices.ts'
 import type { Turn } from '../../protocol/machine/model/turn.ts'
 import { smallTask } from '../../protocol/rules/market/prices.ts'
-import { counterGroups } from '../http/api/counter-table.ts'
-import { healthChecks, type HealthResponse } from '../http/api/health.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Histogram, Measurements } from '../system/measurements.ts'
 import { activeStates, type Overview } from '../views/jobs/overview.ts'

@@ -1,8 +1,8 @@
 // The health check for members that are running but cannot be reached by any route.
 
+import type { Finding } from '../../protocol/api/health.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Finding } from '../http/api/health.ts'
-import type { PeerRow } from '../http/api/jobs.ts'
 import { unreachableOf } from '../views/site/routes.ts'
 import type { HealthFacts } from './health-facts.ts'
 

@@ -1,8 +1,8 @@
 // Tracks the standby of a leader through the file that the standby replaces every 10 s
 // [FAILOVER-13]. Only a change of the file counts, so the clocks of the two machines need not agree.
 
+import type { FailoverStatus, Finding, Takeover } from '../../protocol/api/health.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
-import type { FailoverStatus, Finding, Takeover } from '../http/api/health.ts'
 import { clock } from '../system/clock.ts'
 import type { HealthFacts, StandbyFacts } from './health-facts.ts'
 

@@ -1,8 +1,8 @@
 // Summarizes the site's current status and today's activity for the administrator, and samples the
 // same values for the history.
 
+import type { TodayResponse } from '../../protocol/api/console.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import type { TodayResponse } from '../http/api/console.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'

@@ -9,7 +9,6 @@ import type { Connection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { limits } from '../../protocol/base/limits.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
-import { endpointAt, openChannel } from './channel.ts'
 import { failure } from './failure.ts'
 import type { RouteFailure } from './interface.ts'
 import type { NetBounds } from './limits.ts'
@@ -29,7 +28,8 @@ import {
   tunnelAddress,
   type StreamUpgrader,
 } from './routes/stream-connection.ts'
-import type { Channel } from './socket-pipe.ts'
+import { endpointAt, openChannel } from './transfer/channel.ts'
+import type { Channel } from './transfer/socket-pipe.ts'
 
 /** The subset of the libp2p transport manager that is used here. */
 export interface Transports {

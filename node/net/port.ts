@@ -6,10 +6,10 @@ import type { Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
-import type { ChannelListener } from './channel.ts'
 import type { GatewayHandler } from './interface.ts'
 import type { NetBounds } from './limits.ts'
 import { parsePreamble, type Preamble } from './routes/preamble.ts'
+import type { ChannelListener } from './transfer/channel.ts'
 
 export interface PortOptions {
   readonly bounds: NetBounds

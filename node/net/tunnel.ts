@@ -2,9 +2,9 @@
 // [ROUTE-2]. The site is authenticated by the protocol inside, as on a direct connection.
 
 import type { Duplex } from 'node:stream'
-import { connectToWebServer } from '../http/api/web-connection.ts'
-import { openWebSocket, UpgradeRefused } from '../http/api/websocket.ts'
 import { codeOf, Failure, messageOf } from '../system/failure.ts'
+import { connectToWebServer } from '../web/web-connection.ts'
+import { openWebSocket, UpgradeRefused } from '../web/websocket.ts'
 
 export interface TunnelOptions {
   /** The value of `network.proxy`, which may contain a password. */

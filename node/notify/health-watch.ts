@@ -1,7 +1,7 @@
 // Notifies administrators of health findings: once when a finding has persisted for some minutes,
 // and once when it is resolved. After a daemon restart, unresolved findings are reported again.
 
-import type { Finding, HealthResponse } from '../http/api/health.ts'
+import type { Finding, HealthResponse } from '../../protocol/api/health.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import type { HealthNotice } from './notification-text.ts'
 

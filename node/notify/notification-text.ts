@@ -1,6 +1,7 @@
 // Formats notifications as JSON lines and as plain-text mail. Job names are user input, so they
 // must never add a line to a mail header.
 
+import type { Finding } from '../../protocol/api/health.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
@@ -12,7 +13,6 @@ import {
   type TaskReason,
 } from '../../protocol/rules/jobs/task-reason.ts'
 import { ownerLossText } from '../../protocol/rules/market/lost-work.ts'
-import type { Finding } from '../http/api/health.ts'
 
 /** A health finding that has appeared or been resolved. */
 export interface HealthNotice {

@@ -5,11 +5,11 @@
 // At most four deliveries run concurrently, each with a timeout. A user receives at most 20
 // messages per hour, and then one digest of the rest.
 
+import type { HealthResponse } from '../../protocol/api/health.ts'
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import type { JobNotice, Notice } from '../../protocol/machine/model/notice-records.ts'
 import type { Config } from '../config/config.ts'
 import { recipientsOf } from '../config/mail-recipients.ts'
-import type { HealthResponse } from '../http/api/health.ts'
 import type { UsageFiles } from '../ledger/usage-files.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, sorted } from '../loop/tables.ts'

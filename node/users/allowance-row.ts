@@ -1,6 +1,8 @@
 // Summarizes the allowance or project slices that pay for a job: the amounts spent, reserved and
 // remaining.
 
+import type { JobSummary } from '../../protocol/api/jobs.ts'
+import type { AllowanceRow } from '../../protocol/api/users.ts'
 import { monthAfter, monthOf, monthStart } from '../../protocol/base/months.ts'
 import { strandedHolds, withoutSuspended } from '../../protocol/machine/home/users/allocations.ts'
 import { allowanceFor, grantedToOthers } from '../../protocol/machine/home/users/allowances.ts'
@@ -9,8 +11,6 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { monthsOfPeriod, slicedProject } from '../../protocol/rules/jobs/users/allowance.ts'
 import { isSameProject } from '../../protocol/rules/jobs/users/project-name.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
-import type { JobSummary } from '../http/api/jobs.ts'
-import type { AllowanceRow } from '../http/api/users.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]
 

@@ -4,6 +4,12 @@
 // Invariants: a token can do none of this. Only a caller on the admin socket can act for another
 // user or add an administrator's login. A browser can only manage tokens and vouch, within [TOKEN-5].
 
+import {
+  browserTokenSecondsMax,
+  type KeyInfo,
+  type KeyResponses,
+  type TokenRow,
+} from '../../protocol/api/tokens.ts'
 import { unreachable } from '../../protocol/base/assert.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -24,12 +30,6 @@ import {
   type LoginKey,
 } from '../../protocol/rules/jobs/users/token.ts'
 import { readVouch } from '../../protocol/rules/jobs/users/vouch.ts'
-import {
-  browserTokenSecondsMax,
-  type KeyInfo,
-  type KeyResponses,
-  type TokenRow,
-} from '../http/api/tokens.ts'
 import { outOfScope, type Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'

@@ -6,9 +6,9 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { LinkRow } from '../../protocol/api/sign-on.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
-import type { LinkRow } from '../http/api/sign-on.ts'
 import type { Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal } from '../http/refusal.ts'
 import { clock as systemClock } from '../system/clock.ts'

@@ -5,6 +5,8 @@
 // or for days if the administrator issued it. A code, session or ticket ends with the key that
 // requested it. All state is bounded, and one user cannot take all of it.
 
+import type { LoginResponse, SessionResponse, TicketResponse } from '../../protocol/api/console.ts'
+import type { NewLink, SignOnFinish } from '../../protocol/api/sign-on.ts'
 import { fromHex, sha256Hex, toHex, verify } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -13,8 +15,6 @@ import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import { readLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { sessionText, type Session } from '../../protocol/rules/jobs/users/session-text.ts'
 import type { ConsoleConfig } from '../config/console.ts'
-import type { LoginResponse, SessionResponse, TicketResponse } from '../http/api/console.ts'
-import type { NewLink, SignOnFinish } from '../http/api/sign-on.ts'
 import { outOfScope, type Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'

@@ -1,12 +1,12 @@
 // Reports project allowances and spending by user to the administrator.
 
+import type { ProjectHomeRow, ProjectHomesResponse } from '../../protocol/api/relations.ts'
+import type { ProjectRow } from '../../protocol/api/users.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
 import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
-import type { ProjectHomeRow, ProjectHomesResponse } from '../http/api/relations.ts'
-import type { ProjectRow } from '../http/api/users.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]

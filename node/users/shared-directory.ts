@@ -7,11 +7,11 @@
 
 import { chmodSync, lstatSync, mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import type { ProofResponse } from '../../protocol/api/gateway.ts'
 import { sameBytes, sha256, toHex } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { readUser } from '../../protocol/rules/jobs/users/user-note.ts'
-import type { ProofResponse } from '../http/api/gateway.ts'
 import { refused, type Reply } from '../http/refusal.ts'
 import { get } from '../loop/tables.ts'
 import { clock, type Timer } from '../system/clock.ts'

@@ -5,6 +5,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Template, TemplateNames } from '../../protocol/api/drafts.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import {
@@ -14,7 +15,6 @@ import {
   templateNames,
   templatesDirectory,
 } from '../../protocol/scripts/site-templates.ts'
-import type { Template, TemplateNames } from '../http/api/drafts.ts'
 import { replaceFile } from '../system/files.ts'
 
 const ownMax = 100

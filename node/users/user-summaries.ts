@@ -1,8 +1,8 @@
 // Lists the site's users with their keys, open jobs and allowances, for the web console.
 
+import type { UsersResponse } from '../../protocol/api/users.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { isActive } from '../../protocol/machine/home/users/users.ts'
-import type { UsersResponse } from '../http/api/users.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 const usersMax = 10_000

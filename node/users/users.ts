@@ -3,6 +3,16 @@
 
 import { chmodSync, chownSync, mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
+import type {
+  AccountResponse,
+  AllowanceRow,
+  ForgetResponse,
+  KeyRow,
+  NonceResponse,
+  ProjectRow,
+  UserRow,
+} from '../../protocol/api/users.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
@@ -17,16 +27,6 @@ import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import { readUser, type User } from '../../protocol/rules/jobs/users/user-note.ts'
-import type { JobSummary } from '../http/api/jobs.ts'
-import type {
-  AccountResponse,
-  AllowanceRow,
-  ForgetResponse,
-  KeyRow,
-  NonceResponse,
-  ProjectRow,
-  UserRow,
-} from '../http/api/users.ts'
 import { outOfScope } from '../http/caller.ts'
 import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'

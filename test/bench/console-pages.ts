@@ -6,7 +6,7 @@ import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ageMaxMs, restMs } from '../../node/console/page/shared/while-visible.ts'
-import type { ChangesResponse } from '../../node/http/api/console.ts'
+import type { ChangesResponse } from '../../protocol/api/console.ts'
 import type { Site } from '../e2e/site.ts'
 import type { Page } from '../node/console/rig/browser.ts'
 

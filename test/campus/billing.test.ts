@@ -2,8 +2,8 @@
 // whole check only
 // takes 25 s
 
-import type { JobSummary } from '../../node/http/api/jobs.ts'
-import type { ReportResponse } from '../../node/http/api/report.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
+import type { ReportResponse } from '../../protocol/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 

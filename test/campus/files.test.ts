@@ -4,7 +4,7 @@
 // takes 150 s
 
 import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'
-import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 

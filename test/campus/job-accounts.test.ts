@@ -3,8 +3,8 @@
 // whole check only
 // takes 80 s
 
-import type { AccountHistory, GuestsResponse } from '../../node/http/api/guests.ts'
-import type { HealthResponse } from '../../node/http/api/health.ts'
+import type { AccountHistory, GuestsResponse } from '../../protocol/api/guests.ts'
+import type { HealthResponse } from '../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
 

@@ -3,8 +3,8 @@
 // whole check only
 // takes 210 s
 
-import type { JobDetail } from '../../node/http/api/jobs.ts'
-import type { LedgerSummary } from '../../node/http/api/ledger.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId } from './campus.ts'
 

@@ -3,8 +3,8 @@
 // whole check only
 // takes 40 s
 
-import type { MissingChunks } from '../../node/http/api/chunk-bundle.ts'
-import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'

@@ -7,7 +7,7 @@ import type {
   PeerRow,
   TaskCounts,
   WhyResponse,
-} from '../../node/http/api/jobs.ts'
+} from '../../protocol/api/jobs.ts'
 import { fixtureEpochMs } from './fixture-node.ts'
 
 const second = 1_000

@@ -5,7 +5,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobDetail, JobSummary, OfferRow } from '../../node/http/api/jobs.ts'
+import type { JobDetail, JobSummary, OfferRow } from '../../protocol/api/jobs.ts'
 import { program } from '../e2e/site.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 

@@ -1,6 +1,6 @@
 // Each counter of the node has its line in the table of counters, and no other has.
 
-import { counterGroups } from '../../node/http/api/counter-table.ts'
+import { counterGroups } from '../../protocol/api/counter-table.ts'
 import { suite } from '../harness.ts'
 import { filesBelow, read, same } from './pages.ts'
 

@@ -5,7 +5,7 @@
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { FederationResponse } from '../../node/http/api/jobs.ts'
+import type { FederationResponse } from '../../protocol/api/jobs.ts'
 import { blocksOf, read, section } from '../docs/pages.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import {

@@ -5,14 +5,14 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { HealthResponse } from '../../node/http/api/health.ts'
+import type { HealthResponse } from '../../protocol/api/health.ts'
 import type {
   JobSummary,
   NodeInfo,
   OfferRow,
   SubmitResponse,
   WhyRow,
-} from '../../node/http/api/jobs.ts'
+} from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'

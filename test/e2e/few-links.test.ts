@@ -3,7 +3,7 @@
 // whole check only
 // takes 160 s
 
-import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { bundled } from '../bundled.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs } from './command.ts'

@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { OfferRow } from '../../node/http/api/jobs.ts'
+import type { OfferRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'

@@ -4,9 +4,9 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { HostedJobsResponse } from '../../node/http/api/guests.ts'
-import type { JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
-import type { UsersResponse } from '../../node/http/api/users.ts'
+import type { HostedJobsResponse } from '../../protocol/api/guests.ts'
+import type { JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
+import type { UsersResponse } from '../../protocol/api/users.ts'
 import { reserveMs } from '../../protocol/rules/market/deadlines.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs, type Ran } from './command.ts'

@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { JobSummary, SubmitResponse } from '../../node/http/api/jobs.ts'
+import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { assert } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import { random, type Random } from '../sim/random.ts'

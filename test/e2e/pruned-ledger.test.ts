@@ -10,7 +10,7 @@ import type {
   DocumentsResponse,
   ReceiptResponse,
   SnapshotResponse,
-} from '../../node/http/api/ledger.ts'
+} from '../../protocol/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnode, type Ran } from './command.ts'
 import { ended, entriesOf, openFederation, settled } from './federation.ts'

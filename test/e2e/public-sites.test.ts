@@ -4,7 +4,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openFederation, type Federation } from './federation.ts'
 import { demandNamespaces, openStar } from './namespaces.ts'

@@ -7,9 +7,9 @@
 
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PeerRow } from '../../node/http/api/jobs.ts'
-import type { ExportResponse, LedgerEntryRow } from '../../node/http/api/ledger.ts'
-import type { ReportResponse } from '../../node/http/api/report.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
+import type { ExportResponse, LedgerEntryRow } from '../../protocol/api/ledger.ts'
+import type { ReportResponse } from '../../protocol/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnode } from './command.ts'
 import {

@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { AccountResponse } from '../../node/http/api/users.ts'
+import type { AccountResponse } from '../../protocol/api/users.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { withReadableCheckout } from '../readable-tree.ts'
 import { openFederation } from './federation.ts'

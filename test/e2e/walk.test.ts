@@ -4,7 +4,7 @@
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import {

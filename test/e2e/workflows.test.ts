@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { BatchRow } from '../../node/http/api/batch.ts'
+import type { BatchRow } from '../../protocol/api/batch.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { attempt, follow, place as openPlace, run } from './batch-place.ts'

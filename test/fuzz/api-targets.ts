@@ -1,8 +1,8 @@
 // Fuzzes the script form of `POST /v1/jobs`: its schema, its options and the job that results.
 
+import { readScriptJob } from '../../node/api/submit/script-job.ts'
 import { supportedOptions } from '../../node/http/openapi/script-options.ts'
 import { submission } from '../../node/http/openapi/submission-body.ts'
-import { readScriptJob } from '../../node/views/jobs/script-job.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { changeShape } from '../../protocol/rules/jobs/request.ts'
 import { ownOptionAliases } from '../../protocol/scripts/options/native-options.ts'

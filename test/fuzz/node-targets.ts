@@ -23,7 +23,7 @@ import {
 } from '../../node/net/frames.ts'
 import { netBounds } from '../../node/net/limits.ts'
 import type { ReadingPipe } from '../../node/net/pipe.ts'
-import { creditFrame, parseCredit } from '../../node/net/striped-frames.ts'
+import { creditFrame, parseCredit } from '../../node/net/transfer/striped-frames.ts'
 import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import { indexRows } from '../../node/scheduler/batch/rows.ts'
 import { failureOf } from '../../node/scheduler/batch/shell.ts'

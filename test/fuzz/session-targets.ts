@@ -1,7 +1,7 @@
 // The frames of streamed sessions, and the replies of the process that forwards a port.
 
 import { PassThrough } from 'node:stream'
-import { parsePortEnd, parsePortReply, readFrames } from '../../node/http/api/session.ts'
+import { parsePortEnd, parsePortReply, readFrames } from '../../node/web/session.ts'
 import { keyPairFromSeed } from '../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import {

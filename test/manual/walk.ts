@@ -2,8 +2,8 @@
 // and upgrade, and then checks what a guest's job and a second user can reach. It runs on the
 // campus and under a real systemd.
 
-import type { PeerRow } from '../../node/http/api/jobs.ts'
-import type { LedgerSummary } from '../../node/http/api/ledger.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { assert, eventually } from '../harness.ts'
 import { transcribe, type Terminal } from './terminal.ts'

@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import type { HealthResponse } from '../../node/http/api/health.ts'
+import type { HealthResponse } from '../../protocol/api/health.ts'
 import { installProgram } from '../campus/campus.ts'
 import { bootMachine } from '../campus/machine.ts'
 import { read } from '../docs/pages.ts'

@@ -3,7 +3,7 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { OfferRow } from '../../node/http/api/jobs.ts'
+import type { OfferRow } from '../../protocol/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { follow, place } from '../e2e/batch-place.ts'
 import { gridnodeAs, run, type Ran } from '../e2e/command.ts'

@@ -4,8 +4,8 @@
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobDetail, NodeInfo } from '../../node/http/api/jobs.ts'
 import { init } from '../../node/site/enroll.ts'
+import type { JobDetail, NodeInfo } from '../../protocol/api/jobs.ts'
 import { ended, untilJob } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { program, siteAt, type Launched, type Site } from '../e2e/site.ts'

@@ -8,10 +8,10 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { configFileName } from '../../node/config/config.ts'
-import type { FederationResponse, JobSummary } from '../../node/http/api/jobs.ts'
-import type { LedgerSummary } from '../../node/http/api/ledger.ts'
-import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
+import type { FederationResponse, JobSummary } from '../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../protocol/api/ledger.ts'
+import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import { gridnodeAs, run } from '../e2e/command.ts'
 import {
   ended,

@@ -4,7 +4,7 @@
 // takes 25 s
 
 import { join } from 'node:path'
-import type { JobSummary, SubmitResponse } from '../../node/http/api/jobs.ts'
+import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signJob } from '../../protocol/rules/jobs/job.ts'

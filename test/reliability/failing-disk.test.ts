@@ -2,7 +2,7 @@
 // It stops, has told nobody anything that is not on the disk, and starts again as one history.
 // takes 20 s
 
-import type { LedgerEntryRow } from '../../node/http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import {
   booksHold,
   entriesOf,

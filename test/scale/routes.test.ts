@@ -4,10 +4,10 @@
 
 import { text } from 'node:stream/consumers'
 import { endpoints } from '../../node/api/endpoints/table.ts'
-import type { BatchRow } from '../../node/http/api/batch.ts'
-import type { JobsPage } from '../../node/http/api/console.ts'
-import type { JobDetail, JobSummary } from '../../node/http/api/jobs.ts'
 import { clock } from '../../node/system/clock.ts'
+import type { BatchRow } from '../../protocol/api/batch.ts'
+import type { JobsPage } from '../../protocol/api/console.ts'
+import type { JobDetail, JobSummary } from '../../protocol/api/jobs.ts'
 import { type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { call, newIdentity, openSite, send, type Client } from '../node/api/revoked-callers.ts'

@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { command, openSites } from '../bench/federation/sites.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'

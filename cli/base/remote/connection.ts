@@ -162,7 +162,7 @@ async function connectByHttps(
   signal: AbortSignal,
 ): Promise<Peer & { readonly socket: Socket }> {
   const url = new URL(address)
-  const { connectToWebServer } = await import('../../../node/http/api/web-connection.ts')
+  const { connectToWebServer } = await import('../../../node/web/web-connection.ts')
   let socket: Socket
   try {
     const hasProxy = env['https_proxy'] || env['HTTPS_PROXY']

@@ -1,7 +1,7 @@
 // `gridnode guests who`: names the users of an account or of a scheduler job. Also formats the stray
 // jobs that `gridnode guests` lists.
 
-import type { HostedJobsResponse, StrayJobRow } from '../../../node/http/api/guests.ts'
+import type { HostedJobsResponse, StrayJobRow } from '../../../protocol/api/guests.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { instant, jsonText, printable, table } from '../../base/output.ts'

@@ -5,10 +5,10 @@
 // from the other site by then must be in that site's ledger. Statements that the other site
 // received from this one may be newer than the local head, so their absence is not an error.
 
-import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
-import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../node/http/api/ledger.ts'
 import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
+import type { NodeInfo, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'

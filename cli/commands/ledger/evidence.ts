@@ -3,7 +3,7 @@
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { EvidenceDocument, EvidenceRow } from '../../../node/http/api/evidence.ts'
+import type { EvidenceDocument, EvidenceRow } from '../../../protocol/api/evidence.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import {
   checkEvidence,

@@ -2,11 +2,7 @@
 // credit limits of other sites.
 
 import { resolve } from 'node:path'
-import type {
-  ExportResponse,
-  LedgerEntryRow,
-  LedgerSummary,
-} from '../../../node/http/api/ledger.ts'
+import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { compareBytes, parseSiteName } from '../../../protocol/base/ids.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'

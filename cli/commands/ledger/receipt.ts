@@ -3,10 +3,10 @@
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { ReceiptResponse } from '../../../node/http/api/ledger.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
 import { openTreeFiles } from '../../../protocol/accounting/verify/tree-files.ts'
+import type { ReceiptResponse } from '../../../protocol/api/ledger.ts'
 import { parseCheckpoint, type Checkpoint } from '../../../protocol/base/checkpoint.ts'
 import { sameBytes } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'

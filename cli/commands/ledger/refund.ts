@@ -1,7 +1,7 @@
 // `gridnode refund` and `gridnode topup`: refund a job's cost to its allowance, or add credits to
 // an allowance once.
 
-import type { AdjustmentResponse } from '../../../node/http/api/report.ts'
+import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'

@@ -1,7 +1,6 @@
 // `gridnode reputation`: computes a site's reliability score as seen by another site, using only
 // ledgers. The rules are in protocol/accounting/reputation.ts.
 
-import type { PeerRow } from '../../../node/http/api/jobs.ts'
 import type { History } from '../../../protocol/accounting/history.ts'
 import {
   outcomesOf,
@@ -9,6 +8,7 @@ import {
   type HoldOutcome,
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
+import type { PeerRow } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'

@@ -8,7 +8,7 @@ import type {
   DocumentsResponse,
   PruneResponse,
   SnapshotResponse,
-} from '../../../node/http/api/ledger.ts'
+} from '../../../protocol/api/ledger.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { IssuedResponse, OpenRow } from '../../../node/http/api/ledger.ts'
+import type { IssuedResponse, OpenRow } from '../../../protocol/api/ledger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'

@@ -1,6 +1,6 @@
 // `gridnode certificate`: prints the certificate with which programs verify the site's port.
 
-import { curlPin, type GatewayResponse } from '../../../node/http/api/gateway.ts'
+import { curlPin, type GatewayResponse } from '../../../protocol/api/gateway.ts'
 import type { Command } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { jsonText } from '../../base/output.ts'

@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import type { KeyInfo } from '../../../node/http/api/tokens.ts'
+import type { KeyInfo } from '../../../protocol/api/tokens.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import {

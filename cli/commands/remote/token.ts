@@ -1,8 +1,8 @@
 // `gridnode token`: creates, lists, renews and revokes API tokens. The token's key is generated here, and
 // the site receives only its public half.
 
-import { curlPin } from '../../../node/http/api/gateway.ts'
-import type { TokenRow } from '../../../node/http/api/tokens.ts'
+import { curlPin } from '../../../protocol/api/gateway.ts'
+import type { TokenRow } from '../../../protocol/api/tokens.ts'
 import { keyPairFromSeed, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import {
   parseCredits,

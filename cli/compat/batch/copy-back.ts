@@ -6,7 +6,7 @@
 
 import { appendFile, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
-import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
+import type { BatchRow, ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { uploadedText, uploadWarnings } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../../protocol/rules/jobs/manifest.ts'

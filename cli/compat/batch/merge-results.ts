@@ -9,7 +9,7 @@
 import { mkdirSync, renameSync, utimesSync } from 'node:fs'
 import { readFile, readlink, rm, rmdir, symlink } from 'node:fs/promises'
 import { dirname, isAbsolute, normalize } from 'node:path'
-import type { ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
+import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 import {
   attributesName,
   isBelowLink,

@@ -21,7 +21,7 @@ import {
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import type { TreeListing } from '../../../node/http/api/batch.ts'
+import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { isStale, lock } from '../../base/lock-file.ts'

@@ -5,7 +5,7 @@
 // Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
 // files.
 
-import type { BatchRow } from '../../../node/http/api/batch.ts'
+import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'

@@ -1,6 +1,6 @@
 // Copies back what a job of `gridnode submit` writes outside its own directory, as for a batch job.
 
-import type { SubmitResponse } from '../../../node/http/api/jobs.ts'
+import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'

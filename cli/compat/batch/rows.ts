@@ -1,8 +1,8 @@
 // Lists jobs for all batch commands: one line per job, or per started array task. The pending tasks
 // of an array share a line.
 
-import type { BatchRow } from '../../../node/http/api/batch.ts'
-import type { TaskRow } from '../../../node/http/api/jobs.ts'
+import type { BatchRow } from '../../../protocol/api/batch.ts'
+import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {

@@ -1,6 +1,6 @@
 // Resolves a task's output files from the user's file name patterns, in the scheduler's syntax.
 
-import type { BatchRow } from '../../../node/http/api/batch.ts'
+import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import type { JobRecord } from './records.ts'
 

@@ -2,7 +2,7 @@
 // of tab-separated fields on standard input; the response is a line that starts with an error
 // number. The client side is in session.h.
 
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'

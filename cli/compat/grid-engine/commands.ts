@@ -1,7 +1,7 @@
 // Emulates the Grid Engine commands `qsub`, `qstat`, `qacct`, `qdel`, `qhold`, `qrls`, `qalter`,
 // `qmod`, `qconf` and `qselect`, with the output formats that their callers parse.
 
-import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'

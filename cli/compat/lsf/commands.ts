@@ -3,7 +3,7 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'

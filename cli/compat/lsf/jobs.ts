@@ -1,6 +1,6 @@
 // Emulates `bjobs`, `bhist` and `bacct`, with the output formats that LSF clients parse.
 
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'

@@ -1,6 +1,6 @@
 // Emulates `qsub`, `qstat` and `qselect` of OpenPBS and Torque.
 
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'

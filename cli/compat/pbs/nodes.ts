@@ -1,7 +1,7 @@
 // Shows the server, its queue and its nodes for `qstat` and `pbsnodes`. Each site appears as a
 // node.
 
-import type { OfferRow } from '../../../node/http/api/jobs.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'

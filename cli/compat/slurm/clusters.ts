@@ -1,7 +1,7 @@
 // Implements `-M`, `--clusters`. Each site is treated as a cluster, because SLURM_CLUSTER_NAME in a
 // task is its site's name. `all`, `gridnode` and the federation's name select all sites.
 
-import type { NodeInfo, OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'

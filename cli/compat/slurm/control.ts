@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
-import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'

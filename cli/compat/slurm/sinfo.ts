@@ -1,6 +1,6 @@
 // Emulates `sinfo`: shows each site as a node of a single partition.
 
-import type { OfferRow } from '../../../node/http/api/jobs.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'

@@ -2,7 +2,7 @@
 // resolves those options is loaded only for jobs that use them.
 
 import { resolve } from 'node:path'
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import type { OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'

@@ -1,7 +1,7 @@
 // Adds the user's S3 key to a job that inherits files from a bucket [PLACE-4]. The home deletes the
 // parent's key when that job finishes, which may happen before this job is submitted [DATA-8].
 
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'

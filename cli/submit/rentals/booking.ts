@@ -2,8 +2,8 @@
 //
 // Invariant: the command never ends without saying whether the rental exists. Ctrl-C cancels it.
 
-import type { JobDetail, SubmitResponse } from '../../../node/http/api/jobs.ts'
-import type { RentalPlan } from '../../../node/http/api/quotes.ts'
+import type { JobDetail, SubmitResponse } from '../../../protocol/api/jobs.ts'
+import type { RentalPlan } from '../../../protocol/api/quotes.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'

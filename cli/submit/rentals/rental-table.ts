@@ -1,6 +1,6 @@
 // Formats the result of a search for a rental: the table of plans, or why there is none.
 
-import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../node/http/api/quotes.ts'
+import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
 import { formatDuration } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'

@@ -2,7 +2,7 @@
 // sent: the job runs at its home, or the user is warned.
 
 import { dirname } from 'node:path'
-import type { HomeAccess } from '../../../node/http/api/quotes.ts'
+import type { HomeAccess } from '../../../protocol/api/quotes.ts'
 import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
 import { failure } from '../../base/failure.ts'
 import { isWorldReadable, statusOf, type PassedLink } from '../local-paths.ts'

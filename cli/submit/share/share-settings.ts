@@ -1,7 +1,7 @@
 // Reads what limits and extends a job's share: `--share`, the user's variables and the site's policy.
 
 import { isAbsolute, resolve } from 'node:path'
-import type { SharePolicy } from '../../../node/http/api/quotes.ts'
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { parseBytes } from '../../../protocol/base/units.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'

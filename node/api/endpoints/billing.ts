@@ -1,5 +1,6 @@
 // Local API endpoints for billing: invoice settings, refunds and top-ups.
 
+import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
@@ -7,7 +8,6 @@ import {
   defaultTerms,
   type InvoiceTerms,
 } from '../../../protocol/rules/jobs/users/billing-rules.ts'
-import type { AdjustmentResponse } from '../../http/api/report.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'

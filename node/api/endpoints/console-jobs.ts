@@ -1,5 +1,13 @@
 // Local API endpoints through which the web console submits and modifies jobs.
 
+import type {
+  AgainResponse,
+  DraftResponse,
+  TreeResponse,
+  Value,
+} from '../../../protocol/api/drafts.ts'
+import type { VerbResponse } from '../../../protocol/api/requests.ts'
+import type { RemoteInputs } from '../../../protocol/api/transfers.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -23,9 +31,6 @@ import {
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { isJobAction, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import type { AgainResponse, DraftResponse, TreeResponse, Value } from '../../http/api/drafts.ts'
-import type { VerbResponse } from '../../http/api/requests.ts'
-import type { RemoteInputs } from '../../http/api/transfers.ts'
 import { viewerOf, type Viewer } from '../../http/caller.ts'
 import { json, noParams, note } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
@@ -33,27 +38,27 @@ import { requestReasons } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
-import {
-  dataOptionsOf,
-  readDraft,
-  type DataOptionError,
-  type DraftContext,
-} from '../../views/jobs/job-draft.ts'
 import { remoteInputsOf } from '../../views/jobs/remote-inputs.ts'
-import { alteredIn, resubmissionDraft } from '../../views/jobs/resubmission.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
-import { draftContext } from '../draft-context.ts'
+import type { Services } from '../services.ts'
+import { draftContext } from '../submit/draft-context.ts'
 import {
   draftDataOf,
   resolveDraftData,
   storedData,
   treeWithData,
   type ResolvedData,
-} from '../draft-data.ts'
-import { draftPrices } from '../draft-prices.ts'
-import { inputTreeOf, storeInputTree } from '../input-trees.ts'
-import { withPreflight } from '../preflight.ts'
-import type { Services } from '../services.ts'
+} from '../submit/draft-data.ts'
+import { draftPrices } from '../submit/draft-prices.ts'
+import { inputTreeOf, storeInputTree } from '../submit/input-trees.ts'
+import {
+  dataOptionsOf,
+  readDraft,
+  type DataOptionError,
+  type DraftContext,
+} from '../submit/job-draft.ts'
+import { withPreflight } from '../submit/preflight.ts'
+import { alteredIn, resubmissionDraft } from '../submit/resubmission.ts'
 import { endpoint, ofJob } from './endpoint.ts'
 
 const part = (max: number) => integer({ min: 0, max })

@@ -1,11 +1,5 @@
 // Local API endpoints for the web console.
 
-import { clip } from '../../../protocol/base/clip.ts'
-import { limits } from '../../../protocol/base/limits.ts'
-import { ok } from '../../../protocol/base/outcome.ts'
-import { hex, integer, record, text } from '../../../protocol/base/shape.ts'
-import { readLogin } from '../../../protocol/rules/jobs/users/login.ts'
-import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type {
   ChangesResponse,
   DoorResponse,
@@ -23,8 +17,14 @@ import type {
   TicketResponse,
   TodayResponse,
   TradeResponse,
-} from '../../http/api/console.ts'
-import { jobStates } from '../../http/api/job-states.ts'
+} from '../../../protocol/api/console.ts'
+import { jobStates } from '../../../protocol/api/job-states.ts'
+import { clip } from '../../../protocol/base/clip.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { hex, integer, record, text } from '../../../protocol/base/shape.ts'
+import { readLogin } from '../../../protocol/rules/jobs/users/login.ts'
+import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { checkSigner, sessionOf } from '../../http/caller.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {

@@ -1,10 +1,14 @@
 // The public endpoints through which a command on another machine identifies the site and, on a
 // login node, proves its account.
 
+import type {
+  ChallengeResponse,
+  GatewayResponse,
+  ProofResponse,
+} from '../../../protocol/api/gateway.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { hex, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import type { ChallengeResponse, GatewayResponse, ProofResponse } from '../../http/api/gateway.ts'
 import { authorityOf } from '../../http/certificate.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'

@@ -3,13 +3,17 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import {
+  bundleBytesMax,
+  decodeBundle,
+  type MissingChunks,
+} from '../../../protocol/api/chunk-bundle.ts'
+import type { SiteDefaults } from '../../../protocol/api/drafts.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, list, record } from '../../../protocol/base/shape.ts'
 import { siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
-import { bundleBytesMax, decodeBundle, type MissingChunks } from '../../http/api/chunk-bundle.ts'
-import type { SiteDefaults } from '../../http/api/drafts.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { bytes, json, noParams } from '../../http/params.ts'

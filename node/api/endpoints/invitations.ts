@@ -1,6 +1,7 @@
 // Local API endpoints that create, list and revoke the invitations with which sites join the
 // federation [PEER-2].
 
+import type { InviteResponse, InvitesResponse } from '../../../protocol/api/site.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -8,7 +9,6 @@ import { hex, integer, optional, record, text } from '../../../protocol/base/sha
 import { formatDuration } from '../../../protocol/base/units.ts'
 import { formatJoinToken, secretBytes } from '../../../protocol/rules/ledger/membership.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { InviteResponse, InvitesResponse } from '../../http/api/site.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'

@@ -1,16 +1,12 @@
 // Local API endpoints for jobs: submission, status, logs and results.
 
-import { seal } from '../../../protocol/base/envelope.ts'
-import type { Hash } from '../../../protocol/base/ids.ts'
-import { limits } from '../../../protocol/base/limits.ts'
-import { ok } from '../../../protocol/base/outcome.ts'
-import { parseRanges } from '../../../protocol/base/ranges.ts'
-import { list, record, text } from '../../../protocol/base/shape.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
-import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import type { ResultTree } from '../../http/api/batch.ts'
-import { bundleChunksMax, bundledBytesMax, encodeBundle } from '../../http/api/chunk-bundle.ts'
-import { jobStates, taskStates } from '../../http/api/job-states.ts'
+import type { ResultTree } from '../../../protocol/api/batch.ts'
+import {
+  bundleChunksMax,
+  bundledBytesMax,
+  encodeBundle,
+} from '../../../protocol/api/chunk-bundle.ts'
+import { jobStates, taskStates } from '../../../protocol/api/job-states.ts'
 import {
   type JobDetail,
   type JobEvent,
@@ -19,8 +15,16 @@ import {
   type SubmitResponse,
   type TasksPage,
   type WhyResponse,
-} from '../../http/api/jobs.ts'
-import type { AskResponse } from '../../http/api/requests.ts'
+} from '../../../protocol/api/jobs.ts'
+import type { AskResponse } from '../../../protocol/api/requests.ts'
+import { seal } from '../../../protocol/base/envelope.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { parseRanges } from '../../../protocol/base/ranges.ts'
+import { list, record, text } from '../../../protocol/base/shape.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { wholeFile, type FileStream } from '../../http/endpoint.ts'
 import { askShape } from '../../http/job-request-schema.ts'
@@ -67,8 +71,8 @@ import { bearerOf } from '../bearer.ts'
 import { cancelJob } from '../cancel-job.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
-import { submitScript } from '../script-submission.ts'
-import { submit } from '../submission.ts'
+import { submitScript } from '../submit/script-submission.ts'
+import { submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000

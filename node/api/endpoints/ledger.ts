@@ -1,6 +1,25 @@
 // Local API endpoints for the ledger: its entries, the items that await operator action, and the
 // statements that an operator issues.
 
+import type { EvidenceDocument, EvidenceRow } from '../../../protocol/api/evidence.ts'
+import type { FederationResponse } from '../../../protocol/api/jobs.ts'
+import type {
+  DigestResponse,
+  DocumentsResponse,
+  DraftedResponse,
+  EntriesPage,
+  EntryProof,
+  ExportResponse,
+  IssuedResponse,
+  LedgerEntryRow,
+  LedgerNote,
+  LedgerSummary,
+  OpenRow,
+  PairResponse,
+  PruneResponse,
+  ReceiptResponse,
+  SnapshotResponse,
+} from '../../../protocol/api/ledger.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -22,25 +41,6 @@ import {
   witnessesMax,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { EvidenceDocument, EvidenceRow } from '../../http/api/evidence.ts'
-import type { FederationResponse } from '../../http/api/jobs.ts'
-import type {
-  DigestResponse,
-  DocumentsResponse,
-  DraftedResponse,
-  EntriesPage,
-  EntryProof,
-  ExportResponse,
-  IssuedResponse,
-  LedgerEntryRow,
-  LedgerNote,
-  LedgerSummary,
-  OpenRow,
-  PairResponse,
-  PruneResponse,
-  ReceiptResponse,
-  SnapshotResponse,
-} from '../../http/api/ledger.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {
   atMost,

@@ -1,10 +1,10 @@
 // Streams a task's output as JSON Lines with positions, so that a command on another machine can
 // resume after a broken connection [GATE-5].
 
+import type { LogLine } from '../../../protocol/api/log-lines.ts'
 import { toBase64 } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
-import type { LogLine } from '../../http/api/log-lines.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { atMost, booleanParam, count, oneOf, optional, query } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'

@@ -1,11 +1,11 @@
 // The stable endpoints that exist only for programs [API-2]. The other stable endpoints are shared
 // with the command line.
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { manifestBytesMax } from '../../../protocol/rules/jobs/manifest.ts'
-import type { JobDetail } from '../../http/api/jobs.ts'
 import { viewerOf } from '../../http/caller.ts'
 import type { Endpoint } from '../../http/endpoint.ts'
 import { openApiDocument, withServers, type OpenApiDocument } from '../../http/openapi/document.ts'
@@ -16,8 +16,8 @@ import type { Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobDetail } from '../../views/jobs/job-view.ts'
 import { bearerOf, signFor } from '../bearer.ts'
-import { inputTreeOf, storeInputTree } from '../input-trees.ts'
 import type { Services } from '../services.ts'
+import { inputTreeOf, storeInputTree } from '../submit/input-trees.ts'
 import { endpoint, ofJob } from './endpoint.ts'
 import { listTasks, taskQuery } from './jobs.ts'
 

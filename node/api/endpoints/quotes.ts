@@ -1,5 +1,12 @@
 // Local API endpoints for quotes and preflight checks of a job.
 
+import type {
+  PreflightNote,
+  PreflightResponse,
+  QuoteResponse,
+  RentalQuoteResponse,
+  SharePolicy,
+} from '../../../protocol/api/quotes.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import {
   integer,
@@ -18,18 +25,11 @@ import {
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { startMsMax } from '../../../protocol/rules/market/announce.ts'
 import { jobPiecesShape } from '../../../protocol/rules/market/locality/pieces.ts'
-import type {
-  PreflightNote,
-  PreflightResponse,
-  QuoteResponse,
-  RentalQuoteResponse,
-  SharePolicy,
-} from '../../http/api/quotes.ts'
 import { checkSigner, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
-import { addressNotes, preflight } from '../preflight.ts'
 import { sharePolicy } from '../share-policy.ts'
+import { addressNotes, preflight } from '../submit/preflight.ts'
 import { endpoint } from './endpoint.ts'
 
 const quoteFields = {

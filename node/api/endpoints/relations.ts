@@ -1,11 +1,11 @@
 // Local API endpoints that retire members, block guests, and list a project's homes.
 
+import type { IssuedResponse } from '../../../protocol/api/ledger.ts'
+import type { BlockRow, ProjectHomesResponse } from '../../../protocol/api/relations.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
 import type { RelationRequest } from '../../../protocol/machine/model/relation-records.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import type { IssuedResponse } from '../../http/api/ledger.ts'
-import type { BlockRow, ProjectHomesResponse } from '../../http/api/relations.ts'
 import { json, noParams, query, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'

@@ -8,11 +8,11 @@ import {
   restOf,
   type ReportSums,
 } from '../../../protocol/accounting/report.ts'
+import type { MoneyResponse } from '../../../protocol/api/console.ts'
+import type { ReportResponse, ReportSumsResponse } from '../../../protocol/api/report.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { MoneyResponse } from '../../http/api/console.ts'
-import type { ReportResponse, ReportSumsResponse } from '../../http/api/report.ts'
 import { outOfScope, viewerOf, type Caller } from '../../http/caller.ts'
 import { noParams, oneOf, query, required, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'

@@ -1,10 +1,5 @@
 // Local API endpoints for sign-on, logout, and the login links that an administrator issues.
 
-import { ok } from '../../../protocol/base/outcome.ts'
-import { hex, integer, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
-import { formatDuration } from '../../../protocol/base/units.ts'
-import { auditSecondsMax } from '../../../protocol/rules/jobs/users/login.ts'
-import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import {
   linkSecondsDefault,
   linkSecondsMax,
@@ -13,7 +8,12 @@ import {
   type SignOnFinish,
   type SignOnInfo,
   type SignOnStart,
-} from '../../http/api/sign-on.ts'
+} from '../../../protocol/api/sign-on.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { hex, integer, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
+import { formatDuration } from '../../../protocol/base/units.ts'
+import { auditSecondsMax } from '../../../protocol/rules/jobs/users/login.ts'
+import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'

@@ -1,5 +1,16 @@
 // Local API endpoints for the site itself: status, peers, guest jobs and administration.
 
+import type { BidsResponse } from '../../../protocol/api/bids.ts'
+import type { ActsPage, PromisesRow } from '../../../protocol/api/console.ts'
+import type {
+  GuestsEnded,
+  GuestsResponse,
+  HostedJobsResponse,
+} from '../../../protocol/api/guests.ts'
+import type { HealthResponse } from '../../../protocol/api/health.ts'
+import type { NodeInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { PricesResponse } from '../../../protocol/api/prices.ts'
+import type { BackupResponse, ReloadResponse } from '../../../protocol/api/site.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { isoTime } from '../../../protocol/base/iso-time.ts'
@@ -16,13 +27,6 @@ import {
 } from '../../../protocol/rules/market/offer.ts'
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
 import { searchHistory } from '../../host/accounts/history.ts'
-import type { BidsResponse } from '../../http/api/bids.ts'
-import type { ActsPage, PromisesRow } from '../../http/api/console.ts'
-import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from '../../http/api/guests.ts'
-import type { HealthResponse } from '../../http/api/health.ts'
-import type { NodeInfo, OfferRow, PeerRow } from '../../http/api/jobs.ts'
-import type { PricesResponse } from '../../http/api/prices.ts'
-import type { BackupResponse, ReloadResponse } from '../../http/api/site.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { wholeFile, type FileStream } from '../../http/endpoint.ts'
 import { operations } from '../../http/openapi/operations.ts'

@@ -1,10 +1,10 @@
 // Local API endpoints for the job templates of the web console.
 
+import type { Template, TemplateNames } from '../../../protocol/api/drafts.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { list, optional, record, text } from '../../../protocol/base/shape.ts'
-import type { Template, TemplateNames } from '../../http/api/drafts.ts'
 import { sessionOf } from '../../http/caller.ts'
 import { atMost, json, noParams, oneOf, query, required } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'

@@ -1,14 +1,6 @@
 // Local API endpoints for the site's users and their keys.
 
-import { dateTimeText } from '../../../protocol/base/months.ts'
-import { ok } from '../../../protocol/base/outcome.ts'
-import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
-import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
-import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import { keyRequestBytesMax } from '../../../protocol/rules/jobs/users/key-request.ts'
-import { loginKeyPrefix } from '../../../protocol/rules/jobs/users/token.ts'
-import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import type { TokensResponse } from '../../http/api/tokens.ts'
+import type { TokensResponse } from '../../../protocol/api/tokens.ts'
 import type {
   AccountResponse,
   ForgetResponse,
@@ -18,7 +10,15 @@ import type {
   UserDetails,
   UserRow,
   UsersResponse,
-} from '../../http/api/users.ts'
+} from '../../../protocol/api/users.ts'
+import { dateTimeText } from '../../../protocol/base/months.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
+import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
+import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import { keyRequestBytesMax } from '../../../protocol/rules/jobs/users/key-request.ts'
+import { loginKeyPrefix } from '../../../protocol/rules/jobs/users/token.ts'
+import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams, note, query, required, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'

@@ -1,6 +1,7 @@
 // Collects the proofs with which a browser verifies a ledger entry independently: its signer, its
 // inclusion in this log, and its inclusion in the recipient's log.
 
+import type { EntryProof, InclusionProof, NamedKey } from '../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -11,7 +12,6 @@ import {
   type Statement,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { EntryProof, InclusionProof, NamedKey } from '../../http/api/ledger.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'

@@ -1,6 +1,13 @@
 // Handles the ledger API requests other than reading entries: receipts, digests of local work,
 // snapshots, pruning, and the starting point of a light audit.
 
+import type {
+  DigestResponse,
+  PairResponse,
+  PruneResponse,
+  ReceiptResponse,
+  SnapshotResponse,
+} from '../../../protocol/api/ledger.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseHash, type SiteName } from '../../../protocol/base/ids.ts'
 import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/base/merkle.ts'
@@ -14,13 +21,6 @@ import {
 } from '../../../protocol/machine/model/log-records.ts'
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, numberKey, openHead, pairKey } from '../../../protocol/rules/ledger/tables.ts'
-import type {
-  DigestResponse,
-  PairResponse,
-  PruneResponse,
-  ReceiptResponse,
-  SnapshotResponse,
-} from '../../http/api/ledger.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { examinePrune } from '../../ledger/prune.ts'
 import { get, viewOf } from '../../loop/tables.ts'

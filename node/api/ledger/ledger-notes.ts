@@ -4,8 +4,8 @@
 // Invariants: the stream ends at the entry that was newest at the time of the request. Memory use
 // is one page, regardless of the ledger's size and the reader's speed.
 
+import type { LedgerNote } from '../../../protocol/api/ledger.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { LedgerNote } from '../../http/api/ledger.ts'
 import type { Store } from '../../store/level.ts'
 
 const pageEntries = 256

@@ -2,7 +2,7 @@
 
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { SessionResponse } from '../../http/api/console.ts'
+import type { SessionResponse } from '../../../protocol/api/console.ts'
 import { Frame } from './frame/frame.tsx'
 import { Verify } from './frame/routes.tsx'
 import { finishSignOn } from './login/sign-on.ts'

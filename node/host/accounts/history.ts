@@ -1,8 +1,12 @@
 // Records who held each pool account and whose each scheduler job was [ACCOUNT-7]. Each kind of
 // record has its own limit, so that a flood of stray jobs erases no other records.
 
+import type {
+  AccountHistory,
+  AssignmentRow,
+  SchedulerJobRow,
+} from '../../../protocol/api/guests.ts'
 import type { HistoryRecord } from '../../../protocol/machine/model/account-records.ts'
-import type { AccountHistory, AssignmentRow, SchedulerJobRow } from '../../http/api/guests.ts'
 import type { Store } from '../../store/level.ts'
 
 export type HistoryKind = 'assignment' | 'job' | 'stray'

@@ -4,6 +4,7 @@
 // Invariants: the operations on one account run one at a time. An assignment is cleaned only until
 // a cleanup has succeeded, and no task of its holder is staged before that.
 
+import type { StrayJobRow } from '../../../protocol/api/guests.ts'
 import type { HistoryRecord } from '../../../protocol/machine/model/account-records.ts'
 import {
   isSameHolder,
@@ -12,7 +13,6 @@ import {
 } from '../../../protocol/rules/jobs/users/account-pool.ts'
 import type { ChosenAccount } from '../../../protocol/rules/market/contract.ts'
 import type { AccountsConfig } from '../../config/accounts.ts'
-import type { StrayJobRow } from '../../http/api/guests.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Driver, LocalAccount } from '../../scheduler/driver.ts'

@@ -2,8 +2,8 @@
 // any command of `exec`, but outside the task's image, which may lack bash. A pod has no outside,
 // so there it falls back to nc.
 
-import { portEndPrefix, portReplyPrefix } from '../../http/api/session.ts'
 import type { TaskEntry } from '../../scheduler/driver.ts'
+import { portEndPrefix, portReplyPrefix } from '../../web/session.ts'
 
 /**
  * [PORT-2] `is_own` decides whether a process of the task holds a socket. The account is not enough,

@@ -15,8 +15,8 @@ import {
   sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
-import { readFrames } from '../../http/api/session.ts'
 import { clock } from '../../system/clock.ts'
+import { readFrames } from '../../web/session.ts'
 import type { SessionProcess, SessionRequest, Sessions } from './registry.ts'
 
 const { windowBytes, dataBytes, pingMs, silenceMs } = sessionBounds

@@ -1,9 +1,9 @@
 // Generates the OpenAPI 3.1 document from the stable entries of the endpoint table [API-2].
 
+import type { ApiError } from '../../../protocol/api/jobs.ts'
+import { code, matching, named, object, string } from '../../../protocol/api/schemas/schema.ts'
 import { assert, unreachable } from '../../../protocol/base/assert.ts'
 import type { JsonSchema } from '../../../protocol/base/shape.ts'
-import type { ApiError } from '../api/jobs.ts'
-import { code, matching, named, object, string } from '../api/schemas/schema.ts'
 import type { RemoteAccess } from '../caller.ts'
 import { pathParamText, type Endpoint, type ResponseFormat } from '../endpoint.ts'
 import { apiStatus } from '../refusal.ts'

@@ -2,8 +2,8 @@
 // `stable`. The keys are the operation ids, from which generated clients name their methods, so
 // they never change.
 
-import { accountResponse } from '../api/schemas/account.ts'
-import { whyResponse } from '../api/schemas/auctions.ts'
+import { accountResponse } from '../../../protocol/api/schemas/account.ts'
+import { whyResponse } from '../../../protocol/api/schemas/auctions.ts'
 import {
   jobDetail,
   jobEvent,
@@ -12,8 +12,8 @@ import {
   resultFile,
   submitResponse,
   tasksPage,
-} from '../api/schemas/jobs.ts'
-import { offerRow, pricesResponse } from '../api/schemas/prices.ts'
+} from '../../../protocol/api/schemas/jobs.ts'
+import { offerRow, pricesResponse } from '../../../protocol/api/schemas/prices.ts'
 import {
   integer,
   list,
@@ -22,7 +22,7 @@ import {
   optional,
   string,
   type Schema,
-} from '../api/schemas/schema.ts'
+} from '../../../protocol/api/schemas/schema.ts'
 import type { FileStream, Operation, ResponseFormat } from '../endpoint.ts'
 
 const json = <T>(schema: Schema<T>): ResponseFormat<T> => ({ kind: 'json', schema })

@@ -5,10 +5,10 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { multiaddr, type Multiaddr } from '@multiformats/multiaddr'
 import { clock } from '../../system/clock.ts'
-import { endpointAt } from '../channel.ts'
 import { orAborted } from '../exchange.ts'
 import { failure } from '../failure.ts'
 import type { NetBounds } from '../limits.ts'
+import { endpointAt } from '../transfer/channel.ts'
 import type { DirectRoute } from './race.ts'
 
 export const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }

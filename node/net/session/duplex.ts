@@ -8,7 +8,7 @@ import { failure } from '../failure.ts'
 import type { PeerTransfers } from '../interface.ts'
 import type { NetBounds } from '../limits.ts'
 import { openPipe } from '../pipe.ts'
-import type { Traffic } from '../traffic.ts'
+import type { Traffic } from '../transfer/traffic.ts'
 
 /** Keystrokes and acknowledgments do not wait for bandwidth. */
 const unpacedBytesMax = 1_024

@@ -1,5 +1,6 @@
 // The list for the batch commands: all jobs with all their tasks in one response.
 
+import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
   commonRanges,
@@ -11,7 +12,6 @@ import {
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import type { BatchRow } from '../../http/api/batch.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { effectivePriority, schedulingOf, type QueueSource } from '../site/queue-order.ts'

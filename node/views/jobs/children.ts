@@ -1,9 +1,9 @@
 // Describes the token or job that submitted a job, and the jobs that it submits [CHILD-4].
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { childBudgetOf, parentOf } from '../../../protocol/machine/home/users/children.ts'
-import type { JobDetail } from '../../http/api/jobs.ts'
 import { viewOf } from '../../loop/tables.ts'
 
 export function familyOf(

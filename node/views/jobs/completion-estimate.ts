@@ -4,12 +4,12 @@
 // Invariant: the cost does not depend on the number of tasks, because only an evenly spaced sample
 // is read.
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesSize, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { JobDetail } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import { numbersOf } from './job-view.ts'
 

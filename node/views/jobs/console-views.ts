@@ -1,12 +1,12 @@
 // Job views for the web console: a page of the job list with its counts, and log reads that wait
 // for new output.
 
+import type { JobsPage, JobValues, LogPart } from '../../../protocol/api/console.ts'
 import { toBase64 } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { JobsPage, JobValues, LogPart } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import {

@@ -1,13 +1,13 @@
 // Groups the failed tasks of a job by their cause and by the last line of their error output. The
 // result quotes logs, so only callers that may read the job's logs may receive it.
 
+import type { FailureGroup, JobDetail, LogTail, TaskRow } from '../../../protocol/api/jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { FailureGroup, JobDetail, LogTail, TaskRow } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'

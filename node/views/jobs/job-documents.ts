@@ -1,13 +1,13 @@
 // Collects the private documents of a job at this site, as the lines of a file with which an
 // auditor can verify the commitments in the ledger (protocol/rules/audit/documents.ts).
 
+import type { DocumentsResponse } from '../../../protocol/api/ledger.ts'
 import { compareBytes, type JobId } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { trancheIdsOf } from '../../../protocol/machine/home/archive/job-records.ts'
 import { formatDocument, type PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
 import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
-import type { DocumentsResponse } from '../../http/api/ledger.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'

@@ -4,6 +4,7 @@
 // Invariant: a job that is retained during the whole listing is listed once, also if it is archived
 // or restored in the meantime.
 
+import type { JobStateName, JobSummary } from '../../../protocol/api/jobs.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import {
@@ -14,7 +15,6 @@ import {
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
-import type { JobStateName, JobSummary } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { archivedRange } from '../../store/archive-range.ts'
 import { archivedOwnersOf, keysSpokenFor } from './archived-jobs.ts'

@@ -1,10 +1,10 @@
 // Describes a job's progress in one sentence.
 
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import type { JobControl } from '../../../protocol/machine/model/control-records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
-import type { JobSummary } from '../../http/api/jobs.ts'
 import { delayOf } from './task-row.ts'
 
 const hostsNamedMax = 3

@@ -4,6 +4,8 @@
 // put in the tree. A result therefore cannot overwrite a file such as a user's .profile.
 
 import { dirname } from 'node:path'
+import type { ResultsPage } from '../../../protocol/api/console.ts'
+import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
@@ -22,8 +24,6 @@ import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import { uploadsOf } from '../../home/inherited-sources.ts'
-import type { ResultsPage } from '../../http/api/console.ts'
-import type { ResultFile } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'

@@ -1,6 +1,7 @@
 // Streams the events of a job to a watching client, and the output of a task, either live from its
 // host or from the results.
 
+import type { JobEvent } from '../../../protocol/api/jobs.ts'
 import { fromBase64 } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
@@ -9,7 +10,6 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import type { JobEvent } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'

@@ -1,6 +1,19 @@
 // Builds the user-facing views of jobs: summaries, full details, and the explanation of where tasks
 // were placed.
 
+import {
+  namedRowsMax,
+  taskRowsMax,
+  type AskedRow,
+  type ContractRow,
+  type JobDetail,
+  type JobStateName,
+  type JobSummary,
+  type TaskRow,
+  type UsedRow,
+  type WhyResponse,
+  type WhyRow,
+} from '../../../protocol/api/jobs.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
@@ -33,19 +46,6 @@ import { legacyWaitReason } from '../../../protocol/rules/jobs/legacy-reasons.ts
 import { withoutPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { startSeconds } from '../../../protocol/rules/market/award.ts'
-import {
-  namedRowsMax,
-  taskRowsMax,
-  type AskedRow,
-  type ContractRow,
-  type JobDetail,
-  type JobStateName,
-  type JobSummary,
-  type TaskRow,
-  type UsedRow,
-  type WhyResponse,
-  type WhyRow,
-} from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { noteOf } from './job-note.ts'

@@ -1,10 +1,10 @@
 // Streams a list of jobs as CSV, with exact amounts and full timestamps.
 
 import { csvRows, csvText, type Cell } from '../../../protocol/accounting/csv.ts'
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { formatCredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type { JobSummary } from '../../http/api/jobs.ts'
 import { jobSummary } from './job-view.ts'
 import { asSeen, type Reader } from './visibility.ts'
 

@@ -1,5 +1,6 @@
 // Lists the URLs and data sets in a job's data list, for the web console [DATA-2].
 
+import type { RemoteInputs } from '../../../protocol/api/transfers.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import {
@@ -8,7 +9,6 @@ import {
   type DataEntry,
 } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { withoutVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
-import type { RemoteInputs } from '../../http/api/transfers.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'

@@ -1,8 +1,8 @@
 // Builds the parts of a job's views that describe its rental.
 
+import type { JobSummary, WhyRow } from '../../../protocol/api/jobs.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Auction, Job } from '../../../protocol/machine/model/home-records.ts'
-import type { JobSummary, WhyRow } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 
 export function rentalOf(tables: Tables, { id, rental }: Job): Pick<JobSummary, 'rental'> {

@@ -1,12 +1,12 @@
 // Resumable downloads of a job's results: a single file, or all files as a tar or zip archive
 // generated on the fly.
 
+import { archiveName } from '../../../protocol/api/archive-name.ts'
+import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { archiveName } from '../../http/api/archive-name.ts'
-import type { ResultFile } from '../../http/api/jobs.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'

@@ -2,6 +2,7 @@
 //
 // Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
 
+import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -16,7 +17,6 @@ import {
   redirectionsOf,
 } from '../../../protocol/rules/jobs/redirections.ts'
 import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
-import type { ResultTree, TreeListing } from '../../http/api/batch.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'

@@ -1,9 +1,9 @@
 // Formats the arguments of a job's script for display.
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { JobDetail } from '../../http/api/jobs.ts'
 
 /** A job's details must fit in one message, together with its script. */
 const bytesMax = 2_000

@@ -1,8 +1,8 @@
 // Reports the staging progress of a job's tranches, in total and by host [PLACE-2].
 
+import type { StagingRow, TransferRow } from '../../../protocol/api/transfers.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { StagingRow, TransferRow } from '../../http/api/transfers.ts'
 import { get } from '../../loop/tables.ts'
 
 /** Returns undefined unless a host is fetching inputs or unpacking an image or a layer. */

@@ -1,6 +1,7 @@
 // Builds the task map of a job: the requested number of cells (`fields`), each showing the worst
 // state of its tasks. The cost depends on the number of failed and active tasks, not on the total.
 
+import type { TaskMap } from '../../../protocol/api/console.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
   addRanges,
@@ -12,7 +13,6 @@ import {
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { TaskMap } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
 import { overviewOf } from './overview.ts'
 

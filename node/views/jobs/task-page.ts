@@ -1,13 +1,13 @@
 // Lists a job's tasks page by page, in order of their numbers. Each call scans a bounded number of
 // tasks, even if few of them match.
 
+import type { TaskRow, TasksPage } from '../../../protocol/api/jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { commonRanges, rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { TaskRow, TasksPage } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import { numbersOf } from './job-view.ts'
 import { overviewOf } from './overview.ts'

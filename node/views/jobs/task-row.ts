@@ -1,8 +1,8 @@
 // Builds the user-facing view of one task.
 
+import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { HomeTask, Preempted } from '../../../protocol/machine/model/home-records.ts'
 import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
-import type { TaskRow } from '../../http/api/jobs.ts'
 
 export function taskRow(task: HomeTask): TaskRow {
   const { report } = task

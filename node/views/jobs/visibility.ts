@@ -4,9 +4,9 @@
 // Invariant: a summary has no free text from a job, its host or its owner's requests, because such
 // text can quote file names and arguments. The job's name is the exception.
 
+import type { JobDetail, JobSummary, TaskRow, WhyResponse } from '../../../protocol/api/jobs.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
-import type { JobDetail, JobSummary, TaskRow, WhyResponse } from '../../http/api/jobs.ts'
 import type { Viewer } from '../../http/caller.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 

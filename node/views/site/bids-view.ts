@@ -1,8 +1,8 @@
 // Lists recent calls for bids from other sites, for `gridnode bids`.
 
+import type { BidsResponse, CallRow } from '../../../protocol/api/bids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { AnsweredCall, CallOutcome } from '../../../protocol/machine/model/host-records.ts'
-import type { BidsResponse, CallRow } from '../../http/api/bids.ts'
 import { viewOf } from '../../loop/tables.ts'
 
 export function bidsResponse(

@@ -1,5 +1,6 @@
 // Computes a user's spending by day, and the part of it spent on failed tasks.
 
+import type { LostRow, MoneyResponse } from '../../../protocol/api/console.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import {
   costliestMax,
@@ -10,7 +11,6 @@ import {
 } from '../../../protocol/machine/ledger/spent-days.ts'
 import type { JobUsage, SpentDay } from '../../../protocol/machine/model/log-records.ts'
 import { dayMs, dayOf } from '../../../protocol/rules/ledger/digest.ts'
-import type { LostRow, MoneyResponse } from '../../http/api/console.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { overviewOf } from '../jobs/overview.ts'

@@ -1,10 +1,10 @@
 // Builds this site's view of the federation: policy, allocations, and cosignatures of the local
 // log.
 
+import type { FederationResponse } from '../../../protocol/api/jobs.ts'
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { freeOf, openHead, type GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
-import type { FederationResponse } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 export function federationView(tables: Tables, self: SiteName): FederationResponse {

@@ -1,16 +1,16 @@
 // Lists the jobs that this site hosts, and resolves an id to one of its guest jobs.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
-import { rentedTime } from '../../../protocol/machine/host/rentals/bookings.ts'
-import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type {
   GuestRow,
   GuestsResponse,
   HostedJobRow,
   HostedJobsResponse,
-} from '../../http/api/guests.ts'
+} from '../../../protocol/api/guests.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { rentedTime } from '../../../protocol/machine/host/rentals/bookings.ts'
+import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 

@@ -7,10 +7,10 @@
 
 import { constants } from 'node:fs'
 import { open, type FileHandle } from 'node:fs/promises'
+import type { HistoryPoint, HistoryResponse, OwnPoint } from '../../../protocol/api/console.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { isBuyerOnly } from '../../../protocol/rules/market/offer.ts'
-import type { HistoryPoint, HistoryResponse, OwnPoint } from '../../http/api/console.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'

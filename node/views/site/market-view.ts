@@ -1,10 +1,15 @@
 // Compares several sites over recent days: their prices, their load, and when each published new
 // prices on its ledger.
 
+import type {
+  HistoryPoint,
+  MarketResponse,
+  OwnPoint,
+  TariffRow,
+} from '../../../protocol/api/console.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { HistoryPoint, MarketResponse, OwnPoint, TariffRow } from '../../http/api/console.ts'
 import { sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { rings } from './history-rings.ts'

@@ -1,11 +1,11 @@
 // Lists the ledger items that await a response: claims, disputes, proposals and payments. Each has
 // its age, whether it is overdue, and the actions available to this site's operator.
 
+import type { OpenRow } from '../../../protocol/api/ledger.ts'
 import { trancheIdOf, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { chargeFor, clauseMax } from '../../../protocol/rules/ledger/holds.ts'
 import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables.ts'
-import type { OpenRow } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 
 /** Proposals have no agreed response time, so this default applies. */

@@ -1,5 +1,6 @@
 // Builds the user-facing view of price lists: this site's own, and those in other sites' offers.
 
+import type { PriceRowResponse, PricesResponse } from '../../../protocol/api/prices.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { mulDivDown, type Microcredits } from '../../../protocol/base/units.ts'
@@ -15,7 +16,6 @@ import {
   type PriceList,
   type PriceRow,
 } from '../../../protocol/rules/market/prices.ts'
-import type { PriceRowResponse, PricesResponse } from '../../http/api/prices.ts'
 import { get } from '../../loop/tables.ts'
 
 /** Returns undefined if no offer from the site is known. */

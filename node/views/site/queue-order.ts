@@ -4,6 +4,7 @@
 // Invariant: the order is reused for a time in proportion to its length, so the share of CPU time
 // spent on sorting depends neither on the number of jobs nor on the number of requests.
 
+import type { Scheduling } from '../../../protocol/api/jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesValues, takeRanges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -19,7 +20,6 @@ import { isSlow } from '../../../protocol/machine/home/users/allowances.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { Scheduling } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 export interface QueueSource {

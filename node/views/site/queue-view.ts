@@ -1,6 +1,7 @@
 // Views of pending work for the administrator: the placement order of jobs with the reasons, and
 // the effect of draining the site now.
 
+import type { DrainPreview, QueuePage, QueueRow } from '../../../protocol/api/console.ts'
 import { smallest } from '../../../protocol/base/earliest.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -11,7 +12,6 @@ import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { opensAt } from '../../../protocol/rules/jobs/hours.ts'
 import { queueOf } from '../../../protocol/rules/jobs/queue.ts'
-import type { DrainPreview, QueuePage, QueueRow } from '../../http/api/console.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { overviewFor } from '../jobs/overview.ts'

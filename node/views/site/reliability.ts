@@ -1,9 +1,9 @@
 // Reports the reliability of other sites, as recorded in the local ledger and job records.
 
+import type { PromisesRow } from '../../../protocol/api/console.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { hostTotalsOf } from '../../../protocol/machine/home/archive/task-totals.ts'
 import { dealings, noDealings } from '../../../protocol/machine/home/reputation.ts'
-import type { PromisesRow } from '../../http/api/console.ts'
 
 export function reliabilityRows(reader: Parameters<typeof dealings>[0]): PromisesRow[] {
   const known = dealings(reader)

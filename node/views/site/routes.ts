@@ -1,10 +1,10 @@
 // Describes the route to a member, or why there is none, for `peers` and `health`.
 
+import type { PeerRow } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { LinkContext } from '../../../protocol/machine/links/reach.ts'
 import { whyUnreachable } from '../../../protocol/machine/links/routes.ts'
-import type { PeerRow } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Network, RouteStatus } from '../../net/interface.ts'
 

@@ -1,6 +1,9 @@
 // Builds the user-facing views of the federation and the ledger: offers, peers, balances and
 // entries.
 
+import type { EvidenceRow } from '../../../protocol/api/evidence.ts'
+import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { root } from '../../../protocol/base/merkle.ts'
@@ -16,9 +19,6 @@ import { balanceOf, creditLimit, lastIssued } from '../../../protocol/rules/ledg
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
-import type { EvidenceRow } from '../../http/api/evidence.ts'
-import type { OfferRow, PeerRow } from '../../http/api/jobs.ts'
-import type { LedgerEntryRow, LedgerSummary } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { clockOffsets } from './clock-offsets.ts'
 import { askedCoreHour, priceRows, rentalFields } from './prices-view.ts'

@@ -1,10 +1,10 @@
 // Computes the credit currently reserved by a user's jobs, and lists the most expensive jobs.
 
+import type { MoneyResponse } from '../../../protocol/api/console.ts'
 import { draft, type Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { MoneyResponse } from '../../http/api/console.ts'
 import { jobsInOrder } from '../jobs/console-views.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { isOwn } from '../jobs/visibility.ts'

@@ -4,11 +4,11 @@
 // Invariants: at most `entriesMax` past entries are read. Memory contains one sum per day and site,
 // and the credit holds that are being paid in parts.
 
+import type { TradeResponse, TradeRow } from '../../../protocol/api/console.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { TradeResponse, TradeRow } from '../../http/api/console.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 

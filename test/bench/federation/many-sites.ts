@@ -7,7 +7,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { OfferRow } from '../../../node/http/api/jobs.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Site } from '../../e2e/site.ts'
 import { eventually, type Context } from '../../harness.ts'
 import { lastBefore, programOf } from '../../released/versions.ts'

@@ -9,7 +9,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobSummary } from '../../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import type { Site } from '../../e2e/site.ts'
 import { assert, eventually, type Context } from '../../harness.ts'
 import { printRows, seconds, type Figure } from '../results.ts'

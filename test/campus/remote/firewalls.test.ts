@@ -4,7 +4,7 @@
 // takes 40 s
 
 import { execFileSync } from 'node:child_process'
-import type { HealthResponse } from '../../../node/http/api/health.ts'
+import type { HealthResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus, type CampusSite, type SiteId } from '../campus.ts'
 import { proxyPassword, proxyUrl, tunnelUrl } from './perimeter.ts'

@@ -2,7 +2,7 @@
 // requests to the node.
 
 import { join } from 'node:path'
-import type { LedgerEntryRow, LedgerSummary } from '../../../node/http/api/ledger.ts'
+import type { LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { skipIfRemote } from '../../e2e/remote/switch.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureEpochMs, fixtureNode, refused, run } from '../fixture-node.ts'

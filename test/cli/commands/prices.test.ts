@@ -1,6 +1,6 @@
 // Tests `gridnode prices`: the list of this site, that of another one, and a site without a list.
 
-import type { PricesResponse } from '../../../node/http/api/prices.ts'
+import type { PricesResponse } from '../../../protocol/api/prices.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureNode, run } from '../fixture-node.ts'
 

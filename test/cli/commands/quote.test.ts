@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PlanRow, QuotedSite, QuoteResponse } from '../../../node/http/api/quotes.ts'
+import type { PlanRow, QuotedSite, QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import {
   fixtureEpochMs,

@@ -3,7 +3,7 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobEvent, JobSummary } from '../../../node/http/api/jobs.ts'
+import type { JobEvent, JobSummary } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {
   fixtureNode,

@@ -3,9 +3,9 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { resolveDraftData } from '../../../node/api/draft-data.ts'
+import { resolveDraftData } from '../../../node/api/submit/draft-data.ts'
+import { dataOptionsOf } from '../../../node/api/submit/job-draft.ts'
 import { sourceLookups } from '../../../node/data/lookups.ts'
-import { dataOptionsOf } from '../../../node/views/jobs/job-draft.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { quoteKey } from '../../../protocol/rules/market/quote-key.ts'

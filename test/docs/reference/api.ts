@@ -53,7 +53,7 @@ export function apiPage(): string {
         '`:id` is a job ID or a unique prefix of at least four digits.',
       '- Responses are JSON. Streams have one JSON value per line, and files are sent as raw ' +
         'bytes. Amounts are strings in microcredits, and times are milliseconds since the Unix ' +
-        'epoch. The source code defines the response types in `node/http/api/`.',
+        'epoch. The source code defines the response types in `protocol/api/`.',
       '- Routes under `/v1/view/` serve the web console and are not listed.',
     ].join('\n'),
     '## Access',

@@ -1,6 +1,6 @@
 // Generates docs/reference/counters.md from the daemon's counter table.
 
-import { counterGroups, countersAbout } from '../../../node/http/api/counter-table.ts'
+import { counterGroups, countersAbout } from '../../../protocol/api/counter-table.ts'
 import { code, page, plain, table } from './markdown.ts'
 
 export function countersPage(): string {

@@ -4,7 +4,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import { sha256, sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {

@@ -5,7 +5,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { randomBytes } from '../../seed.ts'

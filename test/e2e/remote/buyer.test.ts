@@ -4,8 +4,8 @@
 
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import type { OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'
-import { openWebSocket } from '../../../node/http/api/websocket.ts'
+import { openWebSocket } from '../../../node/web/websocket.ts'
+import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnode, gridnodeAs } from '../command.ts'
 import { booksHold, openFederation, type Federation } from '../federation.ts'

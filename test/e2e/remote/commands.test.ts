@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
 import { templatesDirectory } from '../../../protocol/scripts/site-templates.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'

@@ -5,9 +5,9 @@
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { HealthResponse } from '../../../node/http/api/health.ts'
-import type { JobSummary, OfferRow } from '../../../node/http/api/jobs.ts'
-import type { InviteResponse } from '../../../node/http/api/site.ts'
+import type { HealthResponse } from '../../../protocol/api/health.ts'
+import type { JobSummary, OfferRow } from '../../../protocol/api/jobs.ts'
+import type { InviteResponse } from '../../../protocol/api/site.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { gridnode, gridnodeAs, run, type Ran } from '../command.ts'

@@ -6,16 +6,11 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { MissingChunks } from '../../../node/http/api/chunk-bundle.ts'
-import { curlPin } from '../../../node/http/api/gateway.ts'
-import type {
-  ApiError,
-  JobDetail,
-  JobSummary,
-  SubmitResponse,
-} from '../../../node/http/api/jobs.ts'
 import type { OpenApiDocument } from '../../../node/http/openapi/document.ts'
 import { operations } from '../../../node/http/openapi/operations.ts'
+import type { MissingChunks } from '../../../protocol/api/chunk-bundle.ts'
+import { curlPin } from '../../../protocol/api/gateway.ts'
+import type { ApiError, JobDetail, JobSummary, SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { decodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { read } from '../../docs/pages.ts'

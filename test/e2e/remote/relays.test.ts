@@ -4,7 +4,7 @@
 
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { HealthResponse } from '../../../node/http/api/health.ts'
+import type { HealthResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { gridnode, gridnodeAs } from '../command.ts'

@@ -1,7 +1,7 @@
 // Queries and jobs for the tests and the benchmark of relays.
 
-import type { PeerRow } from '../../../node/http/api/jobs.ts'
-import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import type { PeerRow } from '../../../protocol/api/jobs.ts'
+import type { NodeInfo } from '../../../protocol/api/jobs.ts'
 import { eventually } from '../../harness.ts'
 import type { Site } from '../site.ts'
 

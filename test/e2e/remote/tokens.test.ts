@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TokenRow } from '../../../node/http/api/tokens.ts'
+import type { TokenRow } from '../../../protocol/api/tokens.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import { decodeToken, encodeLoginKey } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'

@@ -5,7 +5,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { HealthResponse } from '../../../node/http/api/health.ts'
+import type { HealthResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../../real/slurm-cluster.ts'
 import { gridnodeAs } from '../command.ts'

@@ -1,7 +1,7 @@
 // Tests the series of quotes for a rental against scripted rounds.
 
 import { searchRentals } from '../../../node/api/rental-quotes.ts'
-import type { QuotedSite } from '../../../node/http/api/quotes.ts'
+import type { QuotedSite } from '../../../protocol/api/quotes.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, suite } from '../../harness.ts'
 

@@ -1,6 +1,8 @@
 // A job as it is written in the console: what the site understands of it, and what is wrong.
 
 import { spawnSync } from 'node:child_process'
+import { readDraft, type Draft } from '../../../node/api/submit/job-draft.ts'
+import { alteredIn, resubmissionDraft } from '../../../node/api/submit/resubmission.ts'
 import { submitCommand } from '../../../node/console/page/submit/as-command.ts'
 import { itemsOf, placed } from '../../../node/console/page/submit/dropped.ts'
 import {
@@ -13,8 +15,6 @@ import {
   startText,
   submitLabel,
 } from '../../../node/console/page/submit/submit-text.ts'
-import { readDraft, type Draft } from '../../../node/views/jobs/job-draft.ts'
-import { alteredIn, resubmissionDraft } from '../../../node/views/jobs/resubmission.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'

@@ -1,7 +1,7 @@
 // The check of one entry in the browser: what holds is said, and whatever was changed is found.
 
 import { checkEntry } from '../../../node/console/page/accounting/entry-check.ts'
-import type { EntryProof } from '../../../node/http/api/ledger.ts'
+import type { EntryProof } from '../../../protocol/api/ledger.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import {

@@ -2,7 +2,7 @@
 
 import { fieldsOf, valueText } from '../../../node/console/page/accounting/entry-fields.ts'
 import { entrySummary } from '../../../node/console/page/accounting/entry-summary.ts'
-import type { LedgerEntryRow } from '../../../node/http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../protocol/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('fields of an entry')

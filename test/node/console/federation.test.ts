@@ -9,8 +9,8 @@ import {
   limitUse,
   problemText,
 } from '../../../node/console/page/sites/federation-rows.ts'
-import type { OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'
-import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
+import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('federation')

@@ -5,7 +5,7 @@ import {
   states,
   withFilterValue,
 } from '../../../node/console/page/jobs/filter-syntax.ts'
-import { jobStates } from '../../../node/http/api/job-states.ts'
+import { jobStates } from '../../../protocol/api/job-states.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('words for jobs')

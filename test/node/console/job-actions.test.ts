@@ -14,7 +14,7 @@ import { isOutOfMemory, resubmitQuery } from '../../../node/console/page/jobs/re
 import { causesOf, describeTask } from '../../../node/console/page/jobs/task-text.ts'
 import { canonical, signedNote } from '../../../node/console/page/shared/notes.ts'
 import { offersCommand } from '../../../node/console/page/sites/site-text.ts'
-import type { JobDetail, JobSummary, TaskRow } from '../../../node/http/api/jobs.ts'
+import type { JobDetail, JobSummary, TaskRow } from '../../../protocol/api/jobs.ts'
 import { fromHex, toHex } from '../../../protocol/base/crypto.ts'
 import { encode } from '../../../protocol/base/encoding.ts'
 import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'

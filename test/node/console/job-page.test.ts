@@ -5,7 +5,7 @@ import { historyOf } from '../../../node/console/page/jobs/history-events.ts'
 import { reasonText, shownState } from '../../../node/console/page/jobs/job-state.ts'
 import { resubmitOffers } from '../../../node/console/page/jobs/resubmit-offers.ts'
 import { describeTask, inFormTerms } from '../../../node/console/page/jobs/task-text.ts'
-import type { JobDetail, TaskCounts, TaskRow } from '../../../node/http/api/jobs.ts'
+import type { JobDetail, TaskCounts, TaskRow } from '../../../protocol/api/jobs.ts'
 import { exitCodeAdvice } from '../../../protocol/rules/jobs/task-reason.ts'
 import { assert, suite } from '../../harness.ts'
 

@@ -15,7 +15,7 @@ import {
   type LedgerAction,
 } from '../../../node/console/page/accounting/ledger-actions.ts'
 import { usedOfOurs, usedOfTheirs } from '../../../node/console/page/shared/limits.ts'
-import type { LedgerEntryRow, OpenRow } from '../../../node/http/api/ledger.ts'
+import type { LedgerEntryRow, OpenRow } from '../../../protocol/api/ledger.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { assert, suite } from '../../harness.ts'
 

@@ -16,7 +16,7 @@ import {
   withCurrent,
   wonOfTen,
 } from '../../../node/console/page/sites/market-rows.ts'
-import type { OwnPoint } from '../../../node/http/api/console.ts'
+import type { OwnPoint } from '../../../protocol/api/console.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('prices and load')

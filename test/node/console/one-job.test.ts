@@ -16,7 +16,7 @@ import {
 import { describeRound } from '../../../node/console/page/jobs/placement/placement-text.ts'
 import { policyRows } from '../../../node/console/page/jobs/placement/policies.ts'
 import { endNotification } from '../../../node/console/page/jobs/task-text.ts'
-import type { JobDetail, JobSummary, WhyRow } from '../../../node/http/api/jobs.ts'
+import type { JobDetail, JobSummary, WhyRow } from '../../../protocol/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('a job in the console')

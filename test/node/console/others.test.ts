@@ -2,9 +2,9 @@
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
-import type { JobsPage } from '../../../node/http/api/console.ts'
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
+import type { JobsPage } from '../../../protocol/api/console.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'

@@ -2,7 +2,7 @@
 //
 // whole check only
 
-import type { JobSummary } from '../../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import { assert, suite } from '../../harness.ts'

@@ -1,5 +1,6 @@
 // The submit form: dropped scripts, the saved draft, and the reasons that prevent submission.
 
+import { readDraft } from '../../../node/api/submit/job-draft.ts'
 import { blockerOf } from '../../../node/console/page/submit/blocker.ts'
 import type { Dropped } from '../../../node/console/page/submit/dropped.ts'
 import { emptyForm, loadForm, saveForm } from '../../../node/console/page/submit/form-state.ts'
@@ -11,7 +12,6 @@ import {
   sameScript,
 } from '../../../node/console/page/submit/script-file.ts'
 import { otherCostText, planMarks } from '../../../node/console/page/submit/submit-text.ts'
-import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import { templateDescription } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 

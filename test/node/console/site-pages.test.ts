@@ -18,9 +18,9 @@ import {
   unavailableReason,
   versionOf,
 } from '../../../node/console/page/sites/site-text.ts'
-import type { Finding } from '../../../node/http/api/health.ts'
-import type { OfferRow } from '../../../node/http/api/jobs.ts'
-import { pointsText } from '../../../node/http/api/scheduling-text.ts'
+import type { Finding } from '../../../protocol/api/health.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
+import { pointsText } from '../../../protocol/api/scheduling-text.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('pages of a site')

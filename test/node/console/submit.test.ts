@@ -2,7 +2,7 @@
 
 import { isOf, parseDraft, type DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
 import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
-import type { DraftResponse } from '../../../node/http/api/drafts.ts'
+import type { DraftResponse } from '../../../protocol/api/drafts.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('handing in')

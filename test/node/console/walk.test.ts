@@ -9,7 +9,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { packSnapshot, takeSnapshot } from '../../../cli/submit/inputs.ts'
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import {
   booksHold,

@@ -1,9 +1,9 @@
 // Every check of a site's health finds what it is for, and nothing at a site that is well.
 
-import { healthChecks, type HealthCheck } from '../../../node/http/api/health.ts'
 import { podFacts } from '../../../node/monitoring/cluster-watch.ts'
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
+import { healthChecks, type HealthCheck } from '../../../protocol/api/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'

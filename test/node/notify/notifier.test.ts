@@ -11,12 +11,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { Finding, HealthResponse } from '../../../node/http/api/health.ts'
 import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
 import { endOf, withLines } from '../../../node/notify/last-lines.ts'
 import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
 import { openNotices, type Notices, type NoticesParts } from '../../../node/notify/notifier.ts'
 import { createLogger } from '../../../node/system/logger.ts'
+import type { Finding, HealthResponse } from '../../../protocol/api/health.ts'
 import type { JobId, Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'

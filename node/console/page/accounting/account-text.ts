@@ -1,6 +1,6 @@
 // Formats accounts and their open items for the Accounts page.
 
-import type { LedgerEntryRow, OpenRow } from '../../../http/api/ledger.ts'
+import type { LedgerEntryRow, OpenRow } from '../../../../protocol/api/ledger.ts'
 import { hundredths } from '../shared/format.ts'
 import { percentText, type Used } from '../shared/limits.ts'
 

@@ -7,7 +7,7 @@ import type {
   LedgerEntryRow,
   LedgerSummary,
   OpenRow,
-} from '../../../http/api/ledger.ts'
+} from '../../../../protocol/api/ledger.ts'
 import { Ago, Command, Money, Table, type Column } from '../shared/components.tsx'
 import { age, capitalized, grouped, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

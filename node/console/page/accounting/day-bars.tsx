@@ -1,6 +1,6 @@
 // A bar chart of daily cost, with the maximum in its caption.
 
-import type { MoneyResponse } from '../../../http/api/console.ts'
+import type { MoneyResponse } from '../../../../protocol/api/console.ts'
 import { credits, hundredths } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 

@@ -1,11 +1,11 @@
 // Verifies one ledger entry in the browser: its signature, its inclusion under the signed
 // checkpoint, and its inclusion in the addressee's ledger.
 
+import type { EntryProof, InclusionProof, NamedKey } from '../../../../protocol/api/ledger.ts'
 import { fromHex } from '../../../../protocol/base/crypto.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { parseNote, verifyNote, type Verifier } from '../../../../protocol/base/note.ts'
 import { parseTlogProof, verifyTlogProof } from '../../../../protocol/base/tlog-proof.ts'
-import type { EntryProof, InclusionProof, NamedKey } from '../../../http/api/ledger.ts'
 import { grouped, plain } from '../shared/format.ts'
 
 export interface CheckedLine {

@@ -1,7 +1,7 @@
 // Shows the results of verifying one ledger entry in the browser.
 
 import { useMemo } from 'preact/hooks'
-import type { EntryProof } from '../../../http/api/ledger.ts'
+import type { EntryProof } from '../../../../protocol/api/ledger.ts'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'

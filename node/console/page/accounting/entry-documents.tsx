@@ -2,8 +2,8 @@
 // are not uploaded.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'

@@ -1,6 +1,6 @@
 // Formats the fields of a ledger entry.
 
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import { credits, grouped, plain } from '../shared/format.ts'
 
 /** Formats a timestamp in UTC, as the ledger uses. */

@@ -1,7 +1,7 @@
 // The page of one ledger entry: its fields, the history of its credit hold from contract to
 // payment, and the signed text.
 
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import { Command, Table } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'

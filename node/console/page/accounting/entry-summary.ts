@@ -1,6 +1,6 @@
 // Summarizes a ledger entry in one line, for lists. A kind without a template shows its fields.
 
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import { plural } from '../shared/format.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
 

@@ -1,6 +1,6 @@
 // Labels and table columns for ledger entries.
 
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { Column } from '../shared/components.tsx'
 import { credits, grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // The Evidence page: proofs of misbehavior by a site, with the conflicting signed notes side by
 // side.
 
-import type { EvidenceDocument, EvidenceRow } from '../../../http/api/evidence.ts'
+import type { EvidenceDocument, EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, message, plain, sentence } from '../shared/format.ts'

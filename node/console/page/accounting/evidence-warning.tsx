@@ -1,7 +1,7 @@
 // Warns auditors that there is evidence against a site. The ledgers may still pass verification,
 // because each contains only one of the conflicting statements.
 
-import type { EvidenceRow } from '../../../http/api/evidence.ts'
+import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { LinkButton } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

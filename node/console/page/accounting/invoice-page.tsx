@@ -14,11 +14,11 @@ import {
   type Invoice,
   type InvoiceLine,
 } from '../../../../protocol/accounting/invoice.ts'
+import type { LedgerNote, LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
 import type { InvoiceTerms } from '../../../../protocol/rules/jobs/users/billing-rules.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
-import type { LedgerNote, LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton } from '../shared/controls.tsx'
 import {

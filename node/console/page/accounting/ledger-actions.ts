@@ -1,8 +1,8 @@
 // The ledger actions that an administrator can trigger with a button: the commands that the daemon
 // suggests for an open item, and actions on an entire account.
 
+import type { LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
 import { parseCredits } from '../../../../protocol/base/units.ts'
-import type { LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
 import { credits, hundredths } from '../shared/format.ts'
 
 export interface Field {

@@ -1,9 +1,9 @@
 // The Ledger page: the site's entries, filtered by kind, site and credit hold.
 
 import { useState } from 'preact/hooks'
+import type { FederationResponse } from '../../../../protocol/api/jobs.ts'
+import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
-import type { FederationResponse } from '../../../http/api/jobs.ts'
-import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../http/api/ledger.ts'
 import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { clockText, grouped, plural } from '../shared/format.ts'

@@ -1,7 +1,7 @@
 // Shows a ledger item that awaits this site's response: the request, the time left and the
 // available actions.
 
-import type { OpenRow } from '../../../http/api/ledger.ts'
+import type { OpenRow } from '../../../../protocol/api/ledger.ts'
 import { Command } from '../shared/components.tsx'
 import { age, capitalized, hundredths, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -2,7 +2,11 @@
 // statement cannot be revoked.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { DraftedResponse, IssuedResponse, LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type {
+  DraftedResponse,
+  IssuedResponse,
+  LedgerEntryRow,
+} from '../../../../protocol/api/ledger.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button, Dialog, Field as Labeled, FieldGroup } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'

@@ -1,12 +1,12 @@
 // The Usage page: a user's remaining allowance, reserved credit and spending.
 
 import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
+import type { LostRow, MoneyResponse } from '../../../../protocol/api/console.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { ReportResponse } from '../../../../protocol/api/report.ts'
+import type { AllowanceRow } from '../../../../protocol/api/users.ts'
 import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
-import type { LostRow, MoneyResponse } from '../../../http/api/console.ts'
-import type { JobSummary } from '../../../http/api/jobs.ts'
-import type { ReportResponse } from '../../../http/api/report.ts'
-import type { AllowanceRow } from '../../../http/api/users.ts'
 import { Ago, Command, Money as Amount, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, lastDay, message, plain } from '../shared/format.ts'

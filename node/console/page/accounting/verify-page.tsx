@@ -15,8 +15,8 @@ import type {
   Progress,
   VerifyReport,
 } from '../../../../protocol/accounting/verify/verify.ts'
+import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { LedgerSummary } from '../../../http/api/ledger.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'

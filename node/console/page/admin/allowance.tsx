@@ -1,6 +1,6 @@
 // Shows the use of an allowance, and tops it up.
 
-import type { AllowanceRow } from '../../../http/api/users.ts'
+import type { AllowanceRow } from '../../../../protocol/api/users.ts'
 import { Money } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { hundredths, lastDay, plain } from '../shared/format.ts'

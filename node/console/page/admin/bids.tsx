@@ -1,7 +1,7 @@
 // Lists this site's open bids and its most recent decided ones, as `gridnode bids` does.
 
+import type { BidsResponse, CallRow } from '../../../../protocol/api/bids.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { BidsResponse, CallRow } from '../../../http/api/bids.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, plural, sentence } from '../shared/format.ts'
 import type { Shown, Tone } from '../shared/html.ts'

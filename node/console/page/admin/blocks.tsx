@@ -1,6 +1,6 @@
 // Lists, adds and removes the blocks of guest users and sites.
 
-import type { BlockRow } from '../../../http/api/relations.ts'
+import type { BlockRow } from '../../../../protocol/api/relations.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { clockText, plain } from '../shared/format.ts'

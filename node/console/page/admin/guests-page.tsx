@@ -1,8 +1,12 @@
 // The Guest jobs page: everything that runs or is queued at this site, its bids and its blocks.
 // An administrator can end a job, or block its owner or site.
 
+import type {
+  GuestsEnded,
+  HostedJobRow,
+  HostedJobsResponse,
+} from '../../../../protocol/api/guests.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
-import type { GuestsEnded, HostedJobRow, HostedJobsResponse } from '../../../http/api/guests.ts'
 import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Ago, Command } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'

@@ -1,6 +1,6 @@
 // Creates, lists and revokes the invitations with which other sites join the federation.
 
-import type { InviteResponse, InviteRow, InvitesResponse } from '../../../http/api/site.ts'
+import type { InviteResponse, InviteRow, InvitesResponse } from '../../../../protocol/api/site.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { clockText, fullDate, plain, plural } from '../shared/format.ts'

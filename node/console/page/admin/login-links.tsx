@@ -1,7 +1,7 @@
 // Creates, lists and revokes the links with which a named user or an auditor logs in.
 
+import type { LinkRow, NewLink } from '../../../../protocol/api/sign-on.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { LinkRow, NewLink } from '../../../http/api/sign-on.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'

@@ -1,8 +1,8 @@
 // The Members page: each site's addresses, the site that admitted it, and when. Administrators can
 // manage invitations.
 
-import type { SessionResponse, TradeResponse } from '../../../http/api/console.ts'
-import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
+import type { SessionResponse, TradeResponse } from '../../../../protocol/api/console.ts'
+import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'

@@ -1,8 +1,8 @@
 // The Projects page. An administrator sees all projects with their members and spending, and can
 // top them up. Other users see the allowances of their own projects.
 
-import type { ProjectHomeRow, ProjectHomesResponse } from '../../../http/api/relations.ts'
-import type { AccountResponse, ProjectRow } from '../../../http/api/users.ts'
+import type { ProjectHomeRow, ProjectHomesResponse } from '../../../../protocol/api/relations.ts'
+import type { AccountResponse, ProjectRow } from '../../../../protocol/api/users.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { hundredths, plain } from '../shared/format.ts'

@@ -1,6 +1,6 @@
 // The changes that an administrator can make to users: refunds, removal and erasure.
 
-import type { ForgetResponse } from '../../../http/api/users.ts'
+import type { ForgetResponse } from '../../../../protocol/api/users.ts'
 import { Field } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
 import { apiRequest, currentSession, Refused } from '../shared/session.ts'

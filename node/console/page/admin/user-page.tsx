@@ -1,6 +1,6 @@
 // Shows one user to an administrator: allowance, projects, keys and API tokens.
 
-import type { KeyRow, UserDetails } from '../../../http/api/users.ts'
+import type { KeyRow, UserDetails } from '../../../../protocol/api/users.ts'
 import { keyColumns } from '../profile/key-columns.tsx'
 import { TokenTable } from '../profile/token-table.tsx'
 import { Command, Table } from '../shared/components.tsx'

@@ -1,8 +1,8 @@
 // The Users page: each user's usage and allowance, and the open login links.
 
+import type { ReportResponse, ReportSumsResponse } from '../../../../protocol/api/report.ts'
+import type { UsersResponse, UserSummary } from '../../../../protocol/api/users.ts'
 import { monthOf } from '../../../../protocol/base/months.ts'
-import type { ReportResponse, ReportSumsResponse } from '../../../http/api/report.ts'
-import type { UsersResponse, UserSummary } from '../../../http/api/users.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'

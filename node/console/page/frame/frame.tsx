@@ -1,7 +1,7 @@
 // What surrounds every page after login: the header, the section tabs and the footer.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { SessionResponse } from '../../../http/api/console.ts'
+import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import { LogOut } from '../login/log-out.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { clockText, plain, setExactValues } from '../shared/format.ts'

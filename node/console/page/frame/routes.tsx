@@ -1,7 +1,7 @@
 // The table of all pages. The router, the navigation, the section tabs and the search derive from
 // it. Paths appear in mails and in `gridnode open PATH`, so existing ones must keep working.
 
-import type { SessionResponse } from '../../../http/api/console.ts'
+import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import { Jobs } from '../jobs/jobs-page.tsx'
 import { Overview } from '../overview/overview-page.tsx'
 import type { Shown } from '../shared/html.ts'

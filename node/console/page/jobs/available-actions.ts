@@ -1,6 +1,6 @@
 // Determines which actions apply to a job in its current state.
 
-import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
+import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 
 /** The actions defined in protocol/rules/jobs/request.ts. */
 export type JobAction =

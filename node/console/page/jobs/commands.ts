@@ -1,6 +1,6 @@
 // Builds the command lines that are equivalent to the tabs of a job's page.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
 /**

@@ -3,8 +3,8 @@
 // Invariant: only one tab polls, and a job is removed from the watch list before its notification
 // is shown, so no notification appears twice.
 
-import type { ChangedJobs } from '../../../http/api/console.ts'
-import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
+import type { ChangedJobs } from '../../../../protocol/api/console.ts'
+import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { onJobChanges } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'

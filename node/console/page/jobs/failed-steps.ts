@@ -1,6 +1,6 @@
 // Navigation between the failed tasks of a job array.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { grouped } from '../shared/format.ts'
 
 export interface Steps {

@@ -1,6 +1,6 @@
 // Drop-down menus that edit the job filter text.
 
-import type { JobValues } from '../../../http/api/console.ts'
+import type { JobValues } from '../../../../protocol/api/console.ts'
 import { capitalized, grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'

@@ -1,7 +1,7 @@
 // The job filter syntax, such as `align state:failed site:birch -name:test*`: parses it into query
 // parameters, edits it for the menus, and builds the equivalent command.
 
-import type { JobStateName } from '../../../http/api/jobs.ts'
+import type { JobStateName } from '../../../../protocol/api/jobs.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
 /** Mirrors `jobStates`. */

@@ -1,8 +1,8 @@
 // Lists the events of a job's history: its submission, control commands with each site's response,
 // returned and preempted tasks, and its end.
 
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
-import type { JobDetail } from '../../../http/api/jobs.ts'
 import { capitalized, hundredths, plain, plural, sentence } from '../shared/format.ts'
 
 export interface HistoryEvent {

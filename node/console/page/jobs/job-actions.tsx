@@ -2,7 +2,7 @@
 // Irreversible actions require confirmation and state how many tasks they affect.
 
 import { useState } from 'preact/hooks'
-import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
+import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { ActionMenu, Button, Dialog, type MenuItem } from '../shared/controls.tsx'
 import { capitalized, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,6 +1,6 @@
 // The badges of a job: its state, and whether it is a rental or interruptible.
 
-import type { JobSummary } from '../../../http/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
 import { Badge, StateBadge } from '../shared/status.tsx'
 import { shownState } from './job-state.ts'

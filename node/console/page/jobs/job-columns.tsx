@@ -1,7 +1,7 @@
 // The selectable columns of the job list.
 
 import { useState } from 'preact/hooks'
-import type { JobSummary } from '../../../http/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { Ago, Money, type Column } from '../shared/components.tsx'
 import { capitalized, plain } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'

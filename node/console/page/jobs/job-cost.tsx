@@ -1,8 +1,8 @@
 // The cost tab of a job: credits spent and reserved, in total and by site.
 
+import type { ContractRow, JobDetail } from '../../../../protocol/api/jobs.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
-import type { ContractRow, JobDetail } from '../../../http/api/jobs.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain, roughly } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,10 +1,10 @@
 // The key metrics and settings of a job, and the booked time of a rental.
 
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import { schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'
-import type { JobDetail } from '../../../http/api/jobs.ts'
-import { schedulingFacts } from '../../../http/api/scheduling-text.ts'
 import { Money } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { age, capitalized, clockText, grouped, plain, plural, roughly } from '../shared/format.ts'

@@ -1,7 +1,7 @@
 // The header of a job's page: its name, state and reason, one primary action, Cancel, and a menu
 // with the other actions.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, noteText, plain } from '../shared/format.ts'

@@ -1,6 +1,6 @@
 // The history tab of a job: what happened to it, when, and who caused it.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { fullDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,11 +1,11 @@
 // The image, inputs and outputs of a job, and the progress of each site that fetches them.
 
 import { useEffect, useState } from 'preact/hooks'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import type { RemoteInputs, TransferRow } from '../../../../protocol/api/transfers.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { uploadedText } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
-import type { JobDetail } from '../../../http/api/jobs.ts'
-import type { RemoteInputs, TransferRow } from '../../../http/api/transfers.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // The page of one job: a summary, and tabs for its tasks, placement, log, results, cost, script and
 // history.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'

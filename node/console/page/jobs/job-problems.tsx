@@ -2,13 +2,13 @@
 // the end of their logs, and which files were not returned.
 
 import { useState } from 'preact/hooks'
+import type { FailureGroup, JobDetail } from '../../../../protocol/api/jobs.ts'
 import { uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import { exitCodeAdvice } from '../../../../protocol/rules/jobs/task-reason.ts'
 import {
   checkpointWarnings,
   unreturnedWarnings,
 } from '../../../../protocol/rules/jobs/unreturned-text.ts'
-import type { FailureGroup, JobDetail } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'

@@ -1,8 +1,8 @@
 // Signs job control requests with the browser's key and sends them.
 
-import type { Value } from '../../../http/api/drafts.ts'
-import type { JobSummary } from '../../../http/api/jobs.ts'
-import type { VerbResponse } from '../../../http/api/requests.ts'
+import type { Value } from '../../../../protocol/api/drafts.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { VerbResponse } from '../../../../protocol/api/requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { apiRequest, currentSigner } from '../shared/session.ts'
 import type { JobAction } from './available-actions.ts'

@@ -1,8 +1,8 @@
 // Derives a job's displayed state, and the reason that is shown beside it.
 
+import type { JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { isCountsNote } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { stagingText } from '../../../../protocol/rules/market/locality/transfer-text.ts'
-import type { JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 import { capitalized, noteText, type State } from '../shared/format.ts'
 
 /** A job is active from its first award to its end, even while none of its tasks runs. */

@@ -1,7 +1,7 @@
 // The tasks tab of a job: its problems, key metrics, a map of all tasks, and a list of some of them.
 
-import type { TaskMap } from '../../../http/api/console.ts'
-import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
+import type { TaskMap } from '../../../../protocol/api/console.ts'
+import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
 import { Ago, Table, Typed, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped } from '../shared/format.ts'

@@ -1,8 +1,8 @@
 // The job list, newest first: the user's jobs, or all jobs that the site allows the user to see.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { JobsPage } from '../../../http/api/console.ts'
-import type { JobSummary } from '../../../http/api/jobs.ts'
+import type { JobsPage } from '../../../../protocol/api/console.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'

@@ -2,7 +2,7 @@
 // when the user selects it.
 
 import { useState } from 'preact/hooks'
-import type { JobSummary } from '../../../http/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { MenuItem } from '../shared/controls.tsx'
 import { notifyEndedJobs } from './ended-jobs.ts'
 import type { Outcome } from './job-actions.tsx'

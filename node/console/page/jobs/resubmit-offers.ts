@@ -1,9 +1,9 @@
 // Lists the ways to resubmit a job: its failed tasks, those that ran out of memory with more
 // memory, those that timed out with more walltime, or all of it with a request that a site can meet.
 
+import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
-import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { plural } from '../shared/format.ts'
 import { moreMemoryMib } from './memory-text.ts'
 import {

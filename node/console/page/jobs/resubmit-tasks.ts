@@ -1,9 +1,9 @@
 // Selects the tasks, memory and walltime for resubmitting failed tasks.
 
+import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle } from '../../../../protocol/rules/jobs/wait-reason.ts'
-import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { moreMemoryMib } from './memory-text.ts'
 
 export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {

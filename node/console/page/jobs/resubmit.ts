@@ -1,6 +1,6 @@
 // Opens the submit form for a resubmission, after loading the failed tasks that it needs.
 
-import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
+import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import type { ResubmitOffer } from './resubmit-offers.ts'

@@ -1,6 +1,6 @@
 // Shows a job's progress in a table row, as task counts and a short bar.
 
-import type { TaskCounts } from '../../../http/api/jobs.ts'
+import type { TaskCounts } from '../../../../protocol/api/jobs.ts'
 import { grouped, signs } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 

@@ -2,7 +2,7 @@
 // move the focus, and Enter lists a cell's tasks.
 
 import { useRef } from 'preact/hooks'
-import type { TaskMap } from '../../../http/api/console.ts'
+import type { TaskMap } from '../../../../protocol/api/console.ts'
 import { plural, signs } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 

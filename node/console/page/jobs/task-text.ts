@@ -1,11 +1,11 @@
 // Describes how tasks and jobs ended.
 
+import type { JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
+import { recallText } from '../../../../protocol/api/scheduling-text.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
-import type { JobSummary, TaskRow } from '../../../http/api/jobs.ts'
-import { recallText } from '../../../http/api/scheduling-text.ts'
 import { grouped, noteText, plain, plural } from '../shared/format.ts'
 import { isOutOfMemory } from './resubmit-tasks.ts'
 

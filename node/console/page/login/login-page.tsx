@@ -1,7 +1,7 @@
 // The login page: the Sign in button if the site has sign-on, and the login command.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { SignOnInfo } from '../../../http/api/sign-on.ts'
+import type { SignOnInfo } from '../../../../protocol/api/sign-on.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'

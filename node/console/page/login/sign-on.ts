@@ -3,8 +3,8 @@
 // Invariants: a response is used only in the tab that started the attempt, and is removed from the
 // address bar first. Sign-on starts only when the user asks for it.
 
-import type { SessionResponse } from '../../../http/api/console.ts'
-import type { SignOnFinish, SignOnStart } from '../../../http/api/sign-on.ts'
+import type { SessionResponse } from '../../../../protocol/api/console.ts'
+import type { SignOnFinish, SignOnStart } from '../../../../protocol/api/sign-on.ts'
 import { loadSiteInfo, logIn, Refused, send } from '../shared/session.ts'
 
 const pendingName = 'gridnode sign-on'

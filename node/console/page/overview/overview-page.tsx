@@ -1,8 +1,8 @@
 // The landing page: the user's jobs and credit, and the free capacity of the sites.
 // Administrators also see the state of the site.
 
-import type { JobsPage, MoneyResponse } from '../../../http/api/console.ts'
-import type { JobSummary, OfferRow } from '../../../http/api/jobs.ts'
+import type { JobsPage, MoneyResponse } from '../../../../protocol/api/console.ts'
+import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'

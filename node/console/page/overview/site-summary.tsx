@@ -1,10 +1,10 @@
 // The administrator's part of the Overview page: health, load, guests and peers.
 
 import { useState } from 'preact/hooks'
-import type { HistoryResponse, TodayResponse } from '../../../http/api/console.ts'
-import type { HostedJobsResponse } from '../../../http/api/guests.ts'
-import type { HealthResponse } from '../../../http/api/health.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
+import type { HistoryResponse, TodayResponse } from '../../../../protocol/api/console.ts'
+import type { HostedJobsResponse } from '../../../../protocol/api/guests.ts'
+import type { HealthResponse } from '../../../../protocol/api/health.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { Ago } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, message, plural } from '../shared/format.ts'

@@ -1,6 +1,6 @@
 // The columns that describe a user's browsers and keys.
 
-import type { KeyRow } from '../../../http/api/users.ts'
+import type { KeyRow } from '../../../../protocol/api/users.ts'
 import type { Column } from '../shared/components.tsx'
 import { clockText, plain } from '../shared/format.ts'
 import { currentSigner } from '../shared/session.ts'

@@ -1,8 +1,8 @@
 // The form for a user's default mail notifications and address.
 
 import { useState } from 'preact/hooks'
+import type { NoticesResponse } from '../../../../protocol/api/users.ts'
 import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
-import type { NoticesResponse } from '../../../http/api/users.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'

@@ -2,7 +2,7 @@
 // and the user's mail and display preferences.
 
 import { useState } from 'preact/hooks'
-import type { AccountResponse, KeyRow } from '../../../http/api/users.ts'
+import type { AccountResponse, KeyRow } from '../../../../protocol/api/users.ts'
 import { useActions, type Action } from '../admin/actions.tsx'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'

@@ -1,8 +1,8 @@
 // Lists API tokens with buttons that revoke them, and sends the signed requests about tokens.
 
+import type { Value } from '../../../../protocol/api/drafts.ts'
+import type { KeyResponses, TokenRow } from '../../../../protocol/api/tokens.ts'
 import type { TokenScope } from '../../../../protocol/rules/jobs/users/token.ts'
-import type { Value } from '../../../http/api/drafts.ts'
-import type { KeyResponses, TokenRow } from '../../../http/api/tokens.ts'
 import type { Action, Ask } from '../admin/actions.tsx'
 import { revokeColumn } from '../admin/revoke-column.tsx'
 import { Table, type Column } from '../shared/components.tsx'

@@ -1,8 +1,8 @@
 // The API tokens page: lists, creates, renews and revokes the tokens with which programs act for a user.
 
 import { useState } from 'preact/hooks'
+import type { TokenRow, TokensResponse } from '../../../../protocol/api/tokens.ts'
 import { decimalCredits } from '../../../../protocol/base/units.ts'
-import type { TokenRow, TokensResponse } from '../../../http/api/tokens.ts'
 import { amountOf, PeriodSelect, Secret, useActions, type Action } from '../admin/actions.tsx'
 import { Command } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'

@@ -2,8 +2,8 @@
 // booking dialog.
 
 import { useState } from 'preact/hooks'
+import type { QuotedSite, RentalPlan } from '../../../../protocol/api/quotes.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { QuotedSite, RentalPlan } from '../../../http/api/quotes.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { Button, Dialog } from '../shared/controls.tsx'
 import { age, capitalized, clockText, plural, sentence } from '../shared/format.ts'

@@ -1,8 +1,8 @@
 // The form that requests machines, like `gridnode rent`, followed by the offers for it.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../../../protocol/rules/jobs/constraints.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Button, Field, FieldGroup } from '../shared/controls.tsx'
 import { plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // Searches for rental offers [RENT-5] and submits the selected one [RENT-6].
 
-import type { DraftJob, DraftResponse } from '../../../http/api/drafts.ts'
-import type { RentalPlan, RentalQuoteResponse } from '../../../http/api/quotes.ts'
+import type { DraftJob, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { RentalPlan, RentalQuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { apiRequest, currentSigner } from '../shared/session.ts'
 import type { Dropped } from '../submit/dropped.ts'
 import { draftBody, withShell, type DraftText } from '../submit/parsed-draft.ts'

@@ -1,7 +1,7 @@
 // Describes the response of a site to a rental search, and the cost of cancelling a rental.
 
-import type { JobSummary } from '../../../http/api/jobs.ts'
-import type { QuotedSite } from '../../../http/api/quotes.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { QuotedSite } from '../../../../protocol/api/quotes.ts'
 import { age, capitalized, clockText, hundredths, plural, sentence } from '../shared/format.ts'
 
 const verdicts: Readonly<Record<string, string>> = {

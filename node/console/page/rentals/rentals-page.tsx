@@ -2,9 +2,9 @@
 // administrator also sees the bookings on this site.
 
 import { useState } from 'preact/hooks'
-import type { JobsPage } from '../../../http/api/console.ts'
-import type { HostedJobsResponse } from '../../../http/api/guests.ts'
-import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
+import type { JobsPage } from '../../../../protocol/api/console.ts'
+import type { HostedJobsResponse } from '../../../../protocol/api/guests.ts'
+import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'

@@ -1,7 +1,7 @@
 // Formats numbers, times and states as the command line does, in the browser's time zone.
 
+import type { JobStateName, JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
-import type { JobStateName, JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 
 export type State = JobStateName | TaskRow['state']
 

@@ -1,6 +1,6 @@
 // Computes how much of a credit limit is used.
 
-import type { LedgerSummary } from '../../../http/api/ledger.ts'
+import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 
 type Pair = LedgerSummary['pairs'][number]
 

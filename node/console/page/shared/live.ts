@@ -6,7 +6,11 @@
 // so the page does not flicker. After an error, the retry delay grows to 30 seconds.
 
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type { ChangedJobs, ChangesResponse, SessionResponse } from '../../../http/api/console.ts'
+import type {
+  ChangedJobs,
+  ChangesResponse,
+  SessionResponse,
+} from '../../../../protocol/api/console.ts'
 import { withQuery } from './route.ts'
 import { apiRequest, Refused } from './session.ts'
 import { ageMaxMs, restMs, whileVisible } from './while-visible.ts'

@@ -1,7 +1,7 @@
 // Creates signed notes in the format of protocol/base/note.ts with a key that stays in the browser.
 // The signed text is the same as on the command line.
 
-import type { Value } from '../../../http/api/drafts.ts'
+import type { Value } from '../../../../protocol/api/drafts.ts'
 
 export interface BrowserKey {
   /** In hexadecimal. */

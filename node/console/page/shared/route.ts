@@ -1,7 +1,7 @@
 // Hash-based routing: the route is in the URL fragment, so that links and the back button work.
 
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { SessionResponse } from '../../../http/api/console.ts'
+import type { SessionResponse } from '../../../../protocol/api/console.ts'
 
 export interface PageRoute {
   /** Path segments: `#/jobs/3db7/log` gives jobs, 3db7, log. */

@@ -3,9 +3,13 @@
 // Invariants: the private key is not extractable. The session token is only in this page's memory.
 // The login code is removed from the address bar before anything else happens.
 
+import type {
+  DoorResponse,
+  SessionResponse,
+  TicketResponse,
+} from '../../../../protocol/api/console.ts'
+import type { ApiError } from '../../../../protocol/api/jobs.ts'
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
-import type { DoorResponse, SessionResponse, TicketResponse } from '../../../http/api/console.ts'
-import type { ApiError } from '../../../http/api/jobs.ts'
 import { idleSeconds } from './idle.ts'
 import { hex, signedNote, type BrowserKey } from './notes.ts'
 

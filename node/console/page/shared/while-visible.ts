@@ -1,7 +1,7 @@
 // Suspends requests while the page is hidden, and sets refresh intervals. Browsers allow six
 // connections per host across all tabs, and each long poll occupies one.
 
-import type { ChangedJobs } from '../../../http/api/console.ts'
+import type { ChangedJobs } from '../../../../protocol/api/console.ts'
 
 /**
  * Delays between polls: the first change is shown immediately, and further changes every two

@@ -1,7 +1,7 @@
 // The audit log page: site-wide administrative actions, with their time and user.
 
 import { useState } from 'preact/hooks'
-import type { ActRow, ActsPage } from '../../../http/api/console.ts'
+import type { ActRow, ActsPage } from '../../../../protocol/api/console.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'

@@ -1,6 +1,6 @@
 // A badge that shows whether a site accepts work.
 
-import type { OfferRow } from '../../../http/api/jobs.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { capitalized } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { Badge } from '../shared/status.tsx'

@@ -1,9 +1,9 @@
 // The connections of this site: the route to each peer, how peers reach the site, what it relays,
 // and its leader and standby.
 
+import type { FailoverStatus, NetworkStatus } from '../../../../protocol/api/health.ts'
+import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import type { FailoverStatus, NetworkStatus } from '../../../http/api/health.ts'
-import type { PeerRow } from '../../../http/api/jobs.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // Exports the administrator's tables as CSV. Times are in UTC, as in the ledger.
 
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
-import type { ActRow, QueueRow } from '../../../http/api/console.ts'
+import type { ActRow, QueueRow } from '../../../../protocol/api/console.ts'
 
 const nothing: Cell = { decimal: '' }
 const time = (epochMs: number): string => new Date(epochMs).toISOString()

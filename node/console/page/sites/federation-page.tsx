@@ -1,8 +1,8 @@
 // The Federation page: the other sites as a map and as a table.
 
-import type { TradeResponse } from '../../../http/api/console.ts'
-import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
-import type { LedgerSummary } from '../../../http/api/ledger.ts'
+import type { TradeResponse } from '../../../../protocol/api/console.ts'
+import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

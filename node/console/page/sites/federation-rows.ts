@@ -1,10 +1,10 @@
 // Combines the peer, offer, account and trade data of each site into one row, and formats its
 // fields.
 
+import type { TradeRow } from '../../../../protocol/api/console.ts'
+import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { TradeRow } from '../../../http/api/console.ts'
-import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
-import type { LedgerSummary } from '../../../http/api/ledger.ts'
 import { hundredths, message, plural } from '../shared/format.ts'
 import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import type { MapSite } from './federation-map.ts'

@@ -6,8 +6,8 @@ import type {
   HistoryResponse,
   MarketResponse,
   TariffRow,
-} from '../../../http/api/console.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
+} from '../../../../protocol/api/console.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'

@@ -2,8 +2,8 @@
 // export.
 
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
-import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../http/api/console.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
+import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../../protocol/api/console.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import type { ChartPoint } from './chart-layout.ts'
 
 export const sitesMax = 6

@@ -6,10 +6,10 @@ import {
   formatMultiplier,
   guestsText,
 } from '../../../../protocol/accounting/price-list.ts'
+import type { PromisesRow } from '../../../../protocol/api/console.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
+import type { PriceRowResponse, PricesResponse } from '../../../../protocol/api/prices.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
-import type { PromisesRow } from '../../../http/api/console.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
-import type { PriceRowResponse, PricesResponse } from '../../../http/api/prices.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

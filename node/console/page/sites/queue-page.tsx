@@ -1,8 +1,8 @@
 // The Queue page: this site's pending jobs in scheduling order, with their priority points and
 // expected start.
 
-import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
-import { pointsText } from '../../../http/api/scheduling-text.ts'
+import type { QueuePage, QueueRow } from '../../../../protocol/api/console.ts'
+import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
 import { Command } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

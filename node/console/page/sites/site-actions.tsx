@@ -2,8 +2,8 @@
 // its effect before it asks for confirmation.
 
 import { useState } from 'preact/hooks'
-import type { DrainPreview } from '../../../http/api/console.ts'
-import type { ReloadResponse } from '../../../http/api/site.ts'
+import type { DrainPreview } from '../../../../protocol/api/console.ts'
+import type { ReloadResponse } from '../../../../protocol/api/site.ts'
 import { Command } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { capitalized, plain, sentence } from '../shared/format.ts'

@@ -1,7 +1,7 @@
 // The Site page for administrators: health findings, suggested fixes, key metrics and connections.
 
-import type { Finding, HealthCheck, HealthResponse } from '../../../http/api/health.ts'
-import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
+import type { Finding, HealthCheck, HealthResponse } from '../../../../protocol/api/health.ts'
+import type { NodeInfo, OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Ago, Command } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, clockText, fullDate, message, plural, sentence } from '../shared/format.ts'

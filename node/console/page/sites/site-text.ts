@@ -7,10 +7,10 @@ import type {
   QueuePage,
   QueueRow,
   TodayResponse,
-} from '../../../http/api/console.ts'
-import type { HealthResponse, Takeover } from '../../../http/api/health.ts'
-import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
-import type { ReloadResponse } from '../../../http/api/site.ts'
+} from '../../../../protocol/api/console.ts'
+import type { HealthResponse, Takeover } from '../../../../protocol/api/health.ts'
+import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
+import type { ReloadResponse } from '../../../../protocol/api/site.ts'
 import {
   clockText,
   credits,

@@ -1,14 +1,14 @@
 // Cards with the site's key metrics and their sparklines, and a summary of today's activity.
 
 import { useState } from 'preact/hooks'
-import { formatPermille } from '../../../../protocol/base/units.ts'
 import type {
   HistoryPoint,
   HistoryResponse,
   OwnPoint,
   TodayResponse,
-} from '../../../http/api/console.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
+} from '../../../../protocol/api/console.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
+import { formatPermille } from '../../../../protocol/base/units.ts'
 import { Ago } from '../shared/components.tsx'
 import { capitalized, grouped, hundredths, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,9 +1,9 @@
 // The Sites page: the resources and prices of the federation's sites.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { PromisesRow } from '../../../../protocol/api/console.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
-import type { PromisesRow } from '../../../http/api/console.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'

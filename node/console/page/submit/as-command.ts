@@ -1,11 +1,11 @@
 // Builds the `gridnode submit` command that is equivalent to the form. The script follows as a
 // here-document, so no file is needed.
 
+import type { DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { PlanRow } from '../../../../protocol/api/quotes.ts'
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { changedFilesPattern } from '../../../../protocol/rules/jobs/output-names.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
-import type { DraftResponse } from '../../../http/api/drafts.ts'
-import type { PlanRow } from '../../../http/api/quotes.ts'
 import { credits } from '../shared/format.ts'
 import { droppedAs, itemsOf, type Dropped } from './dropped.ts'
 import { optionList, withShell, type DraftText } from './parsed-draft.ts'

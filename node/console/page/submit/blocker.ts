@@ -1,6 +1,6 @@
 // Explains why the form cannot be submitted yet.
 
-import type { DraftResponse } from '../../../http/api/drafts.ts'
+import type { DraftResponse } from '../../../../protocol/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 import { isEmpty } from './dropped.ts'
 import type { Form } from './form-state.ts'

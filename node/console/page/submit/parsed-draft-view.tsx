@@ -1,7 +1,7 @@
 // Shows how the daemon parsed a script: its scheduler dialect, its resource request, and each
 // unsupported line with the option that replaces it.
 
-import type { DraftError, DraftResponse } from '../../../http/api/drafts.ts'
+import type { DraftError, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -1,7 +1,7 @@
 // Has the daemon parse the job that is being edited. Each response is tied to the exact text that
 // was sent, so an outdated draft is never submitted.
 
-import type { AgainResponse, DraftResponse } from '../../../http/api/drafts.ts'
+import type { AgainResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 
 export interface DraftText {

@@ -1,8 +1,8 @@
 // Lists the plans for a job with their cost and completion time, as `gridnode quote` does, and lets
 // the user select one.
 
+import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

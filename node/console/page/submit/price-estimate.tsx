@@ -1,6 +1,6 @@
 // Estimates the cost of the job being edited at each eligible site, from the known offers.
 
-import type { DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
+import type { DraftPrice, DraftPrices } from '../../../../protocol/api/drafts.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { credits, hundredths, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

@@ -2,9 +2,9 @@
 // servers that they name, so a field takes effect when the user leaves it, not at every keystroke.
 
 import { useLayoutEffect, useRef } from 'preact/hooks'
+import type { DraftData, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import type { DraftData, DraftResponse } from '../../../http/api/drafts.ts'
-import type { OfferRow } from '../../../http/api/jobs.ts'
 import { Typed } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'

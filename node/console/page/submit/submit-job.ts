@@ -1,9 +1,9 @@
 // Submits a job as `gridnode submit` does: uploads its files, then sends the job and its
 // constraints, signed with the browser's key.
 
-import type { DraftJob, DraftResponse, TreeResponse } from '../../../http/api/drafts.ts'
-import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
-import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
+import type { DraftJob, DraftResponse, TreeResponse } from '../../../../protocol/api/drafts.ts'
+import type { NodeInfo, SubmitResponse } from '../../../../protocol/api/jobs.ts'
+import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { apiRequest, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'

@@ -1,8 +1,8 @@
 // The option fields of the submit form. Each shows the effective value and the script line that
 // sets it.
 
+import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts'
 import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
-import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'

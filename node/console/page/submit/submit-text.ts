@@ -1,10 +1,10 @@
 // Formats the text of the Submit page: a script's resource request, its expected start and its
 // cost.
 
+import type { DraftPrice, DraftPrices, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { PlanRow } from '../../../../protocol/api/quotes.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
-import type { DraftPrice, DraftPrices, DraftResponse } from '../../../http/api/drafts.ts'
-import type { PlanRow } from '../../../http/api/quotes.ts'
 import { clockText, grouped, hundredths, plural } from '../shared/format.ts'
 import type { UploadCheck } from './upload-check.ts'
 

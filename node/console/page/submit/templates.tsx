@@ -1,7 +1,7 @@
 // Job templates: the site's, and the user's own, which can be saved, renamed and removed.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { Template, TemplateNames } from '../../../http/api/drafts.ts'
+import type { Template, TemplateNames } from '../../../../protocol/api/drafts.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'

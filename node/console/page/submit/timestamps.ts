@@ -1,6 +1,6 @@
 // Converts times entered in the user's time zone to the timestamps that are sent to the site.
 
-import type { DraftJob, LocalTime, Value } from '../../../http/api/drafts.ts'
+import type { DraftJob, LocalTime, Value } from '../../../../protocol/api/drafts.ts'
 import { Refused } from '../shared/session.ts'
 
 export type Members = Readonly<Record<string, Value>>

@@ -1,13 +1,13 @@
 // Uploads the chunks of a job's input files that the site lacks. An interrupted upload resumes
 // where it stopped.
 
-import type { TreeResponse } from '../../../http/api/drafts.ts'
+import type { TreeResponse } from '../../../../protocol/api/drafts.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
 import { withRetry } from './retry.ts'
 
-/** Must match node/http/api/chunk-bundle.ts. */
+/** Must match protocol/api/chunk-bundle.ts. */
 const bundledBytesMax = 64 * 1024
 const bundleBytesMax = 2 * 1024 * 1024
 const bundleChunksMax = 2_048

@@ -1,7 +1,7 @@
 // Hooks that connect the submit form to the daemon: parsing the draft, and loading an earlier job.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { AgainResponse, DraftResponse, Template } from '../../../http/api/drafts.ts'
+import type { AgainResponse, DraftResponse, Template } from '../../../../protocol/api/drafts.ts'
 import { linkTo, type PageRoute } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { emptyForm, type Form } from './form-state.ts'

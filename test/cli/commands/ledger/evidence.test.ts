@@ -3,8 +3,8 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EvidenceRow } from '../../../../node/http/api/evidence.ts'
 import { exportLedger } from '../../../../node/store/ledger-export.ts'
+import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { encodeEvidence } from '../../../../protocol/rules/ledger/evidence.ts'
 import { another } from '../../../attacks/liar.ts'

@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { OpenRow } from '../../../../node/http/api/ledger.ts'
+import type { OpenRow } from '../../../../protocol/api/ledger.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureNode, run } from '../../fixture-node.ts'

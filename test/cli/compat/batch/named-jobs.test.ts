@@ -1,7 +1,7 @@
 // Tests the names of jobs and tasks in the batch commands: ids in the forms of each scheduler, and
 // job names.
 
-import type { JobSummary } from '../../../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import { assert, suite } from '../../../harness.ts'
 import { activeJob } from '../../fixtures.ts'

@@ -1,6 +1,6 @@
 // A node's answers for the batch commands: one job in each state, and an array in several.
 
-import type { BatchRow } from '../../../../node/http/api/batch.ts'
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import type { Context } from '../../../harness.ts'
 import {
   fixtureEpochMs,

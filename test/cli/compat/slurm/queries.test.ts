@@ -1,7 +1,7 @@
 // What squeue, sacct and sinfo show of reasons, times, order, clusters and GPUs.
 
 import { slurmInstant } from '../../../../cli/compat/batch/value-text.ts'
-import type { BatchRow } from '../../../../node/http/api/batch.ts'
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
 import { offerRows } from '../../fixtures.ts'

@@ -5,7 +5,7 @@
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
-import type { SharePolicy } from '../../../../node/http/api/quotes.ts'
+import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import {
   absolutePathOf,
   generatedStartupFiles,

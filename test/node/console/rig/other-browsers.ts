@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { AccountResponse } from '../../../../node/http/api/users.ts'
+import type { AccountResponse } from '../../../../protocol/api/users.ts'
 import { gridnodeAs } from '../../../e2e/command.ts'
 import type { Site } from '../../../e2e/site.ts'
 import { assert, type Context } from '../../../harness.ts'

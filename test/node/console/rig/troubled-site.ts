@@ -4,10 +4,10 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { OpenRow } from '../../../../node/http/api/ledger.ts'
 import { viewOf } from '../../../../node/loop/tables.ts'
 import { readKeys } from '../../../../node/site/identity.ts'
 import { openStore, type Store } from '../../../../node/store/level.ts'
+import type { OpenRow } from '../../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { evidenceKey } from '../../../../protocol/machine/ledger/evidence.ts'

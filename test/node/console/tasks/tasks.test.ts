@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobDetail, JobSummary } from '../../../../node/http/api/jobs.ts'
+import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 import { drop, type Page } from '../rig/browser.ts'

@@ -4,7 +4,7 @@
 import type { Client } from '../../../../cli/base/client.ts'
 import type { OpenApiDocument, OpenApiOperation } from '../../../../node/http/openapi/document.ts'
 
-/** The keywords that node/http/api/schemas/schema.ts produces. */
+/** The keywords that protocol/api/schemas/schema.ts produces. */
 export interface ResponseSchema {
   readonly $ref?: string
   readonly type?: string

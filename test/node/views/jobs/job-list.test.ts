@@ -1,11 +1,11 @@
 // Which jobs the node lists where they are chosen by what they are called, whose they are and where
 // they run.
 
-import type { BatchRow } from '../../../../node/http/api/batch.ts'
 import { batchText } from '../../../../node/views/jobs/batch-view.ts'
 import { jobsPage, jobValues } from '../../../../node/views/jobs/console-views.ts'
 import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
 import { listJobs, type JobsQuery } from '../../../../node/views/jobs/job-list.ts'
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { matchesSitePattern } from '../../../../protocol/base/name-pattern.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'

@@ -1,8 +1,8 @@
 // What is shown of a job with more tasks than one answer holds.
 
-import { taskRowsMax } from '../../../../node/http/api/jobs.ts'
 import { jobDetail, jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { otherPolicies } from '../../../../node/views/jobs/other-policies.ts'
+import { taskRowsMax } from '../../../../protocol/api/jobs.ts'
 import type { Auction, Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'

@@ -1,13 +1,13 @@
 // The listing of open jobs that the users of a busy site share.
 
 import { json } from 'node:stream/consumers'
-import type { BatchRow } from '../../../../node/http/api/batch.ts'
 import { clock } from '../../../../node/system/clock.ts'
 import { batchText, type BatchQuery } from '../../../../node/views/jobs/batch-view.ts'
 import { sharedListingMs } from '../../../../node/views/jobs/lists/shared-listing.ts'
 import { takeTurn } from '../../../../node/views/jobs/lists/take-turn.ts'
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
 import type { Reader } from '../../../../node/views/jobs/visibility.ts'
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import type { Write } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'

@@ -4,8 +4,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { archiveName } from '../../../../node/http/api/archive-name.ts'
 import { zipBytes, zipSize, type ZipEntry } from '../../../../node/views/jobs/zip.ts'
+import { archiveName } from '../../../../protocol/api/archive-name.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('zip archives of results')

@@ -1,9 +1,9 @@
 // The position, priority and current reason that the views give for a pending job.
 
-import { recallText, schedulingFacts } from '../../../../node/http/api/scheduling-text.ts'
 import { jobDetail, jobSummary, whyResponse } from '../../../../node/views/jobs/job-view.ts'
 import { effectivePriority, schedulingOf } from '../../../../node/views/site/queue-order.ts'
 import { queuePage } from '../../../../node/views/site/queue-view.ts'
+import { recallText, schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { auctionKey, taskKey } from '../../../../protocol/machine/model/tables.ts'

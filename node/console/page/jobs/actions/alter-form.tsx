@@ -1,8 +1,8 @@
 // The form for `gridnode alter`. Empty fields are unchanged.
 
 import { useState } from 'preact/hooks'
-import type { DraftResponse } from '../../../../http/api/drafts.ts'
-import type { JobDetail } from '../../../../http/api/jobs.ts'
+import type { DraftResponse } from '../../../../../protocol/api/drafts.ts'
+import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { Button, Dialog, Field, FieldGroup } from '../../shared/controls.tsx'
 import { capitalized, plain } from '../../shared/format.ts'
 import type { Shown } from '../../shared/html.ts'

@@ -2,13 +2,13 @@
 // daemon parses the options shared with `gridnode submit`, so that the syntax is the same
 // everywhere.
 
+import type { DraftResponse, Value } from '../../../../../protocol/api/drafts.ts'
+import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import {
   formatDuration,
   parseCredits,
   parseDurationSeconds,
 } from '../../../../../protocol/base/units.ts'
-import type { DraftResponse, Value } from '../../../../http/api/drafts.ts'
-import type { JobDetail } from '../../../../http/api/jobs.ts'
 import { clockText, credits } from '../../shared/format.ts'
 
 type Members = Readonly<Record<string, Value>>

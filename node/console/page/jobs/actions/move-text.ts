@@ -1,6 +1,6 @@
 // Describes the effect of moving entire jobs, with task counts.
 
-import type { JobSummary } from '../../../../http/api/jobs.ts'
+import type { JobSummary } from '../../../../../protocol/api/jobs.ts'
 import { grouped, plural } from '../../shared/format.ts'
 
 export function movedText(jobs: readonly JobSummary[]): string {

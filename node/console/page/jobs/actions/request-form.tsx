@@ -1,6 +1,6 @@
 // The form for the arguments of `gridnode move` and `gridnode signal`.
 
-import type { JobSummary } from '../../../../http/api/jobs.ts'
+import type { JobSummary } from '../../../../../protocol/api/jobs.ts'
 import { Button, Dialog, Field } from '../../shared/controls.tsx'
 import { plain, plural } from '../../shared/format.ts'
 import type { Shown } from '../../shared/html.ts'

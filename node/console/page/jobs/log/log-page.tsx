@@ -2,8 +2,8 @@
 // and text search.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
+import type { JobDetail, TaskRow } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
-import type { JobDetail, TaskRow } from '../../../../http/api/jobs.ts'
 import { Ago, Refusal, Typed } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import { capitalized, grouped } from '../../shared/format.ts'

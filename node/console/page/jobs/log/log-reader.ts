@@ -2,7 +2,7 @@
 // is read from its beginning.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { LogPart } from '../../../../http/api/console.ts'
+import type { LogPart } from '../../../../../protocol/api/console.ts'
 import { withQuery } from '../../shared/route.ts'
 import { apiRequest, Refused } from '../../shared/session.ts'
 import { whileVisible } from '../../shared/while-visible.ts'

@@ -2,10 +2,10 @@
 // response in each round.
 
 import { useState } from 'preact/hooks'
+import type { JobDetail, WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
+import { noRoundYetText } from '../../../../../protocol/api/scheduling-text.ts'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
 import { toMoveText } from '../../../../../protocol/rules/market/locality/transfer-text.ts'
-import type { JobDetail, WhyResponse, WhyRow } from '../../../../http/api/jobs.ts'
-import { noRoundYetText } from '../../../../http/api/scheduling-text.ts'
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import {

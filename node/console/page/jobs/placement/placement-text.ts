@@ -1,8 +1,8 @@
 // Explains the outcome of a round: which site won and why, which others were awarded tasks, or why
 // none was.
 
-import type { WhyResponse, WhyRow } from '../../../../http/api/jobs.ts'
-import { revisionText } from '../../../../http/api/scheduling-text.ts'
+import type { WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
+import { revisionText } from '../../../../../protocol/api/scheduling-text.ts'
 import { credits, grouped, plural } from '../../shared/format.ts'
 
 /** @param later the number of tasks that followed the first ones as slots became free */

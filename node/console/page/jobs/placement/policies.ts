@@ -1,7 +1,7 @@
 // Computes the outcome of a round's bids under other policies: the winning sites, the price and the
 // completion time.
 
-import type { WhyResponse } from '../../../../http/api/jobs.ts'
+import type { WhyResponse } from '../../../../../protocol/api/jobs.ts'
 
 type Round = WhyResponse['rounds'][number]
 

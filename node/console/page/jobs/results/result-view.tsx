@@ -4,8 +4,8 @@
 // it could be opened as a document of this origin.
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { ResultFile } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
-import type { ResultFile } from '../../../../http/api/jobs.ts'
 import { Button } from '../../shared/controls.tsx'
 import { grouped, plain } from '../../shared/format.ts'
 import type { Shown } from '../../shared/html.ts'

@@ -1,14 +1,14 @@
 // The results tab of a job: lists its output files for preview and download.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { archiveName } from '../../../../../protocol/api/archive-name.ts'
+import type { ResultsPage } from '../../../../../protocol/api/console.ts'
+import type { JobDetail, ResultFile } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
 import {
   uploadedText,
   uploadWarnings,
 } from '../../../../../protocol/rules/jobs/data/upload-text.ts'
-import { archiveName } from '../../../../http/api/archive-name.ts'
-import type { ResultsPage } from '../../../../http/api/console.ts'
-import type { JobDetail, ResultFile } from '../../../../http/api/jobs.ts'
 import { Refusal, Table, Typed, type Column } from '../../shared/components.tsx'
 import { Button, LinkButton } from '../../shared/controls.tsx'
 import { plain, plural } from '../../shared/format.ts'

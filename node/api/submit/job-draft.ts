@@ -1,0 +1,388 @@
+// Parses a job draft from the web console with the same code as the command line. The result has
+// the job's settings, its errors, and the document for the browser to sign. script-job.ts uses the
+// same steps for a script that a program submits.
+
+import type {
+  DraftError,
+  DraftJob,
+  DraftResponse,
+  LocalTime as ParsedLocalTime,
+} from '../../../protocol/api/drafts.ts'
+import { abbreviate } from '../../../protocol/base/clip.ts'
+import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { propagateVariable } from '../../../protocol/rules/jobs/process-settings.ts'
+import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
+import {
+  formatDirectiveError,
+  readDirectives,
+  type DirectiveError,
+  type Directives,
+  type NodeSize,
+} from '../../../protocol/scripts/directives.ts'
+import { explainRows } from '../../../protocol/scripts/explain-rows.ts'
+import { interpreterOf, withInterpreter } from '../../../protocol/scripts/interpreter.ts'
+import {
+  jobDocument,
+  timelessConstraints,
+  type JobRequest,
+  type ResolvedDependencies,
+} from '../../../protocol/scripts/job-document.ts'
+import {
+  planSelection,
+  type Home,
+  type SelectionPlan,
+} from '../../../protocol/scripts/node-selection.ts'
+import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
+import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
+import {
+  joinJobOptions,
+  overrideJobOptions,
+  type BeginOption,
+  type InputOption,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
+import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
+import type { OverridableError } from '../../../protocol/scripts/options/parser-state.ts'
+import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
+import {
+  commandLines,
+  namedEnvironmentWarnings,
+  siteDirectoryWarnings,
+  stepImageWarnings,
+  submissionWarnings,
+} from '../../../protocol/scripts/script-warnings.ts'
+import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
+
+export interface Draft {
+  readonly script: string
+  /** Name of the script file, which is the default job name. */
+  readonly fileName: string
+  /** The script's arguments, as they would be typed. */
+  readonly args: string
+  /** As on the command line. */
+  readonly options: readonly { readonly name: string; readonly value: string }[]
+  /** The current time on the submitter's clock. */
+  readonly now: LocalTime
+}
+
+export interface DraftContext {
+  readonly user: string
+  /** The key that will sign the job. */
+  readonly key: string
+  readonly site: JobOptions
+  readonly home: Home
+  readonly node: NodeSize | undefined
+  /** Returns the submitter's jobs that this id, id prefix or name may refer to, newest first. */
+  ownJobs(reference: string): Iterable<Job>
+}
+
+/** Why a draft's image, URLs or data sets cannot be used. */
+export interface DataOptionError {
+  readonly option: 'in' | 'image'
+  readonly text: string
+}
+
+/** @param data the result of resolving `dataOptionsOf` the draft */
+export function readDraft(
+  draft: Draft,
+  context: DraftContext,
+  data: Outcome<JobData | undefined, DataOptionError> = ok(undefined),
+): DraftResponse {
+  const { read, directives, given, merged: stated, errors: unparsed } = parse(draft, context)
+  const placed = withSelection(stated, context.home)
+  const { merged, selection } = placed.ok ? placed.value : { merged: stated, selection: undefined }
+  const asks = promptsOf(draft.script)
+  const optionErrors = {
+    ...promptErrors(asks, draft.options),
+    ...(!data.ok && { [data.refusal.option]: data.refusal.text }),
+    ...unparsed,
+  }
+  const faults = [
+    ...(read.ok ? [] : read.refusal.faults),
+    ...(placed.ok ? [] : placed.refusal),
+  ].map(draftError)
+  if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
+  const options = { site: context.site, commandLine: given, merged }
+  const interpreter = interpreterOf(draft.script, directives)
+  const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
+  const notes = scriptNotes(draft.script, { directives, merged, selection }).map(
+    ({ line, text }) => ({
+      line,
+      words: text,
+    }),
+  )
+  const { dialect } = directives
+  const shown = {
+    rows,
+    wrong: optionErrors,
+    notes,
+    inputs: merged.inputs?.filter((input) => !isDataInput(input)) ?? [],
+    remoteInputs: merged.inputs?.filter(isDataInput).map(inputText) ?? [],
+    asks,
+    ...(dialect && { dialect }),
+  }
+  if (faults.length > 0 || Object.keys(optionErrors).length > 0) return { ...shown, faults }
+  const job = jobOf(draft, context, { directives, merged }, data.ok ? data.value : undefined)
+  return job.ok
+    ? { ...shown, faults, job: job.value }
+    : { ...shown, faults: [{ line: 0, words: job.refusal }] }
+}
+
+/** Returns the options of a draft that need a data list. */
+export function dataOptionsOf(
+  draft: Pick<Draft, 'script' | 'options'>,
+  context: DraftContext,
+): JobOptions {
+  const { merged } = parse(draft, context)
+  return { ...merged, inputs: merged.inputs?.filter(isDataInput) ?? [] }
+}
+
+function parse(draft: Pick<Draft, 'script' | 'options'>, context: DraftContext) {
+  const { overrides: given, errors } = readOptions(draft.options)
+  const read = readDirectives(draft.script, {
+    overrides: given,
+    ...(context.node && { node: context.node }),
+  })
+  const directives = read.ok ? read.value : read.refusal.understood
+  const scripted = overrideJobOptions(context.site, directives?.options ?? {})
+  // Like dropped files, the inputs of the form are added to those of the script.
+  const inputs = given.inputs && [...(scripted.inputs ?? []), ...given.inputs]
+  const merged = overrideJobOptions(scripted, { ...given, ...(inputs && { inputs }) })
+  return { read, directives, given, merged, errors }
+}
+
+function inputText({ path, name, source }: InputOption): string {
+  if (!source) return name === undefined ? path : `${path}=${name}`
+  const { url, bytes, ...others } = source
+  const range = bytes && { bytes: `${bytes.first}-${bytes.last}` }
+  return [url, ...Object.entries({ ...others, ...range }).map((pair) => pair.join('='))].join(',')
+}
+
+export interface ParsedScript {
+  readonly directives: Directives
+  /** The site's defaults, overridden by the directives and then by the submitter's options. */
+  readonly merged: JobOptions
+  readonly selection?: SelectionPlan | undefined
+}
+
+/** [PLATFORM-6] Keeps a job at its home if its script selects nodes. */
+export function withSelection(
+  options: JobOptions,
+  home: Home,
+): Outcome<Omit<ParsedScript, 'directives'>, readonly OverridableError[]> {
+  const planned = planSelection(options, home)
+  if (!planned.ok) return planned
+  const selection = planned.value
+  const stays = selection !== undefined && selection.kind !== 'ignored'
+  return ok({ merged: stays ? { ...options, place: 'home' } : options, selection })
+}
+
+export interface ScriptNote {
+  readonly code: 'ignored_directive' | 'script_warning' | 'node_selection'
+  readonly line: number
+  readonly text: string
+}
+
+/** Returns the warnings of `submit` that depend only on the script's text. */
+export function scriptNotes(
+  script: string,
+  { directives, merged, selection }: ParsedScript,
+): ScriptNote[] {
+  const ignored = directives.ignored.map(({ line, option, why }): ScriptNote => ({
+    code: 'ignored_directive',
+    line,
+    text: option === 'note' ? why : `${option} is ignored: ${why}`,
+  }))
+  if (merged.environment?.some(({ name }) => name === propagateVariable)) {
+    const text = '--propagate is ignored: only the command line has limits to propagate'
+    ignored.push({ code: 'ignored_directive', line: 0, text })
+  }
+  const lines = commandLines(script)
+  const staysHome = merged.place === 'home'
+  const warnings = [
+    ...siteDirectoryWarnings(lines),
+    ...(staysHome || merged.image !== undefined ? [] : namedEnvironmentWarnings(lines)),
+    ...(merged.maySubmit ? [] : submissionWarnings(lines)),
+    ...(staysHome ? [] : stepImageWarnings(lines)),
+  ]
+  const prefix = selection?.kind === 'ignored' ? '' : 'the job runs at this site: '
+  const selected: ScriptNote[] = selection
+    ? [{ code: 'node_selection', line: selection.line, text: prefix + selection.text }]
+    : []
+  return [
+    ...selected,
+    ...ignored,
+    ...warnings.map((one): ScriptNote => ({ code: 'script_warning', ...one })),
+  ]
+}
+
+/** Names of the options that can override a script directive, by option key. */
+const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
+  name: 'name',
+  queue: 'queue',
+  project: 'project',
+  cores: 'cores',
+  gpus: 'gpus',
+  memoryMib: 'memory',
+  walltimeSeconds: 'walltime',
+  requirements: 'require',
+  sites: 'sites',
+}
+
+function draftError(fault: DirectiveError & Partial<OverridableError>): DraftError {
+  const answers = (fault.unless ?? []).flatMap((key) => optionOf[key] ?? [])
+  return {
+    line: fault.line,
+    words: formatDirectiveError({ ...fault, line: 0 }),
+    ...(answers.length > 0 && { answers }),
+  }
+}
+
+function readOptions(options: Draft['options']): {
+  readonly overrides: JobOptions
+  readonly errors: Readonly<Record<string, string>>
+} {
+  const found: JobOptions[] = []
+  const optionErrors: Record<string, string> = {}
+  for (const { name, value } of options) {
+    const read = readOwnOption(name, value)
+    if (!read) optionErrors[name] = 'is not a supported option'
+    else if (read.ok && read.value.inputs?.some((input) => !isDataInput(input)))
+      optionErrors[name] =
+        `expected a URL that starts with https://, or data:NAME, got '${abbreviate(value)}'`
+    else if (read.ok) found.push(read.value)
+    else optionErrors[name] = read.refusal.detail
+  }
+  return { overrides: joinJobOptions(found), errors: optionErrors }
+}
+
+function jobOf(
+  draft: Draft,
+  context: DraftContext,
+  parsed: ParsedScript,
+  data: JobData | undefined,
+): Outcome<DraftJob, string> {
+  const { merged } = parsed
+  if (merged.share) return refuse('--share needs your files; submit the job from the command line')
+  const args = splitWords(draft.args, { comments: false })
+  if (!args) return refuse(unterminatedQuote)
+  const request = { script: draft.script, fallbackName: draft.fileName, args, returnsChanges: true }
+  const job = unsignedJob({ ...request, data }, context, parsed)
+  if (!job.ok) return job
+  const time = (time: BeginOption | undefined): ParsedLocalTime | undefined =>
+    time && timeOf(time, draft.now)
+  const [begin, deadline, startBy] = [merged.begin, merged.deadline, merged.startBy].map(time)
+  return ok({
+    document: unshape(job.value.document) as DraftJob['document'],
+    wishes: unshape(job.value.constraints) as DraftJob['wishes'],
+    moments: {
+      ...(begin && { begin_ms: begin }),
+      ...(deadline && { deadline_ms: deadline }),
+      ...(startBy && { start_by_ms: startBy }),
+    },
+  })
+}
+
+const unterminatedQuote = "the script's arguments contain an unterminated quote"
+
+/** Returns the job without its inputs and nonce, and its constraints without their times. */
+export function unsignedJob(
+  request: Pick<
+    JobRequest,
+    'script' | 'fallbackName' | 'args' | 'returnsChanges' | 'beginEpochMs' | 'data'
+  >,
+  context: DraftContext,
+  { directives, merged }: ParsedScript,
+): Outcome<{ readonly document: JobDocument; readonly constraints: JobChange }, string> {
+  const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
+  if (!own) return refuse(unterminatedQuote)
+  const seenAt = directorySeen(merged.workDirectory)
+  if (!seenAt.ok) return seenAt
+  const after = parentsOf(merged, context)
+  if (!after.ok) return after
+  const constraints = timelessConstraints(merged)
+  if (!constraints.ok) return refuse(constraints.refusal.detail)
+  const document = jobDocument({
+    ...request,
+    options: merged,
+    args: [...own, ...request.args],
+    after: after.value,
+    script: withInterpreter(request.script, directives),
+    inputs: { treeHash: '', sizeBytes: 0 },
+    user: { name: context.user, publicKeyHex: context.key },
+    nonce: '00'.repeat(16),
+    env: {},
+    dialect: directives.dialect,
+    seenAt: seenAt.value,
+  })
+  if (!document.ok) return refuse(document.refusal.detail)
+  return ok({ document: document.value, constraints: constraints.value })
+}
+
+/** Returns an option that only the command line can resolve, with the user's files and keys. */
+export function dataOptionOf({
+  inputs,
+  each,
+  image,
+  outTo,
+  share,
+}: JobOptions): string | undefined {
+  if (share) return '--share'
+  const input = inputs?.find(isDataInput)
+  if (input) return `--in ${input.path}${input.name === undefined ? '' : `=${input.name}`}`
+  if (image !== undefined) return `--image ${image}`
+  return each === undefined ? outTo && '--out-to' : '--each'
+}
+
+function isDataInput(input: InputOption): boolean {
+  return input.source !== undefined || hasDataSyntax(input)
+}
+
+function timeOf(time: BeginOption, now: LocalTime): ParsedLocalTime {
+  if (time.kind === 'in') return { inSeconds: time.seconds }
+  const { year, month, day, hour, minute, second } = nextTime(time, now)
+  return { at: [year, month, day, hour, minute, second] }
+}
+
+/** There is no current directory, so only an absolute path can be used. */
+function directorySeen(requested: string | undefined): Outcome<string | undefined, string> {
+  if (requested === undefined || /^(\.|\$\{?PWD\}?)\/?$/.test(requested)) return ok(undefined)
+  if (requested.startsWith('/')) return ok(requested)
+  return refuse(
+    `working directory ${requested} is not supported: each task starts in its own directory; add ` +
+      'the files as inputs, and change directory in the script',
+  )
+}
+
+/** Resolves dependencies by id, decimal id or name. A name selects the newest such job. */
+function parentsOf(
+  { dependencies }: JobOptions,
+  { ownJobs }: DraftContext,
+): Outcome<ResolvedDependencies, string> {
+  const found: ResolvedDependencies[number][] = []
+  for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
+    const job = kind === 'singleton' ? '' : parentNamed(reference, ownJobs(reference))
+    if (job === undefined)
+      return refuse(`dependency ${reference} not found among your jobs at this site`)
+    found.push({ kind, job, delay_seconds: delaySeconds })
+  }
+  return ok(found)
+}
+
+function parentNamed(reference: string, own: Iterable<Job>): JobId | undefined {
+  const decimal = /^[0-9]+$/.test(reference) ? jobOfDecimal(reference) : undefined
+  let named: JobId | undefined
+  for (const { id, name } of own) {
+    if (id === decimal || (/^[0-9a-f]{4,12}$/.test(reference) && id.startsWith(reference)))
+      return id
+    if (named === undefined && matchesNamePattern(reference, name)) named = id
+  }
+  return named
+}

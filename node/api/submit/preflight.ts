@@ -1,0 +1,175 @@
+// Checks a job against the site's config before it is signed: computes its default budget, and
+// lists settings that may not work as the owner expects. Nothing is stored and no other site is
+// queried.
+
+import type { DraftResponse } from '../../../protocol/api/drafts.ts'
+import type { PreflightNote, PreflightResponse } from '../../../protocol/api/quotes.ts'
+import { nearest } from '../../../protocol/base/nearest.ts'
+import { shaped } from '../../../protocol/base/shape.ts'
+import { formatCredits } from '../../../protocol/base/units.ts'
+import { inherits, isSameOwner } from '../../../protocol/machine/home/inherited-inputs.ts'
+import {
+  defaultBudget,
+  sitesWithoutPlatform,
+} from '../../../protocol/machine/home/prices/default-budget.ts'
+import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import { defaultBudgetMin } from '../../../protocol/rules/jobs/budget.ts'
+import {
+  constraintsShape,
+  type NoticeConstraints,
+} from '../../../protocol/rules/jobs/constraints.ts'
+import { jobDocumentShape, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { configuredName, projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
+import {
+  asChildOf,
+  inheritedSettings,
+  inheritedSettingsOf,
+  type InheritedSettings,
+} from '../../../protocol/rules/jobs/users/task-token.ts'
+import { mailRuleText, recipientsOf } from '../../config/mail-recipients.ts'
+import { viewOf } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
+import type { Services } from '../services.ts'
+
+type Site = Pick<Services, 'self' | 'tables' | 'mailDomains'>
+
+export interface PreflightRequest {
+  readonly job: JobDocument
+  readonly wishes: NoticeConstraints
+  /** Whether an option sets the job's budget. */
+  readonly hasBudget: boolean
+}
+
+export function preflight(site: Site, request: PreflightRequest): PreflightResponse {
+  const { self, tables } = site
+  const { hasBudget } = request
+  const parent = parentSettings(site, request.job.key)
+  const job = asChildOf(parent, request.job)
+  const { budget, needed } = hasBudget
+    ? { budget: job.budget, needed: job.budget }
+    : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
+  return {
+    budget: String(budget),
+    ...(parent && { parent }),
+    notes: [
+      ...replacedNotes(request.job, job),
+      ...(hasBudget ? [] : budgetNotes({ budget, needed })),
+      ...projectNotes(site, job),
+      ...mailNotes(site, request.wishes),
+      ...platformNotes(site, job),
+      ...parentNotes(site, job),
+    ],
+  }
+}
+
+/** Adds the default budget and the notes to a draft of the web console. */
+export function withPreflight(site: Site, draft: DraftResponse): DraftResponse {
+  const job = shaped(jobDocumentShape, draft.job?.document ?? {})
+  const constraints = shaped(constraintsShape, draft.job?.wishes ?? {})
+  if (!draft.job || !job.ok || !constraints.ok) return draft
+  const row = draft.rows.find(({ what }) => what === 'budget')
+  const { budget, notes } = preflight(site, {
+    job: job.value,
+    wishes: constraints.value,
+    hasBudget: row?.from !== 'default',
+  })
+  return {
+    ...draft,
+    rows: draft.rows.map((one) =>
+      one === row ? { ...one, value: formatCredits(BigInt(budget)) } : one,
+    ),
+    notes: [...draft.notes, ...notes.map(({ code, text }) => ({ code, line: 0, words: text }))],
+    job: { ...draft.job, document: { ...draft.job.document, budget } },
+  }
+}
+
+/** [CHILD-4] Returns the settings that the jobs of a task's token must have. */
+function parentSettings({ tables }: Site, key: string): InheritedSettings | undefined {
+  const view = viewOf(tables)
+  const parent = documentNow(view, view.get('keys', key)?.token?.parent ?? '')
+  return parent && inheritedSettingsOf(parent)
+}
+
+function replacedNotes(requested: JobDocument, job: JobDocument): PreflightNote[] {
+  return inheritedSettings
+    .filter((name) => requested[name] !== undefined && requested[name] !== job[name])
+    .map((name) => ({
+      code: 'from_parent',
+      text: `${name} ${requested[name]} is ignored, because the job has the ${name} of its parent: ${job[name] ?? 'none'}`,
+    }))
+}
+
+function projectNotes({ self: { people } }: Site, { project }: JobDocument): PreflightNote[] {
+  if (project === undefined || !people || people.projects.size === 0) return []
+  if (configuredName(people, project) !== undefined) return []
+  const near = nearest(projectKey(project), [...people.projects.keys()].map(projectKey))
+  const hint =
+    near === undefined
+      ? "'gridnode account' lists yours"
+      : `did you mean ${configuredName(people, near)}?`
+  const text =
+    `${project} is not a project of this site, so it is only a label and does not ` +
+    `pay for the job; ${hint}`
+  return [{ code: 'unknown_project', text }]
+}
+
+function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
+  const view = viewOf(tables)
+  return (inherits(job) ? (job.after ?? []) : []).flatMap(({ job: id }): PreflightNote[] => {
+    const parent = view.get('jobs', id)
+    const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
+    return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
+  })
+}
+
+function platformNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
+  const [first, ...others] = sitesWithoutPlatform(
+    { self, view: viewOf(tables), now: clock.now() },
+    job,
+  )
+  if (!first) return []
+  const more = others.length > 0 ? `; 'gridnode why' lists ${others.length} more` : ''
+  const text = `the job runs here, because no other site can run it (${first.site}: ${first.detail}${more})`
+  return [{ code: 'runs_at_home', text }]
+}
+
+function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints): PreflightNote[] {
+  if (notify?.length === 0) return []
+  if (to === '') {
+    const text = 'this site sends no notifications, so no mail is sent about the job'
+    return notify && site.self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
+  }
+  // Schedulers silently accept an address without events, and many scripts have one.
+  return notify ? addressNotes(site, to) : []
+}
+
+/** @param to comma-separated addresses */
+export function addressNotes({ self, mailDomains }: Site, to: string): PreflightNote[] {
+  const domains = mailDomains()
+  const { rejected } = recipientsOf({ user: '', to }, domains)
+  // A site with only `notify.run` delivers notifications by its own rules.
+  const isOwnRules = domains.length === 0 && self.tellsOwners === true
+  return rejected.length === 0 || isOwnRules ? [] : [noMail(rejected, mailRuleText(domains))]
+}
+
+function noMail(addresses: readonly string[], why: string): PreflightNote {
+  return { code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }
+}
+
+function budgetNotes({
+  budget,
+  needed,
+}: {
+  readonly budget: bigint
+  readonly needed: bigint
+}): PreflightNote[] {
+  if (needed > budget) {
+    const text =
+      `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
+      `site limits it to ${formatCredits(budget)}; tasks that exceed the budget are not placed`
+    return [{ code: 'budget_limited', text }]
+  }
+  if (budget <= defaultBudgetMin) return []
+  const text = `the job may cost up to ${formatCredits(budget)}; --budget sets another limit`
+  return [{ code: 'budget_raised', text }]
+}

@@ -1,0 +1,196 @@
+// Handles the submission of a signed job with optional constraints: performs the validation that
+// the state machine relies on, retains the inputs, and passes the job to the state machine.
+
+import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
+import { parseHash } from '../../../protocol/base/ids.ts'
+import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
+import { noMemberText } from '../../../protocol/machine/links/directory.ts'
+import type { Self } from '../../../protocol/machine/model/tables.ts'
+import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
+import { readJob, type JobDocument, type SignedJob } from '../../../protocol/rules/jobs/job.ts'
+import { readRequest, type JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { compileRank, compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
+import { inputsOwner, retainInputs } from '../../home/home-work.ts'
+import { loadPieces } from '../../home/job-pieces.ts'
+import type { TicketService } from '../../home/ticket-service.ts'
+import { checkSigner, type Viewer } from '../../http/caller.ts'
+import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
+import type { Loop } from '../../loop/loop.ts'
+import { refusalOf, requestReasons, stagingRefusal } from '../../loop/refusals.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import type { Watchers } from '../../loop/watchers.ts'
+import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { StagingError } from '../../staging/staging-error.ts'
+import { clock } from '../../system/clock.ts'
+import { defaultNotifications } from '../../users/default-notifications.ts'
+import type { GatewayInfo } from '../../users/gateway-info.ts'
+import type { Users } from '../../users/users.ts'
+import { whyInputsExceedShare } from '../../views/site/spool-share.ts'
+import type { Uploads } from '../uploads.ts'
+
+export interface SubmissionParts {
+  readonly directory: string
+  readonly self: Self
+  readonly loop: Loop
+  readonly chunks: ChunkStore
+  readonly uploads: Uploads
+  readonly watchers: Watchers
+  readonly ticketService: TicketService
+  readonly users: Pick<
+    Users,
+    'checkNotRevoked' | 'checkProven' | 'checkMembership' | 'allowanceOf' | 'bind'
+  >
+  readonly gateway: Pick<GatewayInfo, 'isEnabled'>
+  /**
+   * Whether the caller may be an account other than the daemon's, so that its user name must be
+   * proven [NAME-1].
+   */
+  readonly mustProve: boolean
+  /** The caller, unless it uses a Unix socket. */
+  readonly viewer: Viewer | undefined
+}
+
+export interface Submitted {
+  /** The signed job. */
+  readonly job: string
+  /** A signed request with the owner's constraints, which apply from the first round [JOB-13]. */
+  readonly alter?: string
+  readonly secrets?: readonly Secret[]
+}
+
+export async function submit(
+  parts: SubmissionParts,
+  { job: note, alter, secrets = [] }: Submitted,
+): Reply<SubmitResponse> {
+  const { loop, chunks, uploads, watchers, viewer } = parts
+  const job = readJob(note)
+  if (!job.ok) {
+    const { reason, detail } = job.refusal
+    const code = reason === 'bad_signature' ? reason : 'malformed'
+    return refused(code, `${reason}: ${detail}`)
+  }
+  const { document, id } = job.value
+  const unproven =
+    checkSigner(viewer, document) ??
+    parts.users.checkNotRevoked(document.key) ??
+    (parts.mustProve ? parts.users.checkProven(document.key, document.user) : undefined)
+  const { user } = document
+  const refusal =
+    unproven ?? (await parts.users.checkMembership(document)) ?? checkJobDocument(parts, document)
+  if (refusal) return refusal
+  const constraints =
+    alter === undefined || get(loop.tables, 'jobs', id)
+      ? ok(undefined)
+      : readConstraints(parts, job.value, alter)
+  if (!constraints.ok) return constraints
+  const noChildren = constraints.value?.change?.may_submit && (await admitParent(parts, document))
+  if (noChildren) return noChildren
+  const inputs = parseHash(document.inputs)
+  if (inputs) {
+    const notUploaded = await uploads.checkInputs(viewer, inputs)
+    if (notUploaded) return notUploaded
+    try {
+      const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
+      if (missing > 0) {
+        return refused('conflict', `${missing} input chunks are missing; upload them first`)
+      }
+      const overShare = get(loop.tables, 'jobs', id)
+        ? undefined
+        : whyInputsExceedShare(
+            loop.tables,
+            { ...chunks.usage(), bytes: chunks.retainedBytes() },
+            user,
+            addedBytes,
+          )
+      if (overShare !== undefined) {
+        await chunks.release(inputsOwner(id), { discard: true, skipGrace: true })
+        throw new StagingError('SPOOL_FULL', overShare)
+      }
+    } catch (error) {
+      return stagingRefusal(error)
+    }
+  }
+  const pieces = inputs && (await loadPieces(chunks, inputs, document))
+  const push = () =>
+    watchers.request((request) =>
+      loop.push({
+        kind: 'jobSubmitted',
+        request,
+        job: job.value,
+        ...(pieces && { pieces }),
+        ...(constraints.value && { alter: constraints.value }),
+        ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
+      }),
+    )
+  const admitted = await parts.ticketService.admit(job.value, secrets, push).catch(stagingRefusal)
+  if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
+  if (!admitted.ok) return admitted
+  const response = admitted.value
+  if (response.kind !== 'submitted') return refusalOf(response)
+  if (inputs) await uploads.noteUsed(viewer, inputs)
+  const allowance = parts.users.allowanceOf(document)
+  const { already, obstacle } = response
+  return ok({
+    job: response.job,
+    already,
+    ...(obstacle && { obstacle }),
+    ...(allowance && { allowance }),
+  })
+}
+
+/**
+ * Performs the checks beyond the job's schema that the state machine relies on. Returns undefined
+ * if the job is valid.
+ */
+export function checkJobDocument(
+  { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>,
+  document: JobDocument,
+): ApiRefused | undefined {
+  if (document.requirements !== '') {
+    const compiled = compileRequirement(document.requirements)
+    if (!compiled.ok) {
+      const { position, detail } = compiled.refusal
+      return refused('bad_expression', `requirements, at character ${position}: ${detail}`)
+    }
+  }
+  const rank = document.rank === undefined ? ok(undefined) : compileRank(document.rank)
+  if (!rank.ok) {
+    const { position, detail } = rank.refusal
+    return refused('bad_expression', `rank, at character ${position}: ${detail}`)
+  }
+  for (const site of document.sites) {
+    if (site !== self.site && !get(loop.tables, 'members', site)) {
+      return refused('malformed', noMemberText(viewOf(loop.tables), site))
+    }
+  }
+  return undefined
+}
+
+/** [CHILD-3] Returns the refusal, if any, of a job that may submit jobs. */
+async function admitParent(
+  { self, loop, gateway, users }: SubmissionParts,
+  { user, key }: JobDocument,
+): Promise<ApiRefused | undefined> {
+  if (!gateway.isEnabled) {
+    return refused(
+      'no_remote',
+      `--may-submit: ${self.site} accepts no commands from tasks; ask its administrator to set api.remote`,
+    )
+  }
+  // A private socket requires no proof of the key, but only a registered key controls the children.
+  const bound = get(loop.tables, 'keys', key) ? undefined : await users.bind(user, key)
+  return bound?.ok === false ? bound : undefined
+}
+
+/** Parses the constraints, and verifies that the owner signed them for this job. */
+function readConstraints(
+  { self: { site } }: SubmissionParts,
+  { id, document }: SignedJob,
+  note: string,
+): Outcome<JobRequest, ApiRefusal> {
+  const read = readRequest(note, { site, from: site, nowMs: clock.now() })
+  if (!read.ok) return refused(requestReasons[read.refusal.reason], `alter: ${read.refusal.detail}`)
+  const { verb, job, key } = read.value
+  if (verb === 'alter' && job === id && key === document.key) return read
+  return refused('malformed', `alter: expected a request to alter job ${id}, signed by its owner`)
+}

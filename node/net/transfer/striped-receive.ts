@@ -1,0 +1,304 @@
+// Reads striped transfers [BULK-1]: opens the channels of a session, grants credit, and returns the
+// blocks in order. A session serves one request at a time, and can be reused after a complete one.
+//
+// Invariants: a block without credit is an error, so the buffered blocks never exceed
+// `stripedBufferBytes`. Any error closes the session.
+
+import type { Stream } from '@libp2p/interface'
+import { clock } from '../../system/clock.ts'
+import { readError } from '../exchange.ts'
+import { failure } from '../failure.ts'
+import { frameKind, frameOf, readBody, readHeader } from '../frames.ts'
+import type { NetBounds } from '../limits.ts'
+import { openPipe, type Pipe, type ReadingPipe } from '../pipe.ts'
+import { readCount } from './bulk.ts'
+import { ticketBytes } from './channel.ts'
+import { openReadingPipe, type Channel } from './socket-pipe.ts'
+import {
+  blockBytes,
+  creditFrame,
+  numberBytes,
+  parseBlockNumber,
+  parseSent,
+  stripesMax,
+} from './striped-frames.ts'
+import { openTransferWindow, queueMsMax, type TransferWindow } from './transfer-window.ts'
+
+export interface StripedSession {
+  /** Fires when the session has ended. */
+  readonly closed: AbortSignal
+  connections(): number
+  /**
+   * Each part is valid until the next one is requested.
+   *
+   * @throws Failure unless an end frame with the correct count is received
+   */
+  read(header: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined>
+  close(): void
+}
+
+export interface SessionOptions {
+  readonly bounds: NetBounds
+  /** The rate of the last large transfer from this peer. */
+  readonly bytesPerMs: number | undefined
+  /** Returns the site's bandwidth limit in bytes per second. */
+  readonly bandwidth: () => number | undefined
+  readonly openStream: () => Promise<Stream>
+  readonly openChannel: (ticket: Uint8Array, signal: AbortSignal) => Promise<Channel>
+  /** Default: as many as the server offers. */
+  readonly channelsMax?: number | undefined
+  /** Aborts the opening. */
+  readonly signal: AbortSignal
+}
+
+/** Credits double as probes of the round trip, so they are also sent when no data arrives. */
+const creditGapMs = 20
+const controlFrameBytesMax = 4_096
+
+/** Returns once the first channel is open. @throws Failure */
+export async function openStripedSession(options: SessionOptions): Promise<StripedSession> {
+  const { bounds, bytesPerMs, signal } = options
+  const sinceMs = clock.monotonicMs()
+  const control = openPipe(await options.openStream(), bounds)
+  const abort = (): void => control.abort(failure('aborted', 'no session', signal.reason))
+  signal.addEventListener('abort', abort, { once: true })
+  try {
+    signal.throwIfAborted()
+    const tickets = (await readTickets(control)).slice(0, options.channelsMax)
+    const path = { roundTripMs: clock.monotonicMs() - sinceMs, bytesPerMs }
+    const window = openTransferWindow(path, bounds.stripedBufferBytes)
+    const session = new StripedReader({ ...options, control, tickets, window })
+    await session.start()
+    return session
+  } catch (error) {
+    abort()
+    throw error
+  } finally {
+    signal.removeEventListener('abort', abort)
+  }
+}
+
+async function readTickets(control: Pipe): Promise<Uint8Array[]> {
+  const frame = await readHeader(control, controlFrameBytesMax)
+  if (!frame) throw failure('broken', 'the stream ended before the first frame')
+  if (frame.kind === frameKind.error) await readError(control, frame.bytes)
+  const length = frame.bytes / ticketBytes
+  const isCount = Number.isInteger(length) && length >= 1 && length <= stripesMax
+  if (frame.kind !== frameKind.channel || !isCount) {
+    throw failure('malformed', `expected tickets, got ${frame.bytes} bytes of kind ${frame.kind}`)
+  }
+  const all = new Uint8Array(await readBody(control, frame.bytes))
+  return Array.from({ length }, (_, at) => all.subarray(at * ticketBytes, (at + 1) * ticketBytes))
+}
+
+interface ReaderParts extends SessionOptions {
+  readonly control: Pipe
+  readonly tickets: readonly Uint8Array[]
+  readonly window: TransferWindow
+}
+
+class StripedReader implements StripedSession {
+  readonly #parts: ReaderParts
+  readonly #closing = new AbortController()
+  readonly closed = this.#closing.signal
+  readonly #pipes: ReadingPipe[] = []
+  /** The number of blocks received with each ticket that was used. */
+  readonly #received: number[] = []
+  readonly #blocks = new Map<number, Uint8Array>()
+  readonly #free: ArrayBufferLike[] = []
+  /** The number of the next block to return. */
+  #next = 0
+  #receivedTotal = 0
+  #blockLimit = 0
+  /** The number of blocks that the server has sent, and the number of its responses to credits. */
+  #sent = 0
+  #responses = 0
+  /** The byte count of the current response, once its end frame has arrived. */
+  #count: number | undefined
+  #isReading = false
+  #wake = (): void => undefined
+
+  constructor(parts: ReaderParts) {
+    this.#parts = parts
+  }
+
+  async start(): Promise<void> {
+    this.#readControl().catch((error: unknown) => this.#fail(error))
+    await Promise.any(this.#openChannels()).catch((error: AggregateError) => {
+      throw error.errors[0]
+    })
+  }
+
+  connections(): number {
+    return this.#pipes.length
+  }
+
+  close(): void {
+    // The server counts a stream that is aborted as broken.
+    void this.#parts.control.finish()
+    this.#end(failure('aborted', 'the session is closed'))
+  }
+
+  async *read(header: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
+    const { control, window } = this.#parts
+    const stop = (): void => this.#fail(failure('aborted', 'the reader aborted', signal.reason))
+    signal.addEventListener('abort', stop, { once: true })
+    const timers = [clock.every(creditGapMs, () => this.#grant()), this.#watch()]
+    let total = 0
+    this.#count = undefined
+    this.#isReading = true
+    try {
+      if (signal.aborted) stop()
+      window.resume(clock.monotonicMs())
+      this.#grant()
+      await control.write(frameOf(frameKind.text, header))
+      while (total !== this.#count) {
+        this.closed.throwIfAborted()
+        if (total > (this.#count ?? Infinity)) {
+          throw failure(
+            'broken',
+            `the server sent ${this.#count} bytes, but ${total} were received`,
+          )
+        }
+        const block = this.#blocks.get(this.#next)
+        if (!block) {
+          await new Promise<void>((resolve) => (this.#wake = resolve))
+          continue
+        }
+        total += block.byteLength
+        yield block
+        this.#blocks.delete(this.#next++)
+        this.#free.push(block.buffer)
+        this.#grantIfDue()
+      }
+    } catch (error) {
+      throw this.closed.aborted ? this.closed.reason : error
+    } finally {
+      this.#isReading = false
+      for (const timer of timers) timer.stop()
+      signal.removeEventListener('abort', stop)
+      if (total !== this.#count) stop()
+    }
+  }
+
+  #fail(reason: unknown): void {
+    if (this.closed.aborted) return
+    this.#end(reason)
+    this.#parts.control.abort(failure('aborted', 'the striped transfer failed', reason))
+  }
+
+  #end(reason: unknown): void {
+    this.#closing.abort(reason)
+    for (const pipe of this.#pipes) pipe.abort(failure('aborted', 'the session has ended'))
+    this.#wake()
+  }
+
+  /** Fails if the server is silent, or if a block that it has sent does not arrive. */
+  #watch(): { stop(): void } {
+    const periodMs = this.#parts.bounds.fetchReadMs / 2
+    let seen = { responses: this.#responses, missing: -1 }
+    return clock.every(periodMs, () => {
+      const isDue = this.#sent > this.#next || this.#count !== undefined
+      const missing = isDue && !this.#blocks.has(this.#next) ? this.#next : -1
+      if (seen.responses === this.#responses || (missing >= 0 && missing === seen.missing)) {
+        this.#fail(failure('timeout', `no data received for at least ${periodMs} ms`))
+      }
+      seen = { responses: this.#responses, missing }
+    })
+  }
+
+  /** Opens the channels that the window calls for. A ticket that fails is not replaced. */
+  #openChannels(): Promise<void>[] {
+    const { bounds, openChannel, tickets, window } = this.#parts
+    return tickets.slice(this.#received.length, window.connections()).map(async (ticket) => {
+      const index = this.#received.push(0) - 1
+      // One signal per channel, because a signal warns about more than ten listeners.
+      const channel = await openChannel(ticket, AbortSignal.any([this.closed]))
+      const pipe = openReadingPipe(channel, bounds)
+      if (this.closed.aborted) return pipe.abort(failure('aborted', 'the session has ended'))
+      this.#pipes.push(pipe)
+      this.#readBlocks(pipe, index).catch((error: unknown) => this.#fail(error))
+    })
+  }
+
+  #allowedBlocks(): number {
+    const { bandwidth, bounds, window } = this.#parts
+    // Blocks that wait for a lost packet are buffered, and do not count as in flight. With a
+    // bandwidth limit the reader is slow, and a large buffer would be filled in one burst.
+    const limited = ((bandwidth() ?? Infinity) / 1_000) * (window.roundTripMs() + 4 * queueMsMax)
+    const bufferBytes = Math.min(bounds.stripedBufferBytes, 4 * window.bytes(), limited)
+    return Math.min(
+      this.#receivedTotal + Math.ceil(window.bytes() / blockBytes),
+      this.#next + Math.ceil(bufferBytes / blockBytes),
+    )
+  }
+
+  #grantIfDue(): void {
+    const grantedBytes = (this.#allowedBlocks() - this.#blockLimit) * blockBytes
+    if (this.#isReading && grantedBytes >= this.#parts.window.bytes() / 4) this.#grant()
+  }
+
+  #grant(): void {
+    const { control } = this.#parts
+    if (!control.isWritable()) return
+    this.#blockLimit = Math.max(this.#blockLimit, this.#allowedBlocks())
+    const stamp = clock.monotonicMs() >>> 0
+    const frame = creditFrame({ stamp, blockLimit: this.#blockLimit, received: this.#received })
+    control.write(frame).catch((error: unknown) => this.#fail(error))
+  }
+
+  async #readControl(): Promise<void> {
+    const { control, window } = this.#parts
+    for (;;) {
+      const frame = await readHeader(control, controlFrameBytesMax)
+      if (!frame) throw failure('broken', 'the server closed the striped transfer')
+      if (frame.kind === frameKind.error) await readError(control, frame.bytes)
+      if (frame.kind === frameKind.end && this.#isReading) {
+        this.#count = await readCount(control, frame.bytes)
+        this.#wake()
+        continue
+      }
+      if (frame.kind !== frameKind.sent) {
+        throw failure('malformed', `unexpected frame of kind ${frame.kind} in a striped transfer`)
+      }
+      const { stamp, blocks } = parseSent(await readBody(control, frame.bytes))
+      this.#sent = blocks
+      this.#responses += 1
+      if (!this.#isReading) continue
+      const nowMs = clock.monotonicMs()
+      window.onRoundTrip({ ms: (nowMs - stamp) >>> 0, nowMs })
+      void Promise.allSettled(this.#openChannels())
+    }
+  }
+
+  async #readBlocks(pipe: ReadingPipe, index: number): Promise<void> {
+    for (;;) {
+      const frame = await readHeader(pipe, numberBytes + blockBytes)
+      if (!frame) throw failure('broken', 'the server closed a channel')
+      if (frame.kind !== frameKind.block || frame.bytes <= numberBytes) {
+        throw failure(
+          'malformed',
+          `expected a block, got ${frame.bytes} bytes of kind ${frame.kind}`,
+        )
+      }
+      const number = parseBlockNumber(await readBody(pipe, numberBytes))
+      const buffer = this.#free.pop() ?? Buffer.allocUnsafeSlow(blockBytes).buffer
+      const block = new Uint8Array(buffer, 0, frame.bytes - numberBytes)
+      for (let filled = 0; filled < block.byteLength;) {
+        const part = await pipe.readSome(block.byteLength - filled)
+        if (!part) throw failure('broken', 'a channel ended inside a block')
+        block.set(part, filled)
+        filled += part.byteLength
+      }
+      if (number < this.#next || number >= this.#blockLimit || this.#blocks.has(number)) {
+        throw failure('malformed', `block ${number} is a duplicate or has no credit`)
+      }
+      this.#blocks.set(number, block)
+      this.#received[index]! += 1
+      this.#receivedTotal += 1
+      this.#parts.window.onReceived(block.byteLength)
+      this.#grantIfDue()
+      if (number === this.#next) this.#wake()
+    }
+  }
+}

@@ -1,0 +1,87 @@
+// Limits and measures the bulk transfers of a site [BULK-3]. All transfers in one direction share
+// the limit, whatever their transport. Messages and requests do not count.
+
+import { limits } from '../../../protocol/base/limits.ts'
+import { clock } from '../../system/clock.ts'
+import type { MeasuredTransfer, PeerTransfers } from '../interface.ts'
+import type { NetBounds } from '../limits.ts'
+
+export interface TrafficSource {
+  readonly peer: string
+  readonly direction: keyof PeerTransfers
+  readonly signal: AbortSignal
+  readonly transport: () => Omit<MeasuredTransfer, 'bytesPerSecond'>
+}
+
+export interface Traffic {
+  /** Returns the limit for each direction in bytes per second. */
+  readonly bandwidth: () => number | undefined
+  /** Passes the parts on within the limit, and records the rate of a large transfer. */
+  meter(parts: AsyncIterable<Uint8Array>, source: TrafficSource): AsyncIterable<Uint8Array>
+  /** Waits until these bytes may pass. */
+  pace(bytes: number, source: Pick<TrafficSource, 'direction' | 'signal'>): Promise<void>
+  /** Counts bytes that cannot wait, such as an attachment. Later transfers wait instead. */
+  charge(direction: keyof PeerTransfers, bytes: number): void
+  /** Returns whether bytes can be sent now within the limit. */
+  canSend(): boolean
+  transfersOf(peer: string): PeerTransfers
+}
+
+export const singleStream = { transport: 'single', connections: 1 } as const
+
+const sliceBytes = 128 * 1024
+/** Unused bandwidth is saved for this long, which compensates for late timers. */
+const burstMs = 50
+
+export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']): Traffic {
+  /** The monotonic time until which the bandwidth is used. */
+  const usedUntilMs = { received: -Infinity, sent: -Infinity }
+  const measured = new Map<string, PeerTransfers>()
+
+  /** Returns the time to wait before these bytes may pass. */
+  function charge(direction: keyof PeerTransfers, bytes: number): number {
+    const nowMs = clock.monotonicMs()
+    const startMs = Math.max(usedUntilMs[direction], nowMs - burstMs)
+    usedUntilMs[direction] = startMs + (bytes * 1_000) / (bandwidth() ?? Infinity)
+    return startMs - nowMs
+  }
+
+  const pace: Traffic['pace'] = async (bytes, { direction, signal }) => {
+    const waitMs = charge(direction, bytes)
+    // After an abort, the transport reports the error.
+    if (waitMs > 0) await clock.sleep(waitMs, signal).catch(() => undefined)
+  }
+
+  function record({ peer, direction, transport }: TrafficSource, bytesPerSecond: number): void {
+    const known = measured.get(peer)
+    measured.delete(peer)
+    measured.set(peer, { ...known, [direction]: { ...transport(), bytesPerSecond } })
+    if (measured.size > limits.sitesMax) measured.delete(measured.keys().next().value!)
+  }
+
+  return {
+    bandwidth,
+    pace,
+    charge,
+    canSend: () => usedUntilMs.sent <= clock.monotonicMs(),
+    async *meter(parts, source) {
+      const sinceMs = clock.monotonicMs()
+      let total = 0
+      for await (const part of parts) {
+        total += part.byteLength
+        if (bandwidth() === undefined) {
+          yield part
+          continue
+        }
+        for (let at = 0; at < part.byteLength; at += sliceBytes) {
+          const slice = part.subarray(at, at + sliceBytes)
+          if (!source.signal.aborted) await pace(slice.byteLength, source)
+          yield slice
+        }
+      }
+      if (total < bounds.channelBytesMin) return
+      record(source, Math.round((total * 1_000) / Math.max(1, clock.monotonicMs() - sinceMs)))
+    },
+    transfersOf: (peer) => measured.get(peer) ?? {},
+  }
+}

@@ -1,0 +1,102 @@
+// Response types of the local API for the batch commands.
+
+import type { Uploads } from '../rules/jobs/data/upload-text.ts'
+import type { DirectoryMode, ManifestLink } from '../rules/jobs/file-attributes.ts'
+import type { Redirection } from '../rules/jobs/redirections.ts'
+import type { Unreturned } from '../rules/jobs/unreturned.ts'
+import type { Wait } from '../rules/jobs/wait-reason.ts'
+import type { JobSummary, Scheduling, TaskRow } from './jobs.ts'
+
+/** A job as the batch commands show it. */
+export interface BatchRow extends JobSummary {
+  readonly array: boolean
+  /**
+   * Unplaced tasks as ranges, '' if none. `waiting`: eligible for placement (in a finished job:
+   * never placed). `parked`: waiting for other jobs or a begin time. `onHold`: under a job hold.
+   */
+  readonly waiting: string
+  readonly parked: string
+  readonly onHold: string
+  /** Why the `parked` tasks are pending. `wait` describes the `waiting` tasks first. */
+  readonly parkedWait?: Wait
+  /**
+   * When the job was last released, or its dependencies and begin time were met. Absent if it was
+   * eligible immediately.
+   */
+  readonly eligibleEpochMs?: number
+  /** Expected start of the tasks queued at a host, according to its bid, by contract. */
+  readonly expectedStarts?: Readonly<Record<string, number>>
+  /** The sites to which the job is restricted. Absent if it is unrestricted. */
+  readonly allowedSites?: readonly string[]
+  /** Tasks that were cancelled before placement. Absent if there are none. */
+  readonly dropped?: string
+  /** Resources per task. */
+  readonly cores: number
+  readonly memoryMib: number
+  readonly walltimeSeconds: number
+  /** Time by which every task must have finished. */
+  readonly deadlineEpochMs?: number
+  readonly gpus: number
+  readonly nodes: number
+  readonly priority: number
+  /** Positive, and sorts like the home's order. Absent in a finished job or without priorities. */
+  readonly effectivePriority?: number
+  readonly scheduling?: Scheduling
+  /** Empty if the job specifies none. */
+  readonly queue: string
+  readonly project: string
+  /**
+   * Absolute path of the job's working directory, as its tasks see it. Empty if it has none of its
+   * own.
+   */
+  readonly seenAt: string
+  /** All tasks that are no longer waiting. */
+  readonly taskRows: readonly TaskRow[]
+}
+
+/** The results of a task: its outputs, and the files `stdout` and `stderr`. */
+export interface ResultTree {
+  readonly files: readonly {
+    readonly path: string
+    readonly sizeBytes: number
+    readonly executable: boolean
+    /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
+    readonly digest: string
+    /** Modification time. Absent if the host did not send it. */
+    readonly modifiedEpochUs?: number
+    /** Status change time by the host's clock, and permission bits. Absent likewise. */
+    readonly changedEpochUs?: number
+    readonly mode?: number
+    /** How the job script writes to the file, if it names it. */
+    readonly redirection?: Redirection
+    /** For a changed file that the task inherited: `linesDigestOf` the version in `given`. */
+    readonly givenLines?: string
+  }[]
+  readonly directoryModes?: readonly DirectoryMode[]
+  /** Empty directories only. */
+  readonly directories: readonly string[]
+  /** Files at or below a link are copies. Absent if the host does not send links. */
+  readonly links?: readonly ManifestLink[]
+  readonly unreturned?: Unreturned
+  readonly uploads?: Uploads
+  /**
+   * The task's actual inputs, if they differ from the submitted ones because they include files
+   * from earlier jobs.
+   */
+  readonly given?: TreeListing
+}
+
+export interface TreeListing {
+  /** A time or mode of 0 means unknown. */
+  readonly files: readonly (readonly [
+    path: string,
+    digest: string,
+    executable: 0 | 1,
+    modifiedEpochUs?: number,
+    sizeBytes?: number,
+    mode?: number,
+  ])[]
+  readonly directoryModes?: readonly DirectoryMode[]
+  readonly directories: readonly string[]
+  readonly links?: readonly ManifestLink[]
+}

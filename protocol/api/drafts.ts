@@ -1,0 +1,163 @@
+// Response types of the local API for job drafts in the web console.
+
+import type { Secret } from '../rules/jobs/data/secrets.ts'
+import type { Dialect } from '../rules/jobs/job.ts'
+import type { Obstacle } from '../rules/jobs/wait-reason.ts'
+import type { PromptLine } from '../scripts/options/prompts.ts'
+
+/** Canonical JSON (protocol/base/encoding.ts). */
+export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
+
+/** One job setting and its source, as shown by `gridnode explain`. */
+export interface DraftRow {
+  readonly what: string
+  readonly value: string
+  readonly from: 'line' | 'command line' | 'site' | 'default'
+  readonly line: number
+}
+
+/** An error in a draft. `words` is the message. */
+export interface DraftError {
+  readonly line: number
+  readonly words: string
+  /** Options outside the script that override the line. Setting any of them resolves the error. */
+  readonly answers?: readonly string[]
+}
+
+/** A time in the submitter's time zone. `at` is year, month (from 1), day, hour, minute, second. */
+export type LocalTime =
+  | { readonly inSeconds: number }
+  | { readonly at: readonly [number, number, number, number, number, number] }
+
+export interface DraftResponse {
+  /** The settings that could be parsed. */
+  readonly rows: readonly DraftRow[]
+  /** The scheduler whose directives the script uses. Absent if it has none. */
+  readonly dialect?: Dialect
+  /** Errors that prevent submission. `line` is 0 if an error concerns no particular line. */
+  readonly faults: readonly DraftError[]
+  /** Error messages for options outside the script, by option name. */
+  readonly wrong: Readonly<Record<string, string>>
+  readonly notes: readonly {
+    readonly code?: string
+    readonly line: number
+    readonly words: string
+  }[]
+  /** Input files that the script declares. */
+  readonly inputs: readonly { readonly path: string; readonly name?: string }[]
+  /** The URLs and data sets of the script and the options, as values of `--in`. */
+  readonly remoteInputs?: readonly string[]
+  readonly data?: DraftData
+  /** Values that the script prompts the submitter for. */
+  readonly asks?: readonly PromptLine[]
+  /** The resulting job. Absent if the draft cannot be submitted as it is. */
+  readonly job?: DraftJob
+  /** Prices for the job. Absent whenever `job` is. */
+  readonly prices?: DraftPrices
+}
+
+/** The image, URLs and data sets of a draft, as the daemon has resolved them. */
+export interface DraftData {
+  readonly image?: { readonly name: string; readonly sizeBytes: number; readonly digest?: string }
+  /** The first of `total` inputs. */
+  readonly inputs: readonly {
+    readonly path: string
+    readonly source: string
+    readonly sizeBytes?: number
+  }[]
+  readonly total: number
+}
+
+/** The estimated cost of a draft, from the offers known to this site. Amounts are microcredits. */
+export interface DraftPrices {
+  readonly tasks: number
+  /** The job's budget, or the remainder of the allowance that pays for it, whichever is less. */
+  readonly budget: string
+  /** Eligible sites, cheapest first. `more` is the number of further eligible sites. */
+  readonly sites: readonly DraftPrice[]
+  readonly more: number
+  /** The highest cost of any site, capped at the budget. */
+  readonly highest: string
+  /** Ineligible sites, with the reason. `moreUnfit` is the number of further ineligible sites. */
+  readonly unfit: readonly {
+    readonly site: string
+    readonly reason: string
+    readonly detail: string
+  }[]
+  readonly moreUnfit: number
+  /** Why no known site could run the job even if it were idle. */
+  readonly obstacle?: Obstacle
+}
+
+export interface DraftPrice {
+  readonly site: string
+  /** Cost of all tasks at their full walltime. */
+  readonly cost: string
+  /** The cost with the opposite setting of `interruptible`, if it differs. */
+  readonly otherCost?: string
+  /** Number of tasks that the site could start now. */
+  readonly slots: number
+  /** Number of tasks already queued there. */
+  readonly queued: number
+  readonly speedPermille: number
+}
+
+/** A starting point for a new job. */
+export interface Template {
+  readonly script: string
+  readonly fileName: string
+  readonly args: string
+  readonly options: readonly { readonly name: string; readonly value: string }[]
+}
+
+export interface SiteDefaults {
+  /** The contents of the site's file of default job options; '' if it has none. */
+  readonly text: string
+}
+
+export interface TemplateNames {
+  readonly own: readonly string[]
+  readonly site: readonly string[]
+  /** The first comment of each template, in the order of the names. */
+  readonly descriptions?: { readonly own: readonly string[]; readonly site: readonly string[] }
+}
+
+/** A job for the browser to complete, sign and submit. */
+export interface DraftJob {
+  /** The job document without inputs and nonce. */
+  readonly document: { readonly [key: string]: Value }
+  /** Constraints, which are sent in a signed `alter` request with the job. */
+  readonly wishes: { readonly [key: string]: Value }
+  /** Times to convert: `begin_ms` belongs to the document, the others to the constraints. */
+  readonly moments: {
+    readonly [name in 'begin_ms' | 'deadline_ms' | 'start_by_ms']?: LocalTime
+  }
+}
+
+/** An input tree that the site has stored. */
+export interface TreeResponse {
+  readonly treeHash: string
+  readonly sizeBytes: number
+  /** For a draft with an image, URLs or data sets: the `data` key of its document. */
+  readonly data?: Value
+  /** The queries of its URLs, which are submitted beside the job. */
+  readonly secrets?: readonly Secret[]
+}
+
+/** An earlier job as a draft for resubmission. */
+export interface AgainResponse {
+  readonly script: string
+  /** The script's arguments, as they would be typed. */
+  readonly args: string
+  readonly options: readonly { readonly name: string; readonly value: string }[]
+  /** Descriptions of the job's settings that neither the script nor `options` can express. */
+  readonly leftOut?: readonly string[]
+  /** The job's inputs, if the site still has all of them. */
+  readonly inputs?: TreeResponse & {
+    readonly files: number
+    /** The inputs include an image, URLs, data sets or per-task files. */
+    readonly hasData?: boolean
+  }
+  /** Present if the site no longer has the inputs. */
+  readonly inputsGone?: { readonly sizeBytes: number }
+}

@@ -1,0 +1,80 @@
+// Response types of the local API for a site's users and their keys.
+
+import type { NoticeConstraints } from '../rules/jobs/constraints.ts'
+import type { accountResponse, allowanceRow } from './schemas/account.ts'
+import type { Described } from './schemas/schema.ts'
+import type { TokenRow } from './tokens.ts'
+
+/** The result of removing a user. */
+export interface ForgetResponse {
+  readonly detail: string
+  /** The newest 100 of the user's open jobs, before any were cancelled. */
+  readonly openJobs: readonly {
+    readonly job: string
+    readonly name: string
+    readonly state: string
+    readonly project?: string
+  }[]
+  readonly openJobsTotal: number
+  readonly cancelled: boolean
+}
+
+/** A user's default notification settings. */ export interface NoticesResponse extends NoticeConstraints {
+  /** Whether the site sends job notifications at all. */
+  readonly isSent: boolean
+  /** Domains to which the site sends mail. The default address is the user name at the first. */
+  readonly domains: readonly string[]
+}
+
+export type KeyRow = AccountResponse['keys'][number]
+
+export interface UserRow {
+  readonly user: string
+  /** The user's uid on the site's machine. Absent if no key was proven by a local login. */
+  readonly account?: number
+  readonly keys: readonly KeyRow[]
+}
+
+/** A user who has a key, an open job or an allowance in the configuration. */
+export interface UserSummary {
+  readonly user: string
+  /** Valid keys, excluding tokens. */
+  readonly keys: number
+  readonly tokens: number
+  readonly openJobs: number
+  /** The personal allowance. Absent if spending is not limited. */
+  readonly allowance?: AllowanceRow
+}
+
+export interface UsersResponse {
+  /** By name; at most 10,000. */
+  readonly users: readonly UserSummary[]
+  readonly total: number
+}
+
+export interface UserDetails extends AccountResponse {
+  readonly tokens: readonly TokenRow[]
+}
+
+export interface NonceResponse {
+  readonly site: string
+  readonly nonce: string
+  /** The directory in which the user must create a file named after the nonce. */
+  readonly directory: string
+}
+
+export type AllowanceRow = Described<typeof allowanceRow>
+
+export interface ProjectRow {
+  readonly project: string
+  /** The project's allowance. Absent if the project has no limit. */
+  readonly allowance?: AllowanceRow
+  /** The configured members: user names, groups as `%name`, and `user@site`. */
+  readonly members?: readonly string[]
+  /** The limit per member and period, in microcredits. */
+  readonly each?: string
+  /** Spending by user. '' and '*' stand for users who are no longer known. */
+  readonly people: readonly { readonly user: string; readonly spent: string }[]
+}
+
+export type AccountResponse = Described<typeof accountResponse>
