@@ -79,7 +79,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
     case 'send':
       // The state machine resends lost messages; the network counts them.
       return host.outbox.send(effect.to, effect.message)
-    case 'showHead': {
+    case 'sendHead': {
       const { to, known, also, roots } = effect
       return clearing.run(`head ${to}`, async () => {
         const denied = await deniedHead(parts.log, roots)
@@ -157,7 +157,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
         const read = await readEntries(parts.ledger, effect)
         if (read) host.loop.push(read)
       })
-    case 'tellHistory': {
+    case 'sendHistory': {
       const { to } = effect
       return clearing.run(`history ${to}`, async () => {
         const message = await historyMessage(parts.ledger, host.loop.tables, effect)
@@ -251,16 +251,16 @@ export function perform(parts: PerformParts, effect: Effect): void {
         await removeTranche(host, tranche)
       })
     }
-    case 'takeResult': {
+    case 'collectResult': {
       // The key includes the tranche: after a lapse, another host's result may be due while the
       // transfer from the first host still hangs.
       const name = `take ${effect.job}/${effect.task} ${effect.tranche}`
       const fetch = (): void =>
-        staging.run(name, (signal) => takeResult(home, effect, signal), effect.host)
+        staging.run(name, (signal) => collectResult(home, effect, signal), effect.host)
       if (!home.inbox.has(effect.host, effect.tree as Hash)) return fetch()
-      return parts.attached.run(name, (signal) => takeResult(home, effect, signal, fetch))
+      return parts.attached.run(name, (signal) => collectResult(home, effect, signal, fetch))
     }
-    case 'layInputs':
+    case 'mergeInputs':
       return staging.run(`inputs ${effect.job}`, (signal) => mergeInputs(home, effect, signal))
     case 'releaseInputs': {
       const { job } = effect
@@ -270,7 +270,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return clearing.run(`results ${effect.job}`, () =>
         home.store.release(resultsOwner(effect.job), { discard: true }),
       )
-    case 'giveNotices':
+    case 'deliverNotices':
       return parts.sendNotifications()
     case 'answer':
       return parts.watchers.respond(effect.request, effect.answer)
@@ -282,7 +282,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
 }
 
 /** [SHARE-2] The results of a local task are in the spool already, so waiting would free nothing. */
-async function takeResult(...args: Parameters<typeof fetchResult>): Promise<void> {
+async function collectResult(...args: Parameters<typeof fetchResult>): Promise<void> {
   const [{ site, loop, store }, { job, task, tranche, host }] = args
   if (host === site) return fetchResult(...args)
   const detail = await withinShare(loop.tables, store.usage(), { job, task }, () =>

@@ -8,8 +8,8 @@ import { inspect, isDeepStrictEqual } from 'node:util'
 import type { Outcome } from '../protocol/base/outcome.ts'
 
 /** A claim that did not hold. `details` is shown under the message. */
-export class BrokenClaim extends Error {
-  override readonly name = 'BrokenClaim'
+export class AssertionFailure extends Error {
+  override readonly name = 'AssertionFailure'
   readonly details: string
   constructor(message: string, details = '') {
     super(message)
@@ -43,26 +43,26 @@ export interface Assert {
 export const assert: Assert = {
   equal(actual, expected, message) {
     if (isDeepStrictEqual(actual, expected)) return
-    throw new BrokenClaim(message ?? 'values differ', difference(actual, expected))
+    throw new AssertionFailure(message ?? 'values differ', difference(actual, expected))
   },
   notEqual(actual, unexpected, message) {
     if (!isDeepStrictEqual(actual, unexpected)) return
-    throw new BrokenClaim(message ?? 'values are equal', show(actual))
+    throw new AssertionFailure(message ?? 'values are equal', show(actual))
   },
   ok(value, message) {
     if (value) return
-    throw new BrokenClaim(message ?? `expected something true, got ${inspect(value)}`)
+    throw new AssertionFailure(message ?? `expected something true, got ${inspect(value)}`)
   },
   match(text, pattern, message) {
     if (matches(text, pattern)) return
-    throw new BrokenClaim(message ?? `text does not match ${String(pattern)}`, String(text))
+    throw new AssertionFailure(message ?? `text does not match ${String(pattern)}`, String(text))
   },
   notMatch(text, pattern, message) {
     if (!matches(text, pattern)) return
-    throw new BrokenClaim(message ?? `text matches ${String(pattern)}`, String(text))
+    throw new AssertionFailure(message ?? `text matches ${String(pattern)}`, String(text))
   },
   throws(fn, pattern) {
-    demandPattern(pattern)
+    requirePattern(pattern)
     let result: unknown
     try {
       result = fn()
@@ -71,19 +71,19 @@ export const assert: Assert = {
     }
     if (result instanceof Promise) {
       result.catch(() => undefined)
-      throw new BrokenClaim('assert.throws was given an async function; use assert.rejects')
+      throw new AssertionFailure('assert.throws was given an async function; use assert.rejects')
     }
-    throw new BrokenClaim(`no error matching ${String(pattern)} was thrown`, show(result))
+    throw new AssertionFailure(`no error matching ${String(pattern)} was thrown`, show(result))
   },
   async rejects(promise, pattern) {
-    demandPattern(pattern)
+    requirePattern(pattern)
     let result: unknown
     try {
       result = await (typeof promise === 'function' ? promise() : promise)
     } catch (error) {
       return matching(error, pattern)
     }
-    throw new BrokenClaim(`resolved, no error matching ${String(pattern)}`, show(result))
+    throw new AssertionFailure(`resolved, no error matching ${String(pattern)}`, show(result))
   },
   refused<Refusal extends Reasoned, Reason extends Refusal['reason']>(
     outcome: Outcome<unknown, Refusal>,
@@ -91,20 +91,23 @@ export const assert: Assert = {
   ) {
     if (outcome.ok) {
       const got = show(outcome.value)
-      throw new BrokenClaim(`expected the refusal '${reason}', it was accepted`, got)
+      throw new AssertionFailure(`expected the refusal '${reason}', it was accepted`, got)
     }
     if (outcome.refusal.reason !== reason) {
       const got = outcome.refusal.reason
-      throw new BrokenClaim(`expected the refusal '${reason}', got '${got}'`, show(outcome.refusal))
+      throw new AssertionFailure(
+        `expected the refusal '${reason}', got '${got}'`,
+        show(outcome.refusal),
+      )
     }
     return outcome.refusal as Extract<Refusal, { readonly reason: Reason }>
   },
   accepted(outcome) {
     if (outcome.ok) return outcome.value
-    throw new BrokenClaim('expected an acceptance, it was refused', show(outcome.refusal))
+    throw new AssertionFailure('expected an acceptance, it was refused', show(outcome.refusal))
   },
   fail(message) {
-    throw new BrokenClaim(message)
+    throw new AssertionFailure(message)
   },
 }
 
@@ -114,18 +117,21 @@ function matches(text: string, pattern: RegExp | string): boolean {
   return pattern.test(text)
 }
 
-function demandPattern(pattern: unknown): void {
+function requirePattern(pattern: unknown): void {
   if (pattern instanceof RegExp) return
-  throw new BrokenClaim('give the pattern that the error message must match')
+  throw new AssertionFailure('give the pattern that the error message must match')
 }
 
 function matching(error: unknown, pattern: RegExp): Error {
-  if (error instanceof BrokenClaim) throw error
+  if (error instanceof AssertionFailure) throw error
   if (!(error instanceof Error)) {
-    throw new BrokenClaim('what was thrown is not an Error', show(error))
+    throw new AssertionFailure('what was thrown is not an Error', show(error))
   }
   if (matches(error.message, pattern)) return error
-  throw new BrokenClaim(`the error does not match ${String(pattern)}`, error.stack ?? error.message)
+  throw new AssertionFailure(
+    `the error does not match ${String(pattern)}`,
+    error.stack ?? error.message,
+  )
 }
 
 /** A value as text: sorted keys, full depth, one property a line, bounded in length. */

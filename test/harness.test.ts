@@ -357,7 +357,7 @@ runs('adds up, shows what failed, and ends with the totals', (ctx) => {
     assert.match(bad.text, words)
   }
   const end = bad.text.slice(bad.text.indexOf('FAILED '))
-  assert.match(end, /^FAILED test\/b\.test\.ts: s › b\n  BrokenClaim: values differ$/m)
+  assert.match(end, /^FAILED test\/b\.test\.ts: s › b\n  AssertionFailure: values differ$/m)
   assert.match(end, /^FAILED test\/c\.test\.ts: /m)
   assert.notMatch(end, 'A CLUE')
 })

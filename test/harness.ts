@@ -51,18 +51,18 @@ export interface FileResult {
   /** For failures by name: the error, its details and where it was thrown, in a few lines. */
   causes: Record<string, string>
   skipped: { name: string; reason: string }[]
-  /** Tests that only the whole check runs. */
+  /** Tests that only the full suite runs. */
   leftOut: number
   complete: boolean
 }
 
 /**
- * True under plain `npm test`, which shows most in a few minutes. The whole check, and a file that
+ * True under plain `npm test`, which shows most in a few minutes. The full suite, and a file that
  * is run by hand, take every case.
  */
 export const isQuick = process.env['GRIDNODE_TEST_QUICK'] === '1'
 
-/** All of `cases` in the whole check, and every `step`-th in the quick one. */
+/** All of `cases` in the full suite, and every `step`-th in the quick one. */
 export function sampled<Case>(cases: readonly Case[], step: number): readonly Case[] {
   return isQuick ? cases.filter((_, at) => at % step === 0) : cases
 }
@@ -114,7 +114,7 @@ let interrupt: ((error: unknown) => void) | undefined
 
 /** A named group of tests; call it to add one. Names are unique within the suite. */
 export function suite(name: string): Suite {
-  demandCollecting(name)
+  requireCollecting(name)
   const state: SuiteState = {
     name: loading === '' ? name : `${loading}: ${name}`,
     cases: [],
@@ -125,7 +125,7 @@ export function suite(name: string): Suite {
   }
   suites.push(state)
   const add = (caseName: string, body: Body, limits?: Limits): void => {
-    demandCollecting(caseName)
+    requireCollecting(caseName)
     if (state.cases.some((known) => known.name === caseName)) {
       throw new Error(`two tests of suite '${name}' are called '${caseName}'; rename one`)
     }
@@ -152,7 +152,7 @@ function timed(body: Body, limits: Limits | undefined): Timed {
   return { body, timeoutSeconds: limits?.timeoutSeconds ?? timeoutSecondsDefault }
 }
 
-function demandCollecting(name: string): void {
+function requireCollecting(name: string): void {
   if (phase === 'collecting') return
   throw new Error(`'${name}' came after the tests had started; register while the file loads`)
 }

@@ -1,9 +1,9 @@
 // Runs the test files and ends with the line `N passed, N failed` (`, N skipped` behind it if any).
-// Plain `npm test` takes a few minutes: it leaves out what only the whole check runs, and says so.
-// With --all or CI=true it is the whole check; with CI=true a skipped test is a failure.
+// Plain `npm test` takes a few minutes: it leaves out what only the full suite runs, and says so.
+// With --all or CI=true it is the full suite; with CI=true a skipped test is a failure.
 //
 //   node test/run.ts [WORDS...]   all tests of the files whose path contains one of WORDS
-//   --all                         the whole check
+//   --all                         the full suite
 //   --root FOLDER                 look for test/ there
 
 import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'

@@ -4,6 +4,7 @@ import { ageOfDebt, type DebtAge } from '../../protocol/accounting/debt-age.ts'
 import type { HistoryEvent } from '../../protocol/accounting/history.ts'
 import { dayText, inCurrency } from '../../protocol/accounting/invoice-document.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { dayMs } from '../../protocol/base/units.ts'
 import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
 import { plural, table } from '../base/output.ts'
@@ -26,8 +27,6 @@ export interface DebtAges {
     nowEpochMs: number,
   ): AgedDebt | undefined
 }
-
-const dayMs = 86_400_000
 
 export function openDebtAges(us: SiteName): DebtAges {
   /** Keyed by `creditor>debtor`, then by the start of the day. */

@@ -1,14 +1,13 @@
 // Parses the period of an invoice or report: a month or an inclusive range of days, in UTC.
 
 import type { Period } from '../../protocol/accounting/invoice.ts'
+import { dayMs } from '../../protocol/base/units.ts'
 import { usageFailure } from '../base/failure.ts'
 
 export interface NamedPeriod extends Period {
   /** Name of the period: `2026-03`, `2026-03-01..2026-03-14`, or `all`. */
   readonly name: string
 }
-
-const dayMs = 86_400_000
 
 /** The period that covers the entire ledger. */
 export const allTime: NamedPeriod = {

@@ -4,7 +4,7 @@
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FailoverStatus, Finding, HealthResponse } from '../../protocol/api/health.ts'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, hasCode, messageOf, usageFailure } from '../base/failure.ts'
@@ -211,9 +211,9 @@ export const version: Command = {
 
 async function runVersion(context: Context): Promise<number> {
   const own = programVersion()
-  let node: NodeInfo | undefined
+  let node: DaemonInfo | undefined
   try {
-    node = await context.client().get<NodeInfo>('/v1/info')
+    node = await context.client().get<DaemonInfo>('/v1/info')
   } catch (error) {
     // If the daemon is unreachable, only the client version is printed.
     if (hasCode(error, 'led_elsewhere')) await context.terminal.err.write(`${error.message}\n`)

@@ -1,6 +1,6 @@
 // `gridnode rent`: searches for starts at which sites have machines free, and reserves one of them.
 
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { RentalPlan, RentalQuoteResponse } from '../../protocol/api/quotes.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
@@ -184,8 +184,8 @@ function workOf(context: Context): Promise<Work> | Work {
 }
 
 /** An older daemon would reject the request as malformed. */
-async function requireRentals({ client }: Context): Promise<NodeInfo> {
-  const info = await client().get<NodeInfo>('/v1/info')
+async function requireRentals({ client }: Context): Promise<DaemonInfo> {
+  const info = await client().get<DaemonInfo>('/v1/info')
   if (info.acceptsRentals) return info
   throw failure(
     'unsupported',

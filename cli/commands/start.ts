@@ -4,7 +4,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 
@@ -197,9 +197,9 @@ function inBackground({ directory, terminal }: Context): ChildProcess {
 const isRunning = ({ exitCode, signalCode }: ChildProcess): boolean =>
   exitCode === null && signalCode === null
 
-async function infoIfRunning(context: Context): Promise<NodeInfo | undefined> {
+async function infoIfRunning(context: Context): Promise<DaemonInfo | undefined> {
   try {
-    return await context.client().get<NodeInfo>('/v1/info')
+    return await context.client().get<DaemonInfo>('/v1/info')
   } catch (error) {
     const isUnreachable =
       error instanceof CommandFailure && error.exitCode === exitCodes.unreachable

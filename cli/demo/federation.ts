@@ -2,7 +2,7 @@
 // that differ in size, speed and price.
 
 import { readFileSync } from 'node:fs'
-import type { NodeInfo, OfferRow, PeerRow } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo, OfferRow, PeerRow } from '../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { cut, printable } from '../base/output.ts'
@@ -132,9 +132,9 @@ async function startSite(demo: Demo, site: string): Promise<void> {
   await pollUntil({ what, seconds: startSeconds, signal: demo.signal }, () => probe(demo, site))
 }
 
-async function probe(demo: Demo, site: string): Promise<NodeInfo | undefined> {
+async function probe(demo: Demo, site: string): Promise<DaemonInfo | undefined> {
   try {
-    return await demo.user.client(site).get<NodeInfo>('/v1/info')
+    return await demo.user.client(site).get<DaemonInfo>('/v1/info')
   } catch (error) {
     const starting = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
     if (starting) return undefined

@@ -4,7 +4,7 @@
 
 import type {
   JobDetail,
-  NodeInfo,
+  DaemonInfo,
   ResultFile,
   SignedRequest,
   WhyResponse,
@@ -83,7 +83,7 @@ export async function homeOf(
   const name = jobName(jobArg)
   const client = context.client()
   const isHere =
-    name.site === undefined || name.site === (await client.get<NodeInfo>('/v1/info')).site
+    name.site === undefined || name.site === (await client.get<DaemonInfo>('/v1/info')).site
   const here = isHere ? await unlessUnknown(localJob(client, name.id).status()) : undefined
   if (here && !(here instanceof CommandFailure)) {
     return { ...localJob(client, here.job), name, job: here.job, site: '', detail: here }
@@ -136,7 +136,7 @@ export async function signForHome(
 ): Promise<{ readonly note: string; readonly home: string; readonly via: string }> {
   const client = context.client()
   const { name: user, signer } = openUser(context.terminal)
-  const { site: via } = await client.get<NodeInfo>('/v1/info')
+  const { site: via } = await client.get<DaemonInfo>('/v1/info')
   const home = request.site === '' && request.verb !== 'locate' ? via : request.site
   const note = signRequest(
     {

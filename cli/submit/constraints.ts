@@ -1,7 +1,7 @@
 // Builds the constraints that accompany a job, such as its deadline and site limit. They are signed
 // as a separate request that is submitted with the job and is visible only to the home.
 
-import type { NodeInfo, SubmitResponse } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'
@@ -81,7 +81,7 @@ async function post(
   const extra = secrets.length > 0 ? { secrets } : undefined
   const plain = extra ? { job: note, ...extra } : note
   if (!constraints) return client.post<SubmitResponse>('/v1/jobs', plain)
-  const info = await client.get<NodeInfo>('/v1/info')
+  const info = await client.get<DaemonInfo>('/v1/info')
   const site = info.site as SiteName
   const supported =
     info.tellsOwners === true || !constraints.notify

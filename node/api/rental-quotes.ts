@@ -8,7 +8,7 @@ import type {
 } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
-import { microcredits } from '../../protocol/base/units.ts'
+import { microcredits, minuteMs } from '../../protocol/base/units.ts'
 import type { Rental } from '../../protocol/rules/jobs/constraints.ts'
 import { undominated } from '../../protocol/rules/market/plans.ts'
 import type { Reply } from '../http/refusal.ts'
@@ -32,7 +32,6 @@ const searchMsMax = 60_000
 const aheadMsMax = 90 * 86_400_000
 /** A quote for "now" must still be in the future when the hosts receive it. */
 const probeMs = 5_000
-const minuteMs = 60_000
 
 export async function searchRentals(
   parts: SearchParts,

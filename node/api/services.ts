@@ -1,7 +1,7 @@
 // The services available to the endpoints of the local API.
 
 import type { TodayResponse } from '../../protocol/api/console.ts'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -81,5 +81,5 @@ export interface Services {
   exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware'>
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
-  info(): Omit<NodeInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
+  info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
 }

@@ -13,7 +13,7 @@ import * as v from 'valibot'
 import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
+import { mebibyte, type Microcredits } from '../../protocol/base/units.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules.ts'
@@ -199,7 +199,6 @@ const required: Readonly<Record<string, string>> = {
 
 /** Returns this machine's core count and three quarters of its memory. */
 export function localMachine(): Machine {
-  const mebibyte = 2 ** 20
   return {
     cores: Math.min(availableParallelism(), 65_536),
     memoryBytes: Math.max(1, Math.floor((totalmem() * 3) / 4 / mebibyte)) * mebibyte,

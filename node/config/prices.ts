@@ -4,7 +4,12 @@
 import * as v from 'valibot'
 import { encode } from '../../protocol/base/encoding.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import { formatBytes, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
+import {
+  formatBytes,
+  mebibyte,
+  microcreditsMax,
+  type Microcredits,
+} from '../../protocol/base/units.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import {
   defaultRowName,
@@ -20,7 +25,6 @@ import type { SchedulerKind } from './scheduler.ts'
 
 const yearSeconds = 366 * 86_400
 const noticeSecondsDefault = 120
-const mebibyte = 2 ** 20
 const asTariff = { otherwise: 'as in [tariff]' }
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 

@@ -1,6 +1,7 @@
 // Converts a time zone name to the table of offset changes that the protocol uses. The rules come
 // from the time zone database of Node.js.
 
+import { minuteMs } from '../../protocol/base/units.ts'
 import type { OffsetChange, Zone } from '../../protocol/rules/jobs/hours.ts'
 
 export interface NamedZone extends Zone {
@@ -8,7 +9,6 @@ export interface NamedZone extends Zone {
   readonly timeZone?: string
 }
 
-const minuteMs = 60_000
 /** No zone changes its offset twice within this time. */
 const stepMs = 7 * 24 * 60 * minuteMs
 /** The range is fixed, so that the meaning of a config does not depend on when it is read. */

@@ -2,7 +2,7 @@
 // copy of the program.
 
 import { join } from 'node:path'
-import type { DoorResponse } from '../../protocol/api/console.ts'
+import type { LoginInfoResponse } from '../../protocol/api/console.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { endpointsFor } from '../http/endpoint.ts'
 import { noParams } from '../http/params.ts'
@@ -17,7 +17,7 @@ const siteInfoEndpoint = endpointsFor<object>()(
   'GET /v1/view/door',
   { socket: 'none', browser: 'public', remote: 'none' },
   noParams,
-  async (): Reply<DoorResponse> =>
+  async (): Reply<LoginInfoResponse> =>
     ok({
       site: '',
       federationName: '',

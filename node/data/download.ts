@@ -5,6 +5,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Readable } from 'node:stream'
+import { mebibyte } from '../../protocol/base/units.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
@@ -39,7 +40,6 @@ interface Extent {
   readonly isEntireFile: boolean
 }
 
-const mebibyte = 1024 * 1024
 const defaultRetryDelaysMs = [250, 1_000, 2_000, 4_000, 8_000, 15_000]
 /** The most that is discarded to reach `offset` if the server does not support ranges. */
 const skippedBytesMax = 64 * mebibyte

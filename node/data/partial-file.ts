@@ -6,6 +6,7 @@
 import { constants } from 'node:fs'
 import { open, readFile, rm, type FileHandle } from 'node:fs/promises'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { mebibyte } from '../../protocol/base/units.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { Failure } from '../system/failure.ts'
 import { bootId } from './boot-id.ts'
@@ -29,7 +30,6 @@ export interface PartialFile {
 }
 
 export const connectionsMax = 4
-const mebibyte = 1024 * 1024
 const parallelAboveBytes = 64 * mebibyte
 /** Short ranges complete the file from its start, so that hashing overlaps with the transfer. */
 const rangeBytes = 32 * mebibyte

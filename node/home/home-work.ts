@@ -33,7 +33,7 @@ export interface HomeParts {
   onProgress(job: JobId, site: string, progress: TransferProgress): void
 }
 
-type TakeResult = Extract<Effect, { kind: 'takeResult' }>
+type CollectResult = Extract<Effect, { kind: 'collectResult' }>
 
 export function inputsOwner(job: string): string {
   return `job-${job}`
@@ -73,7 +73,7 @@ export async function retainInputs(
  */
 export async function fetchResult(
   parts: HomeParts,
-  effect: TakeResult,
+  effect: CollectResult,
   signal: AbortSignal,
   defer?: () => void,
 ): Promise<void> {

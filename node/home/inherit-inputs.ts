@@ -53,7 +53,7 @@ import { openAppends, type OutputFile } from './inherit-appends.ts'
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
 
-type LayInputs = Extract<Effect, { kind: 'layInputs' }>
+type MergeInputs = Extract<Effect, { kind: 'mergeInputs' }>
 
 const emptyManifest: Manifest = { files: [], directories: [] }
 const allFiles = parseOutputPatterns(['**'])
@@ -62,7 +62,7 @@ const cachedTreesMax = 8
 
 export async function mergeInputs(
   { loop, store, logger }: HomeParts,
-  { job, wish, tasks }: LayInputs,
+  { job, wish, tasks }: MergeInputs,
   signal: AbortSignal,
 ): Promise<void> {
   const view = viewOf(loop.tables)

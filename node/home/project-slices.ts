@@ -89,7 +89,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const { known, people, each, most, slow } = response
     if (known === 0) throw new Error('the authority has no such project')
     loop.push({
-      kind: 'projectHeard',
+      kind: 'projectReceived',
       project,
       heard: {
         people,

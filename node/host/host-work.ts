@@ -420,7 +420,7 @@ export async function controlTranche(
   try {
     if (command.verb === 'cancel' || command.verb === 'requeue') {
       await parts.driver.cancel(id, tasks, deadline)
-      return parts.loop.push({ kind: 'orderDone', ...ids, words: '' })
+      return parts.loop.push({ kind: 'commandDone', ...ids, words: '' })
     }
     const action =
       command.verb === 'signal'
@@ -428,12 +428,12 @@ export async function controlTranche(
         : { kind: command.verb }
     const done = await parts.driver.control(id, tasks, action, deadline)
     const words = done.ok ? '' : `${done.refusal.reason}: ${done.refusal.words}`
-    parts.loop.push({ kind: 'orderDone', ...ids, words })
+    parts.loop.push({ kind: 'commandDone', ...ids, words })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
     parts.logger.warn('control command failed', { ...ids, verb: command.verb, error: detail })
-    parts.loop.push({ kind: 'orderFailed', ...ids, detail })
+    parts.loop.push({ kind: 'commandFailed', ...ids, detail })
   }
 }
 

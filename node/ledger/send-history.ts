@@ -11,7 +11,7 @@ import type { Store } from '../store/level.ts'
 export async function historyMessage(
   store: Pick<Store, 'get'>,
   tables: Tables,
-  request: Extract<Effect, { kind: 'tellHistory' }>,
+  request: Extract<Effect, { kind: 'sendHistory' }>,
 ): Promise<MessageOf<'history'>> {
   return read(historyFor(viewOf(tables), request), store)
 }

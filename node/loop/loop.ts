@@ -57,8 +57,8 @@ export interface Loop {
 /** Events that carry data from other sites. */
 const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
   'messageReceived',
-  'offerHeard',
-  'callHeard',
+  'offerReceived',
+  'callReceived',
   'joinRequested',
 ])
 

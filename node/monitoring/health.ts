@@ -12,7 +12,7 @@ import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { timeText } from '../../protocol/base/iso-time.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { formatCredits, formatDuration, hourMs, minuteMs } from '../../protocol/base/units.ts'
 import { isFrozen } from '../../protocol/machine/ledger/evidence.ts'
 import { alarmText } from '../../protocol/machine/links/quarantine.ts'
 import { isNear } from '../../protocol/machine/links/reach.ts'
@@ -39,8 +39,6 @@ interface CheckInput extends HealthFacts {
 
 type Found = Pick<Finding, 'text' | 'todo'> & Partial<Pick<Finding, 'count' | 'sinceEpochMs'>>
 
-const minuteMs = 60_000
-const hourMs = 60 * minuteMs
 /** Warning threshold for credit usage, in thousandths of the limit. */
 const creditPermille = 850n
 const clockOffMsMax = minuteMs

@@ -3,6 +3,7 @@
 
 import type { TodayResponse } from '../../protocol/api/console.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
+import { dayMs } from '../../protocol/base/units.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
@@ -11,7 +12,6 @@ import { waitingNow } from '../views/site/queue-view.ts'
 import type { Trade } from '../views/site/trade.ts'
 import type { Tally } from './tally.ts'
 
-const dayMs = 86_400_000
 const hoursShownMs = dayMs / 2
 
 /** Returns a sampler. Each call yields the counts since the previous call. */

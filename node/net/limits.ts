@@ -1,7 +1,7 @@
 // Defines all limits and timeouts of the network, with their units. They protect the daemon from
 // overload. They are not part of the protocol, so two sites may use different values.
 
-const mebibyte = 1024 * 1024
+import { mebibyte } from '../../protocol/base/units.ts'
 
 export const netBounds = {
   // Message streams, one per peer.

@@ -7,6 +7,7 @@
 
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
+import { hourMs, minuteMs } from '../../protocol/base/units.ts'
 import type { JobNotice, Notice } from '../../protocol/machine/model/notice-records.ts'
 import type { Config } from '../config/config.ts'
 import { recipientsOf } from '../config/mail-recipients.ts'
@@ -41,8 +42,6 @@ export interface Notices {
   stop(): void
 }
 
-const minuteMs = 60_000
-const hourMs = 60 * minuteMs
 const boundsDefault = {
   programMs: 30_000,
   pausesMs: [minuteMs, 5 * minuteMs, 30 * minuteMs, 2 * hourMs, 6 * hourMs],
@@ -104,7 +103,7 @@ export function openNotices(parts: NoticesParts): Notices {
       })
     }
     tries.delete(key)
-    loop.push({ kind: 'noticeGiven', key, epochMs, taken })
+    loop.push({ kind: 'noticeDelivered', key, epochMs, taken })
   }
 
   const failed = (one: Waiting, why: string): void => {
@@ -207,7 +206,7 @@ export function openNotices(parts: NoticesParts): Notices {
       .flatMap(([, one]) => (one.kind === 'usage' ? [one] : []))
       .slice(0, bounds.recordsAtOnce)
     for (const { usage, epochMs } of await files.write(site, due)) {
-      loop.push({ kind: 'noticeGiven', key: `usage/${usage}`, epochMs, taken: true })
+      loop.push({ kind: 'noticeDelivered', key: `usage/${usage}`, epochMs, taken: true })
     }
   }
 

@@ -10,7 +10,7 @@ import type { NewLink, SignOnFinish } from '../../protocol/api/sign-on.ts'
 import { fromHex, sha256Hex, toHex, verify } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
-import { formatDuration } from '../../protocol/base/units.ts'
+import { formatDuration, minuteMs } from '../../protocol/base/units.ts'
 import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import { readLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { sessionText, type Session } from '../../protocol/rules/jobs/users/session-text.ts'
@@ -27,7 +27,6 @@ import type { LoginLinks } from './login-links.ts'
 import { adminMs, idleCheck, openRemoteLogins, type RemoteLogins } from './remote-logins.ts'
 import type { Users } from './users.ts'
 
-const minuteMs = 60_000
 const codeMs = 5 * minuteMs
 const codesMax = 1_000
 const sessionMs = 15 * minuteMs

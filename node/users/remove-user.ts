@@ -66,7 +66,7 @@ export async function removeUser(
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || (openJobs().length === 0 && !hadSignOn)) {
     const response = await watchers.request((request) =>
-      loop.push({ kind: 'personForgotten', request, user }),
+      loop.push({ kind: 'userRemoved', request, user }),
     )
     if (response.kind !== 'done') return refusalOf(response)
     detail = response.detail

@@ -2,6 +2,7 @@
 // cover the oldest charges first, so a debt consists of the newest charges that add up to it.
 
 import { monthAfter, monthOf, monthStart } from '../base/months.ts'
+import { dayMs } from '../base/units.ts'
 
 export interface Charge {
   readonly epochMs: number
@@ -15,8 +16,6 @@ export interface DebtAge {
   /** Microcredits. */
   readonly overdue: bigint
 }
-
-const dayMs = 86_400_000
 
 /** Returns the start of the due day, in UTC. All charges of a month have the same due date. */
 export function dueDateOfCharge(epochMs: number, termSeconds: number): number {

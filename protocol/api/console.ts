@@ -13,7 +13,7 @@ export interface LoginResponse {
 }
 
 /** Public information, available to every client that can reach the console. */
-export interface DoorResponse {
+export interface LoginInfoResponse {
   readonly site: string
   readonly federationName: string
   readonly nowEpochMs: number

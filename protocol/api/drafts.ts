@@ -145,7 +145,7 @@ export interface TreeResponse {
 }
 
 /** An earlier job as a draft for resubmission. */
-export interface AgainResponse {
+export interface ResubmissionResponse {
   readonly script: string
   /** The script's arguments, as they would be typed. */
   readonly args: string

@@ -31,7 +31,7 @@ export interface ApiError {
   }
 }
 
-export interface NodeInfo {
+export interface DaemonInfo {
   readonly site: string
   readonly version: string
   readonly federation: string

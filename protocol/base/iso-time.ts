@@ -1,12 +1,13 @@
 // Formats timestamps in UTC. `protocol/` has no access to a clock or a time zone.
 
+import { dayMs } from './units.ts'
+
 /**
  * Formats as `2026-11-20T12:04:31.123Z`, for the years 1970 to 9999. Uses Howard Hinnant's
  * algorithm for civil dates.
  */
 export function isoTime(epochMs: number): string {
   const pad = (value: number, digits = 2): string => String(value).padStart(digits, '0')
-  const dayMs = 86_400_000
   const days = Math.floor(epochMs / dayMs) + 719_468
   const ms = epochMs - Math.floor(epochMs / dayMs) * dayMs
   const era = Math.floor(days / 146_097)

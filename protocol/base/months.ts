@@ -1,6 +1,7 @@
 // Calendar months and dates in UTC, as strings such as `2026-03` that sort chronologically.
 
-const dayMs = 86_400_000
+import { dayMs } from './units.ts'
+
 /** Days in the 400-year Gregorian cycle. */
 const cycleDays = 146_097
 /** Counted from March 1 of year 0. A year that starts in March ends with its leap day. */

@@ -3,6 +3,11 @@
 
 import { assert } from './assert.ts'
 
+export const minuteMs = 60_000
+export const hourMs = 60 * minuteMs
+export const dayMs = 24 * hourMs
+export const mebibyte = 2 ** 20
+
 declare const brand: unique symbol
 /** A millionth of a credit. Never negative unless its name includes "net". */
 export type Microcredits = bigint & { readonly [brand]: 'Microcredits' }

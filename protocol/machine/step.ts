@@ -154,14 +154,14 @@ function route(turn: Turn, event: Event): void {
     case 'peerNotReached':
       onNotReached(turn, event.site)
       return abandonCalls(turn, event.site)
-    case 'offerHeard':
+    case 'offerReceived':
       return storeVerifiedOffer(turn, event.kept)
-    case 'callHeard':
+    case 'callReceived':
       // [ANNOUNCE-12] Thousands of sites may receive the call, so only linked sites respond.
       return isUp(turn, event.from)
         ? onAnnounce(turn, event.from, { kind: 'announce', note: event.note })
         : undefined
-    case 'noticeGiven':
+    case 'noticeDelivered':
       return onNoticeDelivered(turn, event)
     case 'capacityObserved':
       turn.view.put('capacity', 'own', event.capacity)
@@ -188,11 +188,11 @@ function route(turn: Turn, event: Event): void {
       return onKeysVouched(turn, event)
     case 'keyRemoved':
       return onKeyRemoved(turn, event)
-    case 'projectHeard':
+    case 'projectReceived':
       return onProjectReceived(turn, event)
     case 'userErased':
       return eraseUser(turn, event)
-    case 'personForgotten':
+    case 'userRemoved':
       return onUserRemoved(turn, event)
     case 'acted':
       return onAdminAction(turn, event)
@@ -253,9 +253,9 @@ function route(turn: Turn, event: Event): void {
       return onSubmitFailed(turn, event)
     case 'machineLocated':
       return onMachineLocated(turn, event)
-    case 'orderDone':
+    case 'commandDone':
       return onCommandDone(turn, event)
-    case 'orderFailed':
+    case 'commandFailed':
       return onCommandFailed(turn, event)
     case 'tasksObserved':
       onTasksObserved(turn, event)

@@ -15,7 +15,7 @@ import { assert, suite } from '../harness.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -117,19 +117,19 @@ t('documents are shown once to each connection, and to who comes back without th
     if (message.kind === 'evidence' && from === home) shown.push(third.name)
     return false
   }
-  happen(world, home, { kind: 'peerWentDown', site: third.name })
-  happen(world, third, { kind: 'peerWentDown', site: home.name })
-  happen(world, third, { kind: 'peerWentDown', site: liar.name })
-  happen(world, home, { kind: 'peerWentDown', site: liar.name })
-  happen(world, liar, { kind: 'peerWentDown', site: third.name })
+  dispatch(world, home, { kind: 'peerWentDown', site: third.name })
+  dispatch(world, third, { kind: 'peerWentDown', site: home.name })
+  dispatch(world, third, { kind: 'peerWentDown', site: liar.name })
+  dispatch(world, home, { kind: 'peerWentDown', site: liar.name })
+  dispatch(world, liar, { kind: 'peerWentDown', site: third.name })
   show(world, liar, home, signedText(liar.self.signer.statement, 'credit', '{"a": 1}'))
   carry(world, watch)
   assert.equal(shown, [])
   for (let turn = 0; turn < 20; turn++) {
     tell(world, third, home, { kind: 'evidence_known', known: [] })
   }
-  happen(world, home, { kind: 'peerCameUp', site: third.name })
-  happen(world, third, { kind: 'peerCameUp', site: home.name })
+  dispatch(world, home, { kind: 'peerCameUp', site: third.name })
+  dispatch(world, third, { kind: 'peerCameUp', site: home.name })
   carry(world, watch)
   for (let turn = 0; turn < 20; turn++) {
     tell(world, third, home, { kind: 'evidence_known', known: [] })
@@ -258,11 +258,11 @@ t('only a person gives credit to a proven liar again; a restart does not', () =>
   carry(world)
   pass(world, 61_000)
   const { addresses } = home.identity
-  happen(world, home, { kind: 'started', addresses })
+  dispatch(world, home, { kind: 'started', addresses })
   carry(world)
   assert.ok(view(home).get('ledgerFrozen', liar.name))
   const limit = creditLimit(view(home), home.name, liar.name)
-  happen(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
+  dispatch(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
   assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
   carry(world)
   pass(world, 130_000)
@@ -276,7 +276,7 @@ t('a person may decide before the own log has said it', () => {
   const { world, home, liar } = all
   prove(all)
   const limit = microcredits(7n)
-  happen(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
+  dispatch(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
   assert.equal(accusations(home).length, 1)
   assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
   carry(world)

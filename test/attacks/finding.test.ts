@@ -13,7 +13,15 @@ import {
 } from '../../protocol/rules/ledger/ledger.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { assert, suite } from '../harness.ts'
-import { carry, happen, pass, submitJob, tell, view, type Site } from '../protocol/machine/pair.ts'
+import {
+  carry,
+  dispatch,
+  pass,
+  submitJob,
+  tell,
+  view,
+  type Site,
+} from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { keyFor, must } from '../sim/site/identity.ts'
 import { another, shownLog, signedText } from './liar.ts'
@@ -78,7 +86,7 @@ t('E3: two public statements with one number, shown as tariffs of two bids', () 
   const second = another(liar.self.signer.statement, first, { core_hour: microcredits(1n) })
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, name: 'second' })
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
   const swapped = (message: Message, from: Site): boolean => {
     if (message.kind !== 'answer' || from !== liar) return false
     const { parsed, note } = bidNaming(message.note, sha256Hex(textOf(second)))
@@ -206,7 +214,7 @@ t('E2: receipts that put two statements at one place of a log', () => {
   const all = sites()
   const { world, home, liar } = all
   running(all)
-  happen(world, home, {
+  dispatch(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
     job: jobWith({ ...remote.document, sites: [liar.name], name: 'second' }),

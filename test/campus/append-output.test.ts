@@ -1,6 +1,6 @@
 // Output files that are appended to: the real Slurm and the real Grid Engine give the expected
 // content, and the batch commands give the same with a job that runs at the other site.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { assert, suite } from '../harness.ts'

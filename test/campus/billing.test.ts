@@ -1,5 +1,5 @@
 // A guest's job on Slurm, from its scheduler account to its invoice, usage record and refund.
-// whole check only
+// full suite only
 // takes 25 s
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'

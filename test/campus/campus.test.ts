@@ -1,6 +1,6 @@
 // The campus itself: its sites are separate, their schedulers and modules work for ordinary users,
 // and jobs travel between them.
-// whole check only
+// full suite only
 // takes 70 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import type { OfferRow } from '../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
-import { demandNamespaces, openStar, type Star } from '../e2e/namespaces.ts'
+import { requireNamespaces, openStar, type Star } from '../e2e/namespaces.ts'
 import { eventually, type Context } from '../harness.ts'
 import { readableTree } from '../readable-tree.ts'
 import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
@@ -81,7 +81,7 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
 
 function requireCampus(ctx: Context, ids: readonly SiteId[]): void {
   if (process.getuid?.() !== 0) ctx.skip('the campus needs root, to create namespaces and accounts')
-  demandNamespaces(ctx)
+  requireNamespaces(ctx)
   const missing = [
     ...(ids.includes('slurm') ? slurmMissing() : []),
     ...(ids.includes('sge') ? gridEngineMissing() : []),

@@ -1,6 +1,6 @@
 // DRMAA clients in C and Python, whose jobs run at other sites than the one where they submit.
 // The C program is linked with Grid Engine's own library, which gives the expected results.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { readFileSync } from 'node:fs'

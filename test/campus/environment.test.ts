@@ -1,6 +1,6 @@
 // Tests the variables and the modules of a task at each kind of host.
 // takes 60 s
-// whole check only
+// full suite only
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

@@ -1,5 +1,5 @@
 // A user learns why a job failed, and at submission why it can never run, by the real commands.
-// whole check only
+// full suite only
 // takes 40 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'

@@ -1,6 +1,6 @@
 // The files of a job at a site with other file systems: their times and links, what is returned by
 // default, and what the owner is told about files that are not.
-// whole check only
+// full suite only
 // takes 150 s
 
 import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'

@@ -1,5 +1,5 @@
 // GPUs of real schedulers: their number, use and models reach the offers, and jobs find them.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { assert, eventually, suite } from '../harness.ts'

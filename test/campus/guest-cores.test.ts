@@ -1,5 +1,5 @@
 // With `guests.cores`, an array runs on the cores that a long task leaves, and never on more.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { assert, eventually, suite } from '../harness.ts'

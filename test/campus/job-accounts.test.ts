@@ -1,6 +1,6 @@
 // What a task can reach on a site that `gridnode init` has set up: on Slurm through sudo, on Grid
 // Engine under a root daemon, and in the sandbox of the embedded executor.
-// whole check only
+// full suite only
 // takes 80 s
 
 import type { AccountHistory, GuestsResponse } from '../../protocol/api/guests.ts'

@@ -1,13 +1,13 @@
 // Types docs/OPERATING.md word for word on two machines. b.example has Slurm and today's archive.
 // a.example runs the last release, and is upgraded. test/manual/systemctl applies the shipped unit.
-// whole check only
+// full suite only
 // takes 80 s
 
 import { copyFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { writeArchive } from '../../cli/build/archive.ts'
 import { read } from '../docs/pages.ts'
-import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
+import { requireNamespaces, openStar } from '../e2e/namespaces.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openTerminal, untypedSteps, type Terminal } from '../manual/terminal.ts'
 import {
@@ -37,7 +37,7 @@ const member: Member = {
 
 t.before(async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
-  demandNamespaces(ctx)
+  requireNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
   const network = openStar(ctx, ['a', 'b'])
   const release = dirname(dirname(programOf(ctx, latest)))

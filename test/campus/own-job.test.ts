@@ -1,6 +1,6 @@
 // A task queries, requeues and cancels its own job at a foreign site, finds its checkpoint in its
 // next run, and cannot submit jobs to the host's scheduler.
-// whole check only
+// full suite only
 // takes 70 s
 
 import { assert, eventually, suite } from '../harness.ts'

@@ -1,5 +1,5 @@
 // Projects and mail at a site with real accounts. The mail program only writes to a file.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { assert, eventually, suite } from '../harness.ts'

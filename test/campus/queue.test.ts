@@ -1,6 +1,6 @@
 // The order of the home's queue, and recalls of tasks that a real Slurm does not start. The users
 // submit at `embedded`, which runs none of their tasks; `sge` is the idle site.
-// whole check only
+// full suite only
 // takes 210 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'

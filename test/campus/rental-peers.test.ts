@@ -1,6 +1,6 @@
 // Runs the example of docs/RENTALS.md: one Dask cluster on rented machines at two sites, which find
 // each other through GRIDNODE_PEERS.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // Jobs that use software and files outside their directory, at sites that have none of them.
-// whole check only
+// full suite only
 // takes 90 s
 
 import { readlinkSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // The calls that one long task costs the Slurm controller, as sdiag counts them.
-// whole check only
+// full suite only
 // takes 45 s
 
 import { clock } from '../../node/system/clock.ts'

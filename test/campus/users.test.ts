@@ -1,6 +1,6 @@
 // Several users at one site with real accounts: private jobs, names from a directory service, and
 // the removal of a user.
-// whole check only
+// full suite only
 // takes 40 s
 
 import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'

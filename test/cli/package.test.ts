@@ -1,7 +1,7 @@
 // Tests the program as users install it: from the packed file and from git, into folders with a
 // blank in their names, outside of any checkout. Each installation runs the demo.
 // takes 170 s
-// whole check only
+// full suite only
 
 import { spawnSync } from 'node:child_process'
 import {

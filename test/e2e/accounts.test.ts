@@ -1,20 +1,20 @@
 // Jobs of other sites' users under local accounts: real accounts that the test makes, a node that
 // is root, the map of the host and the export list of the home. Needs root and bubblewrap.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import { booksHold, ended, openFederation, whyOf, type Federation } from './federation.ts'
+import { verifyLedgers, ended, openFederation, whyOf, type Federation } from './federation.ts'
 import { cancel, logOf, newUser, submit, type User } from './jobs.ts'
 
 const t = suite('accounts')
 const names = ['ada', 'g1', 'g2'].map((name) => `gn${process.pid % 100_000}${name}`)
 const [ada = '', first = '', second = ''] = names
 
-function demandAccounts(ctx: Context): void {
+function requireAccounts(ctx: Context): void {
   const able =
     process.getuid?.() === 0 &&
     spawnSync('useradd', ['--help']).status === 0 &&
@@ -56,7 +56,7 @@ t.before(async (ctx) => {
 })
 
 function at(ctx: Context): Federation {
-  demandAccounts(ctx)
+  requireAccounts(ctx)
   return federation!
 }
 
@@ -136,6 +136,8 @@ t('who has no account there, or may not go there, is told so', async (ctx) => {
 })
 
 t('the books hold', async (ctx) => {
-  const { findings } = (await booksHold(at(ctx))) as unknown as { findings?: readonly unknown[] }
+  const { findings } = (await verifyLedgers(at(ctx))) as unknown as {
+    findings?: readonly unknown[]
+  }
   assert.equal(findings ?? [], [])
 })

@@ -1,6 +1,6 @@
 // An allocation among real sites that give credit only to its authority: it is spent under a
 // quorum of witnesses, at a host that replays the payer's log, and not while the quorum is away.
-// whole check only
+// full suite only
 // takes 150 s
 
 import { appendFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import type { FederationResponse } from '../../protocol/api/jobs.ts'
 import { blocksOf, read, section } from '../docs/pages.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
   jobOf,
   openFederation,
@@ -96,7 +96,7 @@ t('a job on an allocation runs where its home has no credit; the books hold', as
   const [grant] = (await view(home())).grants
   assert.equal(grant?.spent, (await jobOf(home(), id)).spent)
   assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation has paid')
-  const report = await booksHold(federation)
+  const report = await verifyLedgers(federation)
   assert.equal(
     report.pairs.filter(({ agreed }) => agreed > 0n),
     [],
@@ -162,5 +162,5 @@ t('people of two homes spend a project of a third site, and go on while that is 
   await founder().kill()
   await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
   await founder().start()
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import type {
   JobSummary,
-  NodeInfo,
+  DaemonInfo,
   OfferRow,
   SubmitResponse,
   WhyRow,
@@ -19,9 +19,9 @@ import { randomBytes } from '../seed.ts'
 import { gridnode } from './command.ts'
 import {
   askedEntriesOf,
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   ledgerOf,
   openFederation,
@@ -55,7 +55,7 @@ t.before(async (ctx) => {
 /** What a test has changed, stopped or killed is as it was, also after a failure. */
 t.before.each(async () => {
   for (const one of federation.sites) await one.bringUp()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
 })
 
 const site = (letter: string): Site => federation.site(`${letter}.example`)
@@ -110,7 +110,7 @@ t('two homes want one slot at once: both jobs are done, one after the other', as
 async function shortWindow(ctx: Context): Promise<void> {
   home().configure(ctx, { 'market.window': '"5s"' })
   await home().bringUp()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
 }
 
 t('a peer silent in the auction is silent there, then late, and keeps no slot', async (ctx) => {
@@ -203,7 +203,7 @@ t.slow('a host that finds its spool full only when it stages gives the task back
   // Each fits, both do not: the second is refused after it was awarded, and then goes elsewhere.
   site('c').configure(ctx, { 'staging.spool_max': '"6MiB"' })
   await site('c').bringUp()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const work = () => ({
     script: '#!/bin/sh\nsleep 1\n',
     inputs: [inputOf(4)],
@@ -304,8 +304,8 @@ echo "$GRIDNODE_SITE" >site
   // It comes back with its tasks still running; they end there, and nobody pays for them.
   writeFileSync(gate, '')
   await site('c').start()
-  await everybodyMeets(federation)
-  await booksHold(federation)
+  await waitForLinks(federation)
+  await verifyLedgers(federation)
   const after = (await ledgerOf(home())).pairs.find((pair) => pair.site === 'c.example')!
   assert.equal([after.balance, after.heldByThem], [before.balance, '0'])
   const ran = readFileSync(side, 'utf8').trim().split('\n').toSorted()
@@ -335,7 +335,7 @@ echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
   // A report that was on its way may have renewed it once more.
   await eventually(() => Date.now() > lease + 5_000)
   await home().start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   writeFileSync(gate, '')
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.tasks.done], ['done', 3])
@@ -346,7 +346,7 @@ t('a second start on the same directory is refused and changes nothing', async (
   const second = home().launch()
   assert.equal(await second.ended, 1)
   assert.match(second.output(), /a daemon is already running on .*a\.example: process \d+/)
-  assert.equal((await home().client.get<NodeInfo>('/v1/info')).pid, home().pid())
+  assert.equal((await home().client.get<DaemonInfo>('/v1/info')).pid, home().pid())
 })
 
 t('requests that make no sense are refused and change nothing', async () => {
@@ -369,7 +369,7 @@ t('requests that make no sense are refused and change nothing', async () => {
 })
 
 t('all books hold in the end', async () => {
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 // This test is the last one, because its result exceeds the usual limit of the home's spool.
@@ -393,7 +393,7 @@ t.slow('a result that would fill the disk of the database waits at the host', as
   cpSync(saved, directory, copy)
   home().configure(ctx, { 'staging.spool_max': '"1GiB"' })
   await home().bringUp()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const script = '#!/bin/sh\nhead -c 100000000 /dev/urandom >big\n'
   const job = await submit(home(), { script, outputs: ['big'], ...on('b') })
   await untilJob(home(), job, ({ taskRows: [row] }) =>

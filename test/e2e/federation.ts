@@ -115,7 +115,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
     sites,
     site: (name) => sites.find((site) => site.name === name)!,
   }
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   return federation
 }
 
@@ -129,7 +129,7 @@ export function runThere(within: readonly string[], words: readonly string[]): s
 }
 
 /** Every site that runs is linked to every other, has its offer, and is owed no statement. */
-export async function everybodyMeets({ sites }: Pick<Federation, 'sites'>): Promise<void> {
+export async function waitForLinks({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   const up = sites.filter((site) => site.running())
   for (const { name, client, crash } of up) {
     await eventually(
@@ -224,7 +224,7 @@ export async function settled({ sites }: Pick<Federation, 'sites'>): Promise<voi
 }
 
 /** Exports every ledger and verifies all of them offline: no finding and no open hold. */
-export async function booksHold(federation: Federation): Promise<VerifyReport> {
+export async function verifyLedgers(federation: Federation): Promise<VerifyReport> {
   await settled(federation)
   return await untilExportsHold(federation, async (directory) => {
     const names = federation.sites.filter((site) => site.running()).map(({ name }) => name)

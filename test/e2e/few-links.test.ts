@@ -1,13 +1,13 @@
 // A federation of real nodes in which each is linked to four neighbours of seven others, as in a
 // large one: work goes to a site with which there is no link, and people find it from a third.
-// whole check only
+// full suite only
 // takes 160 s
 
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { bundled } from '../bundled.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs } from './command.ts'
-import { booksHold, ended, openFederation, whyOf, type Federation } from './federation.ts'
+import { verifyLedgers, ended, openFederation, whyOf, type Federation } from './federation.ts'
 import { logOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -103,6 +103,6 @@ t('[LINK-3] who is away is found out, and the job goes elsewhere', async () => {
 })
 
 t('all ledgers hold', async () => {
-  const report = await booksHold(federation)
+  const report = await verifyLedgers(federation)
   assert.ok(report.pairs.length > 0)
 })

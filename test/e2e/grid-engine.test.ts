@@ -1,6 +1,6 @@
 // A federation whose second site hands its jobs to a real Grid Engine: a job walks there and back,
 // is held and cancelled there, the node goes away and comes back while Grid Engine goes on.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { spawnSync } from 'node:child_process'
@@ -17,9 +17,9 @@ import {
 } from '../real/grid-engine-cluster.ts'
 import { gridnodeAs } from './command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   openFederation,
   untilJob,
@@ -89,7 +89,7 @@ sleep 1
     assert.equal(String(await resultBytes(home(), job, `${task}/count`)).trim(), String(task))
     assert.match(await logOf(home(), job, { task }), /^\d+\n$/)
   }
-  await booksHold(federation)
+  await verifyLedgers(federation)
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 5_000_000n, 'a second of each task is paid')
 })
 
@@ -168,7 +168,7 @@ echo >>${over}
   writeFileSync(gate, '')
   await eventually(() => readFileSync(over, 'utf8').length > 0)
   await host().start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.tasks.done], ['done', 8])
   const ran = readFileSync(side, 'utf8').trim().split('\n').toSorted()

@@ -1,6 +1,6 @@
 // Tests `gridnode health` and the test mail at running sites.
 //
-// whole check only
+// full suite only
 
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -8,7 +8,7 @@ import type { Network } from '../../node/net/interface.ts'
 import { startNetwork } from '../../node/net/network.ts'
 import { readKeys } from '../../node/site/identity.ts'
 import { encodeRequest } from '../../node/staging/frames.ts'
-import type { NodeInfo, PeerRow } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo, PeerRow } from '../../protocol/api/jobs.ts'
 import type { ExportResponse } from '../../protocol/api/ledger.ts'
 import { fromHex } from '../../protocol/base/crypto.ts'
 import { encode } from '../../protocol/base/encoding.ts'
@@ -19,10 +19,10 @@ import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import {
   askedEntriesOf,
-  booksHold,
+  verifyLedgers,
   ended,
   entriesOf,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   ledgerOf,
   openFederation,
@@ -152,7 +152,7 @@ t('frames that make no sense, or are not its to send, change nothing but counter
   const { contract } = running.contracts[0]!
   const tranche = hold.sid.slice(0, contract.length)
   for (const target of [home(), host()]) {
-    const info = await target.client.get<NodeInfo>('/v1/info')
+    const info = await target.client.get<DaemonInfo>('/v1/info')
     const books = async (): Promise<unknown> => [
       (await ledgerOf(target)).pairs,
       await askedEntriesOf(target),
@@ -167,10 +167,10 @@ t('frames that make no sense, or are not its to send, change nothing but counter
     hostile.publish('offers', 'no offer')
     hostile.publish('offers', foreign)
     await refusedToAsk(hostile, name, { tranche, contract, signal: ctx.signal })
-    const malformed = (info: NodeInfo): number => info.counters['message_malformed'] ?? 0
+    const malformed = (info: DaemonInfo): number => info.counters['message_malformed'] ?? 0
     await eventually(
       async () => {
-        const now = await target.client.get<NodeInfo>('/v1/info')
+        const now = await target.client.get<DaemonInfo>('/v1/info')
         return malformed(now) >= malformed(info) + 10
       },
       { what: 'the malformed frames are counted' },
@@ -182,8 +182,8 @@ t('frames that make no sense, or are not its to send, change nothing but counter
   writeFileSync(gate, '')
   assert.equal((await ended(home(), job)).state, 'done')
   await member().start()
-  await everybodyMeets(federation)
-  await booksHold(federation)
+  await waitForLinks(federation)
+  await verifyLedgers(federation)
 })
 
 /** It may neither look at a task of others nor have one chunk of theirs. */

@@ -1,6 +1,6 @@
 // Into a task that runs: its files, a command, a shell on a terminal; from a third node, with the
 // host's sandbox and without, by the owner alone.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { spawnSync } from 'node:child_process'

@@ -11,9 +11,9 @@ import { reserveMs } from '../../protocol/rules/market/deadlines.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs, type Ran } from './command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   openFederation,
   untilJob,
@@ -262,7 +262,7 @@ t('requeued, a task begins anew; moved, it begins elsewhere; what ran is paid', 
   await done(site('c'), 'cancel', job)
   const last = await ended(home(), job)
   assert.equal(last.state, 'cancelled')
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t.slow('a host killed while it is asked does it once it is back', async () => {
@@ -273,7 +273,7 @@ t.slow('a host killed while it is asked does it once it is back', async () => {
   const asked = gridnode(site('c'), ['suspend', '--wait', '300', job])
   await site('b').kill()
   await site('b').start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const { out } = await asked
   const { asked: orders } = await jobOf(home(), job)
   const state = orders?.find(({ verb }) => verb === 'suspend')?.sites[0]?.state

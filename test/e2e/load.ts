@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { assert } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
-import { random, type Random } from '../sim/random.ts'
+import { seededRandom, type Random } from '../sim/random.ts'
 import { ended, entriesOf, jobOf } from './federation.ts'
 import { cancel, prepare, resultBytes, sha256 } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -72,7 +72,7 @@ export function openLoad(options: LoadOptions): Load {
       goOn,
       answered,
       cancels,
-      chance: random(options.seed, `jobs of ${home.name}`),
+      random: seededRandom(options.seed, `jobs of ${home.name}`),
     }),
   )
   const all = Promise.all(people)
@@ -103,7 +103,7 @@ interface Person extends LoadOptions {
   readonly answered: Answered[]
   /** Tries, under way. */
   readonly cancels: Promise<unknown>[]
-  readonly chance: Random
+  readonly random: Random
 }
 
 async function handInJobs(person: Person): Promise<void> {
@@ -125,15 +125,15 @@ async function hasRoom({ client }: Site, openMax: number): Promise<boolean> {
 }
 
 async function handIn(person: Person, count: number): Promise<void> {
-  const { home, chance, folder, lines, answered, cancels } = person
-  const tasks = chance.between(1, tasksMax)
-  const input = randomBytes(chance.between(...inputBytes))
+  const { home, random, folder, lines, answered, cancels } = person
+  const tasks = random.between(1, tasksMax)
+  const input = randomBytes(random.between(...inputBytes))
   const path = join(folder, `${home.name}-${count}`)
   writeFileSync(path, input)
-  const [least, most] = chance.chance(longPermille) ? longMs : shortMs
-  const seconds = (chance.between(least, most) / 1_000).toFixed(3)
-  const place = chance.chance(remotePermille) ? ('remote' as const) : ('anywhere' as const)
-  const cancelAfterMs = chance.chance(cancelPermille) ? chance.between(...cancelMs) : -1
+  const [least, most] = random.bernoulli(longPermille) ? longMs : shortMs
+  const seconds = (random.between(least, most) / 1_000).toFixed(3)
+  const place = random.bernoulli(remotePermille) ? ('remote' as const) : ('anywhere' as const)
+  const cancelAfterMs = random.bernoulli(cancelPermille) ? random.between(...cancelMs) : -1
   const { note, upload } = await prepare({
     ...(tasks > 1 && { tasks: `1-${tasks}` }),
     inputs: [{ path, name: 'input' }],

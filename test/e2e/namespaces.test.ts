@@ -6,7 +6,7 @@
 // Scaled: leases are 10 s in place of 10 min, so a cut of 35 s stands for one of half an hour.
 //
 //   GRIDNODE_E2E_KILLS=N    so many kills, 20 when left out; a soak has 200
-// whole check only
+// full suite only
 // takes 100 s
 
 import { existsSync, readdirSync } from 'node:fs'
@@ -16,9 +16,9 @@ import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
-import { random, type Random } from '../sim/random.ts'
+import { seededRandom, type Random } from '../sim/random.ts'
 import {
-  everybodyMeets,
+  waitForLinks,
   ledgerOf,
   openFederation,
   runThere,
@@ -27,7 +27,7 @@ import {
   type Federation,
 } from './federation.ts'
 import { openLoad, outcomesOf, paidForWhatRan, ranOnce, type Load, type Outcomes } from './load.ts'
-import { demandNamespaces, openStar, type Star } from './namespaces.ts'
+import { requireNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
 const t = suite('in namespaces')
@@ -46,7 +46,7 @@ const counts = { kills: 0, cuts: 0, entries: 0 }
 const began = performance.now()
 
 t.before(async (ctx) => {
-  demandNamespaces(ctx)
+  requireNamespaces(ctx)
   star = openStar(ctx, names)
   federation = await openFederation(ctx, {
     network: star,
@@ -124,12 +124,12 @@ t(
   `nodes are killed ${killsWanted} times at random, also while lines are cut`,
   async () => {
     const kills = openKills()
-    const cuts = random(seed, 'cuts')
+    const cuts = seededRandom(seed, 'cuts')
     while (counts.kills < killsWanted) {
       drawCut(cuts)
       await kills.stretch()
       // What is cut may stay so in the next stretch.
-      if (cuts.chance(600)) star.mendAll()
+      if (cuts.bernoulli(600)) star.mendAll()
     }
     star.mendAll()
     await kills.allUp()
@@ -137,9 +137,9 @@ t(
   { timeoutSeconds: 600 + killsWanted * 4 },
 )
 
-function drawCut(chance: Random): void {
-  const [one, other] = [chance.pick(names), chance.pick(names)]
-  const kind = chance.int(4)
+function drawCut(random: Random): void {
+  const [one, other] = [random.pick(names), random.pick(names)]
+  const kind = random.int(4)
   if (kind === 0) return
   counts.cuts++
   if (kind === 1) return star.cutLine(one)
@@ -155,14 +155,14 @@ interface Kills {
 }
 
 function openKills(): Kills {
-  const chance = random(seed, 'kills')
+  const random = seededRandom(seed, 'kills')
   const failed: unknown[] = []
   const ways = new Map<Site, Promise<void>>()
   const strike = async (victim: Site): Promise<void> => {
     await ways.get(victim)
     await victim.kill()
     counts.kills++
-    const downMs = chance.chance(600) ? 0 : chance.between(300, 5_000)
+    const downMs = random.bernoulli(600) ? 0 : random.between(300, 5_000)
     ways.set(
       victim,
       pause(downMs).then(() => {
@@ -178,19 +178,19 @@ function openKills(): Kills {
   }
   return {
     async stretch() {
-      const victims = federation.sites.filter(() => chance.chance(400))
-      if (victims.length === 0) victims.push(chance.pick(federation.sites))
-      const strikes = chance.between(4, 12)
+      const victims = federation.sites.filter(() => random.bernoulli(400))
+      if (victims.length === 0) victims.push(random.pick(federation.sites))
+      const strikes = random.between(4, 12)
       for (let at = 0; at < strikes && counts.kills < killsWanted; at++) {
-        await pause(chance.between(50, 700))
-        const all = chance.chance(60)
-        const chosen = chance.pick(victims)
+        await pause(random.between(50, 700))
+        const all = random.bernoulli(60)
+        const chosen = random.pick(victims)
         // Who is down already gives its place to another one.
         const struck = [chosen, ...victims, ...federation.sites].find((one) => one.running())
         await Promise.all((all ? federation.sites : [struck ?? chosen]).map(strike))
         noneFailed()
       }
-      await pause(chance.between(300, 2_000))
+      await pause(random.between(300, 2_000))
     },
     async allUp() {
       await Promise.all(ways.values())
@@ -207,7 +207,7 @@ function openKills(): Kills {
 
 t('all heals: every job is over, and nothing ran twice under one contract', async () => {
   await load.stop()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   outcomes = await outcomesOf(load)
   ranOnce(load)
   assert.ok((outcomes.states['done'] ?? 0) > outcomes.jobs / 2, JSON.stringify(outcomes))

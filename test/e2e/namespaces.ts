@@ -44,7 +44,7 @@ function ip(...words: readonly string[]): string {
 }
 
 /** Ends the test as skipped where namespaces cannot be made. */
-export function demandNamespaces(ctx: Context): void {
+export function requireNamespaces(ctx: Context): void {
   const name = `${prefix}${process.pid}-probe`
   try {
     ip('netns', 'add', name)

@@ -1,5 +1,5 @@
 // gridnode as the scheduler of gridnode: a Slurm site on the commands of `gridnode compat`.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { join } from 'node:path'

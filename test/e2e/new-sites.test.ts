@@ -1,6 +1,6 @@
 // Jobs of a realistic size between two sites whose prices, credit and limits are as init wrote
 // them.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import type { InviteResponse } from '../../protocol/api/site.ts'
 import { assert, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { follow, place, type Place } from './batch-place.ts'
-import { everybodyMeets } from './federation.ts'
+import { waitForLinks } from './federation.ts'
 import { program, siteAt, type Site } from './site.ts'
 
 const t = suite('new sites')
@@ -49,7 +49,7 @@ t.before(async (ctx) => {
   usedInvitation = id
   await join({ directory: sites[1]!.directory, token })
   await sites[1]!.start()
-  await everybodyMeets({ sites })
+  await waitForLinks({ sites })
   const { directory, env } = place(folder, 'work', { node: home.directory, flavour: 'slurm' })
   user = { directory, env: { ...env, GRIDNODE_BATCH_OPTIONS: '', GRIDNODE_DIR: home.directory } }
 })

@@ -1,6 +1,6 @@
 // A project of a.example is spent from b.example at c.example, with the real commands: refused,
 // accepted, invoiced and paid; then a guest is blocked, and d.example leaves before a restore.
-// whole check only
+// full suite only
 // takes 80 s
 
 import { execFile } from 'node:child_process'
@@ -12,7 +12,14 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import { decimalCredits } from '../../protocol/base/units.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { booksHold, ended, jobOf, openFederation, whyOf, type Federation } from './federation.ts'
+import {
+  verifyLedgers,
+  ended,
+  jobOf,
+  openFederation,
+  whyOf,
+  type Federation,
+} from './federation.ts'
 import { newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -88,7 +95,7 @@ t('a host refuses a project until it gives the authority credit, then invoices i
     [spent, spent, '0'],
   )
   assert.equal(JSON.parse(await run('c', 'invoice a.example --json')).settlements, [])
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('a block is listed until it is removed', async () => {

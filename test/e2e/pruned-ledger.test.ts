@@ -1,6 +1,6 @@
 // What running sites keep about their logs: receipts that a third party checks, private documents
 // that open what the ledgers say, snapshots, a light audit, and entries that were dropped.
-// whole check only
+// full suite only
 // takes 80 s
 
 import { existsSync, writeFileSync } from 'node:fs'

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openFederation, type Federation } from './federation.ts'
-import { demandNamespaces, openStar } from './namespaces.ts'
+import { requireNamespaces, openStar } from './namespaces.ts'
 import type { Site } from './site.ts'
 
 const t = suite('sites on public addresses')
@@ -29,7 +29,7 @@ let addresses: string[]
 let clockFile = ''
 
 t.before(async (ctx) => {
-  demandNamespaces(ctx)
+  requireNamespaces(ctx)
   const star = openStar(ctx, names)
   addresses = names.map((name) => `/ip6/${star.makePublic(name)}/tcp/7700`)
   clockFile = join(ctx.tmp(), 'clock.mjs')

@@ -1,12 +1,12 @@
 // Queues of a home, the config that is read again, and a site that is drained: with real processes.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BidsResponse } from '../../protocol/api/bids.ts'
 import type { HealthResponse } from '../../protocol/api/health.ts'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { ended, jobOf, openFederation, untilJob, whyOf, type Federation } from './federation.ts'
@@ -108,7 +108,7 @@ t('what others are told follows the config that is read again', async () => {
   const path = configPath(home())
   const good = readFileSync(path, 'utf8')
   const tellsOwners = async (): Promise<boolean> =>
-    (await home().client.get<NodeInfo>('/v1/info')).tellsOwners === true
+    (await home().client.get<DaemonInfo>('/v1/info')).tellsOwners === true
   assert.equal(await tellsOwners(), false)
   writeFileSync(
     path,
@@ -175,10 +175,10 @@ t('a site that is drained takes nothing, over a restart, until it is taken back'
   assert.equal(await isTold(), true)
   await site.stop()
   await site.start()
-  const info = await site.client.get<NodeInfo>('/v1/info')
+  const info = await site.client.get<DaemonInfo>('/v1/info')
   assert.equal(info.drained?.reason, 'new disks')
   await eventually(async () => {
-    const { peersUp } = await home().client.get<NodeInfo>('/v1/info')
+    const { peersUp } = await home().client.get<DaemonInfo>('/v1/info')
     return peersUp === 1
   })
   const job = await submit(home(), { script: nap, options: { sites: ['b.example' as never] } })

@@ -12,12 +12,12 @@ import type { JobDetail, JobEvent } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { assert, eventually, sampled, suite } from '../harness.ts'
 import { randomBytes, seed } from '../seed.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
   entriesOf,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   openFederation,
   settled,
@@ -94,7 +94,7 @@ async function endWalk({ home: from, job, input, side }: Walk): Promise<JobDetai
   for (let task = 1; task <= taskCount; task++) {
     assert.equal(sha256(await resultBytes(from, job, `${task}/result`)), sha256(input))
   }
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   await settled(federation)
   await paidOnce(from, job)
   await nothingLeft()
@@ -222,7 +222,7 @@ echo "$$ ends" >>${side}
   const before = beats()
   await eventually(() => beats() > before + 6)
   await Promise.all(federation.sites.map((site) => site.start()))
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   assert.equal((await jobOf(home(), job)).tasks.running, 3)
   writeFileSync(gate, '')
   assert.equal((await ended(home(), job)).state, 'done')
@@ -237,14 +237,14 @@ echo "$$ ends" >>${side}
 t.slow(
   'killed at random moments, again and again',
   async () => {
-    const chance = random(seed, 'moments')
+    const random = seededRandom(seed, 'moments')
     for (let round = 0; round < rounds; round++) {
       const walks = [await beginWalk(), await beginWalk([], federation.site('b.example'))]
-      const kills = chance.between(1, 4)
+      const kills = random.between(1, 4)
       for (let kill = 0; kill < kills; kill++) {
-        const first = chance.int(3)
-        const sites = federation.sites.filter((_, at) => at === first || chance.chance(250))
-        await pause(chance.int(2_500))
+        const first = random.int(3)
+        const sites = federation.sites.filter((_, at) => at === first || random.bernoulli(250))
+        await pause(random.int(2_500))
         await killAndStart(sites)
       }
       for (const walk of walks) await endWalk(walk)
@@ -254,5 +254,5 @@ t.slow(
 )
 
 t('all books hold in the end', async () => {
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })

@@ -2,7 +2,7 @@
 // by the command, brought together with the peer, and paid for new work. Then the same with the
 // database lost altogether, from the peer's export, and with a copy that was made while the site
 // ran, at another place. Every ledger verifies.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,10 +13,10 @@ import type { ReportResponse } from '../../protocol/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnode } from './command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
   entriesOf,
-  everybodyMeets,
+  waitForLinks,
   ledgerOf,
   openFederation,
   settled,
@@ -65,7 +65,7 @@ async function balance(site: Site): Promise<bigint> {
 
 /** Both logs hold the same of the pair, and both may speak. */
 async function together(): Promise<void> {
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   await eventually(
     async () => {
       const [ours, theirs] = [await balance(home()), await balance(host())]
@@ -133,7 +133,7 @@ t('an older database is refused, recovered, and its site is paid again', async (
   const backup = join(folder, 'backup')
   cpSync(join(host().directory, 'db'), backup, { recursive: true })
   await host().start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   await paidWork()
   const owed = await balance(host())
   await host().kill()
@@ -151,7 +151,7 @@ t('an older database is refused, recovered, and its site is paid again', async (
     what: 'nothing that both agreed on is lost',
   })
   await paidWork()
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('a lost database is built again from the export of the peer', async () => {
@@ -176,7 +176,7 @@ t('a lost database is built again from the export of the peer', async () => {
   await together()
   await eventually(async () => (await balance(host())) === owed, { what: 'the balance is back' })
   await paidWork()
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t.slow('new keys after a theft: what was said stays true, new work is paid', async () => {
@@ -185,9 +185,9 @@ t.slow('new keys after a theft: what was said stays true, new work is paid', asy
   assert.equal(rotated.code, 0, rotated.err)
   assert.match(rotated.out, /keys\/e3\.1/)
   await host().start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   await paidWork()
-  await booksHold(federation)
+  await verifyLedgers(federation)
   // Counted anew from the ledger, after all that was lost and brought back.
   const { total } = await host().client.get<ReportResponse>('/v1/report', {
     from: '1970-01',

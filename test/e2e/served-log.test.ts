@@ -1,6 +1,6 @@
 // The log of a running site as others get it: over HTTP, by `gridnode audit` through another node,
 // and as an export that is continued; before and after a restart.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { readFileSync } from 'node:fs'

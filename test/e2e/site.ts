@@ -9,7 +9,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { openClient, type Client } from '../../cli/base/client.ts'
 import { configFileName } from '../../node/config/config.ts'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, exitOf, type Context } from '../harness.ts'
 import { checkingResponses } from '../node/http/openapi/conformance.ts'
@@ -103,7 +103,7 @@ export function siteAt(
     await eventually(
       async () => {
         if (code !== undefined) return true
-        const info = await client.get<NodeInfo>('/v1/info')
+        const info = await client.get<DaemonInfo>('/v1/info')
         return info.pid === launched.child.pid
       },
       { what: `${name} answers` },

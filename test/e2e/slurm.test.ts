@@ -1,7 +1,7 @@
 // A federation whose second site hands its jobs to a real Slurm: a job walks there and back, the
 // node goes away and comes back while Slurm goes on, the controller goes away while the node goes
 // on.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -13,9 +13,9 @@ import { freePort } from '../real/free-ports.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
 import { gridnodeAs, run } from './command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   openFederation,
   untilJob,
@@ -94,7 +94,7 @@ sleep 1
   // Tagged: Slurm's own record of completed jobs carries what the node found them by.
   const [contract] = detail.contracts
   assert.equal(contract?.tasks, 6)
-  await booksHold(federation)
+  await verifyLedgers(federation)
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 5_000_000n, 'a second of each task is paid')
 })
 
@@ -103,7 +103,7 @@ t('a task at the price of a partition runs there', async () => {
   const job = await submit(home(), { script, cores: 2, ...there })
   assert.equal((await ended(home(), job)).state, 'done')
   assert.equal(await logOf(home(), job), 'wide\n')
-  await booksHold(federation)
+  await verifyLedgers(federation)
   // Two cores for a second, at 2 credits each.
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 4_000_000n)
 })
@@ -145,7 +145,7 @@ echo >>${over}
   writeFileSync(gate, '')
   await eventually(() => readFileSync(over, 'utf8').length > 0)
   await host().start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.tasks.done], ['done', 8])
   const ran = readFileSync(side, 'utf8').trim().split('\n').toSorted()
@@ -165,7 +165,7 @@ t('a node that is killed while it submits finds what it submitted', async () => 
     else await eventually(async () => (await spooled()).length > 0 || readFileSync(side).length > 0)
     await host().kill()
     await host().start()
-    await everybodyMeets(federation)
+    await waitForLinks(federation)
     assert.equal((await ended(home(), job)).state, 'done')
     assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['0', '1', '2'])
   }
@@ -258,7 +258,7 @@ t(
 )
 
 t('all books hold in the end and nothing is left in the spool', async () => {
-  await booksHold(federation)
+  await verifyLedgers(federation)
   const spool = join(host().directory, 'spool')
   await eventually(() => !existsSync(spool) || readdirSync(spool).length === 0)
 })

@@ -1,6 +1,6 @@
 // Whose a key is, at a site whose socket a group of people may open: real accounts of this machine
 // prove it by their login, and by an SSH key from elsewhere. Needs root.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { spawnSync } from 'node:child_process'
@@ -39,14 +39,14 @@ let group = 0
 let readable: readonly string[] = []
 let accounts: readonly Account[] = []
 
-function demandAccounts(ctx: Context): void {
+function requireAccounts(ctx: Context): void {
   const able = process.getuid?.() === 0 && spawnSync('useradd', ['--help']).status === 0
   if (!able && process.env['CI'] === undefined) ctx.skip('needs root and useradd')
   assert.ok(able, 'root, with useradd')
 }
 
 t.before(async (ctx) => {
-  demandAccounts(ctx)
+  requireAccounts(ctx)
   readable = withReadableCheckout(ctx)
   accounts = [ada, eve].map((name) => {
     const home = join(open(ctx.tmp()), name)

@@ -4,12 +4,12 @@
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeInfo } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import {
   askedEntriesOf,
-  booksHold,
+  verifyLedgers,
   ended,
   jobOf,
   ledgerOf,
@@ -86,7 +86,7 @@ sleep 1
   }
   assert.equal([...sites].toSorted(), [...detail.sites].toSorted())
   assert.equal(sha256(await resultBytes(a(), job, '3/copy-3')), sha256(big))
-  await booksHold(federation)
+  await verifyLedgers(federation)
   const settled = await jobOf(a(), job)
   const owed = (await ledgerOf(a())).pairs.reduce((sum, { balance }) => sum - BigInt(balance), 0n)
   assert.equal(BigInt(settled.spent), owed, 'what the job cost is what its home owes')
@@ -128,7 +128,7 @@ t('a job that is to stay at home runs at home and owes nothing', async () => {
 
 t('[ATTACH-2] small results arrive with their reports', async () => {
   const attached = async (): Promise<number> =>
-    (await a().client.get<NodeInfo>('/v1/info')).counters['attachedTreesUsed'] ?? 0
+    (await a().client.get<DaemonInfo>('/v1/info')).counters['attachedTreesUsed'] ?? 0
   const before = await attached()
   const job = await submit(a(), {
     script: '#!/bin/sh\ncat text >copy; pwd\n',
@@ -214,7 +214,7 @@ while :; do echo "$GRIDNODE_TASK_ID" >>${beats}; sleep 0.2; done
   assert.equal([detail.state, detail.tasks.cancelled], ['cancelled', 7])
   const lines = () => sha256(Buffer.from(readFileSync(beats, 'utf8')))
   const atEnd = lines()
-  const report = await booksHold(federation)
+  const report = await verifyLedgers(federation)
   assert.ok(report.pairs.length > 0)
   assert.equal(lines(), atEnd, 'nothing runs any more')
   const { spent, held } = await jobOf(a(), job)

@@ -1,7 +1,7 @@
 // Workflow managers of Debian, unmodified, run real workflows over a federation by the batch
 // commands that they already call. Every task works in its own copy of the directory, under the
 // directory's own path, at more than one site; one of them has a real Slurm.
-// whole check only
+// full suite only
 // takes 100 s
 
 import { spawnSync } from 'node:child_process'
@@ -20,7 +20,7 @@ import type { BatchRow } from '../../protocol/api/batch.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { attempt, follow, place as openPlace, run } from './batch-place.ts'
-import { booksHold, openFederation, type Federation } from './federation.ts'
+import { verifyLedgers, openFederation, type Federation } from './federation.ts'
 import { logOf } from './jobs.ts'
 
 const t = suite('workflow managers')
@@ -374,7 +374,7 @@ t(
 )
 
 t('all books hold in the end', async () => {
-  await booksHold(federation)
+  await verifyLedgers(federation)
   rmSync(join(folder, 'home'), { recursive: true, force: true })
   assert.ok(readdirSync(folder).length > 0)
 })

@@ -6,7 +6,7 @@ import { submission } from '../../node/http/openapi/submission-body.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { changeShape } from '../../protocol/rules/jobs/request.ts'
 import { ownOptionAliases } from '../../protocol/scripts/options/native-options.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const known = new Set([...supportedOptions, ...ownOptionAliases.map(({ name }) => name)])
@@ -52,15 +52,15 @@ export const apiTargets: readonly Target[] = [
       })
       if (!job.ok) return
       const { document, constraints } = job.value
-      demand(
+      requireThat(
         options.every(({ name }) => known.has(name)),
         'an unknown option is rejected',
       )
-      demand(
+      requireThat(
         document.user === 'ada' && document.data === undefined,
         "the job is the caller's, without remote data",
       )
-      demand(shaped(changeShape, unshape(constraints)).ok, 'the constraints can be signed')
+      requireThat(shaped(changeShape, unshape(constraints)).ok, 'the constraints can be signed')
     },
   },
 ]

@@ -50,8 +50,8 @@ import {
   parseDurationSeconds,
 } from '../../protocol/base/units.ts'
 import type { Corpus } from './corpus.ts'
-import { demand, same } from './demand.ts'
 import { canonical } from './mutate-value.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 export function baseTargets(corpus: Corpus): Target[] {
@@ -112,7 +112,7 @@ const notes = (corpus: Corpus): Target[] => [
       const open = parseNote(input, { bytesMax: limits.statementBytes })
       if (!open.ok) return
       same(formatNote(open.value), input)
-      demand(open.value.signatures.length <= 16, 'at most sixteen signatures')
+      requireThat(open.value.signatures.length <= 16, 'at most sixteen signatures')
       verifyNote(open.value, corpus.verifier)
     },
   },
@@ -163,7 +163,8 @@ const notes = (corpus: Corpus): Target[] => [
       const [note = ''] = corpus.heads
       for (const signed of [note, input]) {
         const whole = withSignatureLines(signed, lines)
-        if (whole.ok) demand(parseNote(whole.value, { bytesMax: 65_536 }).ok, 'a note it can read')
+        if (whole.ok)
+          requireThat(parseNote(whole.value, { bytesMax: 65_536 }).ok, 'a note it can read')
       }
     },
   },
@@ -181,14 +182,14 @@ const small: readonly Target[] = [
       const [one, ...others] = [read, parseRanges('2-9,12', { last: 20 })!]
       const two = others[0]!
       const size = rangesSize(one)
-      demand(
+      requireThat(
         rangesSize(subtractRanges(one, two)) + rangesSize(two) === rangesSize(addRanges(one, two)),
         'left and right make the union',
       )
       const { taken, rest } = takeRanges(one, 3)
-      demand(rangesSize(taken) === Math.min(3, size), 'as many as asked for')
+      requireThat(rangesSize(taken) === Math.min(3, size), 'as many as asked for')
       same(formatRanges(addRanges(taken, rest)), input)
-      if (size > 0) demand(rangesHave(one, one[0]![0]), 'has its first')
+      if (size > 0) requireThat(rangesHave(one, one[0]![0]), 'has its first')
     },
   },
   {
@@ -213,15 +214,16 @@ const small: readonly Target[] = [
       const amount = parseAmount(input)
       if (amount !== undefined) same(String(amount), input)
       const credits = parseCredits(input)
-      if (credits !== undefined) demand(parseCredits(formatCredits(credits)) === credits, 'credits')
+      if (credits !== undefined)
+        requireThat(parseCredits(formatCredits(credits)) === credits, 'credits')
       const seconds = parseDurationSeconds(input)
       if (seconds !== undefined) {
-        demand(Number.isSafeInteger(seconds) && seconds >= 0, `seconds: ${seconds}`)
+        requireThat(Number.isSafeInteger(seconds) && seconds >= 0, `seconds: ${seconds}`)
         formatDuration(seconds)
       }
       const size = parseBytes(input)
       if (size === undefined) return
-      demand(Number.isSafeInteger(size) && size >= 0, `bytes: ${size}`)
+      requireThat(Number.isSafeInteger(size) && size >= 0, `bytes: ${size}`)
       formatBytes(size)
     },
   },
@@ -240,7 +242,8 @@ const small: readonly Target[] = [
     ],
     check(input) {
       const site = parseSiteName(input)
-      if (site !== undefined) demand(/^[a-z0-9.-]{1,63}$/.test(site), 'a name of plain characters')
+      if (site !== undefined)
+        requireThat(/^[a-z0-9.-]{1,63}$/.test(site), 'a name of plain characters')
       for (const [parse, length] of [
         [parseHash, 64],
         [parseJobId, 12],
@@ -249,7 +252,7 @@ const small: readonly Target[] = [
       ] as const) {
         const id = parse(input)
         const isId = id === input && /^[0-9a-f]+$/.test(id) && id.length === length
-        if (id !== undefined) demand(isId, 'an id')
+        if (id !== undefined) requireThat(isId, 'an id')
       }
     },
   },
@@ -316,7 +319,7 @@ const bytes: readonly Target[] = [
       const raw = Buffer.from(input, 'latin1')
       const [key, signature] = [raw.subarray(0, 32), raw.subarray(32)]
       checkPublicKey(key)
-      demand(!verify(key, Buffer.from('never signed'), signature), 'a signature from nowhere')
+      requireThat(!verify(key, Buffer.from('never signed'), signature), 'a signature from nowhere')
     },
   },
 ]

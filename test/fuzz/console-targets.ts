@@ -5,7 +5,7 @@ import {
   parseDelimited,
   previewLimits,
 } from '../../node/console/page/jobs/results/delimited-text.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const tables = [
@@ -30,8 +30,8 @@ export function consoleTargets(): Target[] {
 function checkTable(input: string): void {
   const { rows, delimiter } = parseDelimited(input, input.length % 2 === 0)
   const { rows: rowsMax, columns, cellCharacters } = previewLimits
-  demand(rows.length <= rowsMax + 1, 'a preview has a limited number of rows')
-  demand(
+  requireThat(rows.length <= rowsMax + 1, 'a preview has a limited number of rows')
+  requireThat(
     rows.every(
       (row) => row.length <= columns && row.every((cell) => cell.length <= cellCharacters),
     ),
@@ -46,13 +46,13 @@ function checkTable(input: string): void {
 
 function checkLog(input: string): void {
   const { text, runs } = styledText(input)
-  demand(!text.includes('\u001b') && !text.includes('\r'), 'no control character is displayed')
-  demand(text.split('\n').length === input.split('\n').length, 'every line is kept')
-  demand(
+  requireThat(!text.includes('\u001b') && !text.includes('\r'), 'no control character is displayed')
+  requireThat(text.split('\n').length === input.split('\n').length, 'every line is kept')
+  requireThat(
     runs.every(({ start }, at) => start > (runs[at - 1]?.start ?? -1) && start < text.length),
     'runs are in order and not empty',
   )
-  demand(
+  requireThat(
     runs.every(({ classes }) => /^(ansi-[a-z-]+ ?)*$/.test(classes)),
     'only classes for colors are used',
   )

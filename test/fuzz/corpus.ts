@@ -18,12 +18,12 @@ import {
 } from '../../protocol/rules/ledger/statement.ts'
 import { another, shownLog, signedText } from '../attacks/liar.ts'
 import { view, type Site } from '../protocol/machine/pair.ts'
-import { random, type Random } from '../sim/random.ts'
+import { seededRandom, type Random } from '../sim/random.ts'
 import { identityOf } from '../sim/site/identity.ts'
 import { mutateDocument } from './mutate-value.ts'
 import { mutateText } from './mutate.ts'
 import type { Pool } from './pool.ts'
-import { walk, type Happening } from './traffic.ts'
+import { walk, type TestEvent } from './traffic.ts'
 
 /** The records of a site at a moment. */
 export interface Moment {
@@ -65,15 +65,15 @@ export interface Corpus {
   /** What a host has said of tasks, as it travels. */
   readonly reports: Value
   verifierOf(site: SiteName): Verifier | undefined
-  mutated(text: string, chance: Random, pool: Pool): string
+  mutated(text: string, random: Random, pool: Pool): string
   /** Whose names stand on the notes in it. */
   signers(text: string): Set<string>
 }
 
 /** A changed text, whatever it is. */
-export function mutated(text: string, chance: Random, pool: Pool): string {
-  if (chance.chance(600)) return mutateDocument(text, chance, pool)
-  return mutateText(text, chance, [pool.text(chance)])
+export function mutated(text: string, random: Random, pool: Pool): string {
+  if (random.bernoulli(600)) return mutateDocument(text, random, pool)
+  return mutateText(text, random, [pool.text(random)])
 }
 
 /** The walk with rentals and interruptible jobs. It has its own quota of every kind of message. */
@@ -95,7 +95,7 @@ function record(): Corpus {
   const authors = new Map<string, SiteName>()
   const events = new Map<string, Event[]>()
   const moments: Moment[] = []
-  const chance = random(1, 'corpus')
+  const random = seededRandom(1, 'corpus')
   const keep = (kind: string, encoded: string, from: SiteName): void => {
     const known = messages.get(kind) ?? new Set()
     messages.set(kind, known)
@@ -111,7 +111,7 @@ function record(): Corpus {
     const hasRentals = seed === rentalsSeed
     if (hasRentals) heard.clear()
     const [size, turns] = hasRentals ? [3, 12] : [seed === 1 ? 3 : 4, 30]
-    const { world, sites } = walk(size, turns, random(seed, 'corpus walk'), {
+    const { world, sites } = walk(size, turns, seededRandom(seed, 'corpus walk'), {
       hasRentals,
       said(from, to, encoded, nowMs) {
         const kind = encoded.startsWith('{') ? (JSON.parse(encoded) as Message).kind : 'gossip'
@@ -119,21 +119,21 @@ function record(): Corpus {
         const rare = kind === 'gossip' ? 0 : Math.max(5, 400 / (1 + (heard.get(kind) ?? 0)))
         heard.set(kind, (heard.get(kind) ?? 0) + 1)
         const known = occasions.filter(({ kind: other }) => other === kind).length
-        if (known < perKindOccasionsMax * (seed / 3) && chance.chance(rare)) {
+        if (known < perKindOccasionsMax * (seed / 3) && random.bernoulli(rare)) {
           occasions.push({ kind, moment: momentOf(to, nowMs), from: from.name, encoded })
         }
         return [encoded]
       },
-      happens(_site, happening) {
-        const known = events.get(happening.kind) ?? []
-        events.set(happening.kind, known)
-        if (known.length < perKindMax || chance.chance(20)) {
-          known[known.length < perKindMax ? known.length : chance.int(perKindMax)] = {
-            ...happening,
+      happens(_site, testEvent) {
+        const known = events.get(testEvent.kind) ?? []
+        events.set(testEvent.kind, known)
+        if (known.length < perKindMax || random.bernoulli(20)) {
+          known[known.length < perKindMax ? known.length : random.int(perKindMax)] = {
+            ...testEvent,
             at: 0,
           } as Event
         }
-        return [happening]
+        return [testEvent]
       },
       after(site, nowMs) {
         if (++steps % 60 !== 0 || moments.length >= momentsMax * (seed / 3)) return
@@ -377,6 +377,6 @@ function fewOfEach(notes: readonly string[]): string[] {
 }
 
 /** A happening with the time of the moment that it meets. */
-export function at(event: Event | Happening, nowMs: number): Event {
+export function at(event: Event | TestEvent, nowMs: number): Event {
   return { ...event, at: nowMs } as Event
 }

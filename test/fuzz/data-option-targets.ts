@@ -3,7 +3,7 @@
 import { matchOfKey, splitPattern } from '../../cli/submit/data/each.ts'
 import { identifyImage } from '../../cli/submit/data/image-file.ts'
 import * as options from '../../protocol/scripts/options/data-options.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 /** Returns a minimal SIF file: the header, one descriptor, and the start of a file system. */
@@ -33,19 +33,19 @@ export const dataOptionTargets: readonly Target[] = [
       for (const read of [options.readSource(input), options.readOutTo(input)]) {
         if (!read.ok) continue
         const { url, bytes, token } = read.value
-        demand(input.startsWith(url), 'options are split off the end')
-        demand(!bytes || bytes.first <= bytes.last, 'a range is not empty')
-        demand(token === undefined || !options.hasQuery(url), 'a URL has at most one secret')
+        requireThat(input.startsWith(url), 'options are split off the end')
+        requireThat(!bytes || bytes.first <= bytes.last, 'a range is not empty')
+        requireThat(token === undefined || !options.hasQuery(url), 'a URL has at most one secret')
       }
       const dataset = options.readDataset(input)
-      demand(
+      requireThat(
         !dataset.ok || !dataset.value.subpath.split('/').includes('..'),
         'a path stays in its data set',
       )
       const image = options.readPyxisImage(input)
-      demand(!image.ok || options.readImage(image.value).ok, 'pyxis yields a valid --image')
+      requireThat(!image.ok || options.readImage(image.value).ok, 'pyxis yields a valid --image')
       const match = matchOfKey(input.slice(0, 1_024), splitPattern(input.slice(0, 1_024)).rest)
-      demand(match === undefined || input.startsWith(match), 'a match is a prefix of its key')
+      requireThat(match === undefined || input.startsWith(match), 'a match is a prefix of its key')
     },
   },
   {
@@ -55,7 +55,10 @@ export const dataOptionTargets: readonly Target[] = [
     check(input) {
       const file = Buffer.from(input, 'latin1')
       const image = identifyImage((at, length) => file.subarray(at, at + length), file.length)
-      demand(!image.ok || input.length > image.value.offset, 'the file system is inside the file')
+      requireThat(
+        !image.ok || input.length > image.value.offset,
+        'the file system is inside the file',
+      )
     },
   },
 ]

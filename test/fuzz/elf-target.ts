@@ -2,7 +2,7 @@
 
 import { parseElf } from '../../cli/submit/software/elf.ts'
 import { elfSample } from '../cli/submit/software/elf-sample.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const needs = { needed: ['libc.so.6'], runpath: '$ORIGIN/../lib:/x', versions: ['GLIBC_2.17'] }
@@ -20,13 +20,13 @@ export const elfTarget: Target = {
     let requestedBytes = 0
     const elf = parseElf(
       ({ offset, length }) => {
-        demand(Number.isSafeInteger(offset) && offset >= 0 && length >= 0, 'a valid range')
+        requireThat(Number.isSafeInteger(offset) && offset >= 0 && length >= 0, 'a valid range')
         requestedBytes += length
         return bytes.subarray(offset, offset + length)
       },
       () => '/origin',
     )
-    demand(requestedBytes <= 2 * 1024 * 1024, 'a bounded number of bytes')
-    demand(elf?.libc === undefined || /^\d+\.\d+$/.test(elf.libc), 'a version number')
+    requireThat(requestedBytes <= 2 * 1024 * 1024, 'a bounded number of bytes')
+    requireThat(elf?.libc === undefined || /^\d+\.\d+$/.test(elf.libc), 'a version number')
   },
 }

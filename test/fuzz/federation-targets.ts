@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import { capacityOf, usableSites } from '../../node/scheduler/federation/capacity.ts'
 import { offersSchema } from '../../node/scheduler/federation/responses.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const offer = (site: string, scheduler: string): object => ({
@@ -43,16 +43,19 @@ export const federationTargets: readonly Target[] = [
       const offers = v.safeParse(offersSchema, parseJson(input))
       if (!offers.success) return
       const sites = usableSites(offers.output, undefined)
-      demand(
+      requireThat(
         sites.every(({ scheduler }) => scheduler !== 'federation'),
         '[FED-1] a gateway site counts as capacity',
       )
       const capacity = capacityOf(sites)
       for (const one of Object.values(capacity).filter((value) => typeof value === 'number')) {
-        demand(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
+        requireThat(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
       }
-      demand(capacity.coresFree <= capacity.coresTotal, 'more free cores than cores')
-      demand(capacity.memoryBytesFree <= capacity.memoryBytesTotal, 'more free memory than memory')
+      requireThat(capacity.coresFree <= capacity.coresTotal, 'more free cores than cores')
+      requireThat(
+        capacity.memoryBytesFree <= capacity.memoryBytesTotal,
+        'more free memory than memory',
+      )
     },
   },
 ]

@@ -8,7 +8,7 @@ import { startServer } from '../../node/http/server.ts'
 import type { Logger } from '../../node/system/logger.ts'
 import { assert, suite } from '../harness.ts'
 import { endpoints, fakeNode } from '../node/http/fake-endpoints.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 import { mutateBytes } from './mutate.ts'
 
 const seed = 1
@@ -60,9 +60,9 @@ t(`takes ${requests} changed requests and goes on`, async (ctx) => {
     gate: socketGate({ isAdmin: true, watch: () => undefined }),
   })
   ctx.after(() => server.stop())
-  const chance = random(seed, 'http')
+  const random = seededRandom(seed, 'http')
   for (let left = requests; left > 0; left--) {
-    const request = mutateBytes(chance.pick(seeds), chance, seeds).slice(0, 200_000)
+    const request = mutateBytes(random.pick(seeds), random, seeds).slice(0, 200_000)
     const heard = await say(socketPath, request)
     if (heard !== '') assert.match(heard, /^HTTP\/1\.1 [1-5][0-9][0-9] /)
   }

@@ -7,25 +7,27 @@ import {
 } from '../../node/scheduler/kubernetes/capacity.ts'
 import { parseEvents, parseRows } from '../../node/scheduler/kubernetes/output.ts'
 import { capacityOutput, recorded } from '../fixtures/kubernetes/recorded.ts'
-import { demand } from './demand.ts'
 import { mutateText } from './mutate.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const unusualValues = ['', '0', '-1', '256', '1e999', '9E', '.5', '%', '0-99999', '1970-01-01']
 
 /** Most mutations of the whole text break its lines, so half of the cases replace one field. */
-const draw: Target['draw'] = (chance, seeds) => {
-  const seed = chance.pick(seeds)
-  if (chance.chance(500)) return mutateText(seed, chance, [chance.pick(seeds)])
+const draw: Target['draw'] = (random, seeds) => {
+  const seed = random.pick(seeds)
+  if (random.bernoulli(500)) return mutateText(seed, random, [random.pick(seeds)])
   const fields = seed.split(/([|\n])/)
-  const at = chance.pick([...fields.keys()].filter((index) => index % 2 === 0))
-  const value = chance.pick([...unusualValues, ...chance.pick(seeds).split(/[|\n]/)])
-  return fields.with(at, chance.chance(300) ? mutateText(value, chance, [value]) : value).join('')
+  const at = random.pick([...fields.keys()].filter((index) => index % 2 === 0))
+  const value = random.pick([...unusualValues, ...random.pick(seeds).split(/[|\n]/)])
+  return fields
+    .with(at, random.bernoulli(300) ? mutateText(value, random, [value]) : value)
+    .join('')
 }
 
-function demandCounts(values: readonly unknown[]): void {
+function requireCounts(values: readonly unknown[]): void {
   for (const one of values.filter((value) => typeof value === 'number')) {
-    demand(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
+    requireThat(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
   }
 }
 
@@ -37,9 +39,9 @@ export const kubernetesTargets: readonly Target[] = [
     draw,
     check(input) {
       for (const row of parseRows(input, { nowEpochMs: 2e12, startTimeoutMs: 0 }) ?? []) {
-        demandCounts([...Object.values(row), ...(row.positions ?? []).slice(0, 1_000)])
-        demand((row.exitCode ?? 0) <= 255, `an exit code: ${row.exitCode}`)
-        demand(row.jobId === `gn-${row.tag}`, `the Job of ${row.tag}: ${row.jobId}`)
+        requireCounts([...Object.values(row), ...(row.positions ?? []).slice(0, 1_000)])
+        requireThat((row.exitCode ?? 0) <= 255, `an exit code: ${row.exitCode}`)
+        requireThat(row.jobId === `gn-${row.tag}`, `the Job of ${row.tag}: ${row.jobId}`)
       }
     },
   },
@@ -53,14 +55,14 @@ export const kubernetesTargets: readonly Target[] = [
         const output = { ...capacityOutput('one pod'), [kind]: input }
         const capacity = parseCapacity(output, { walltimeSecondsMax: 60 })
         if (!capacity) continue
-        demandCounts([capacity, ...capacity.queues].flatMap((one) => Object.values(one)))
-        demand(capacity.coresFree <= capacity.coresTotal, 'more free cores than cores')
-        demand(
+        requireCounts([capacity, ...capacity.queues].flatMap((one) => Object.values(one)))
+        requireThat(capacity.coresFree <= capacity.coresTotal, 'more free cores than cores')
+        requireThat(
           capacity.memoryBytesFree <= capacity.memoryBytesTotal,
           'more free memory than memory',
         )
       }
-      demand(!(parseQuantity(input) < 0), 'a negative quantity')
+      requireThat(!(parseQuantity(input) < 0), 'a negative quantity')
       parseGpusPerNode(input, {})
       parseEvents(input)
     },

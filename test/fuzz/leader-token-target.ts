@@ -1,7 +1,7 @@
 // The name of the leader token.
 
 import { formatToken, holderProcess, parseToken } from '../../node/site/failover/token-name.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 export const leaderTokenTarget: Target = {
@@ -13,9 +13,15 @@ export const leaderTokenTarget: Target = {
     if (!token) return
     same(formatToken(token), input)
     const { generation, database, commit, beat, holder } = token
-    demand([generation + 1, commit + 1, beat + 1].every(Number.isSafeInteger), 'counters are exact')
-    demand(database <= generation, 'the database is not of a future generation')
-    demand(!input.includes('/') && input.length <= 255, 'the token is one file name')
-    demand(holder.startsWith(holderProcess(holder).machine), 'the holder starts with its machine')
+    requireThat(
+      [generation + 1, commit + 1, beat + 1].every(Number.isSafeInteger),
+      'counters are exact',
+    )
+    requireThat(database <= generation, 'the database is not of a future generation')
+    requireThat(!input.includes('/') && input.length <= 255, 'the token is one file name')
+    requireThat(
+      holder.startsWith(holderProcess(holder).machine),
+      'the holder starts with its machine',
+    )
   },
 }

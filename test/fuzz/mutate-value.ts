@@ -67,26 +67,26 @@ interface Place {
 }
 
 /** A changed input: JSON, a note, or a text of any other form. */
-export function mutateDocument(text: string, chance: Random, pool: Pool): string {
-  if (isNote(text) && !/^[[{]/.test(text)) return mutateNote(text, chance, pool)
+export function mutateDocument(text: string, random: Random, pool: Pool): string {
+  if (isNote(text) && !/^[[{]/.test(text)) return mutateNote(text, random, pool)
   const lines = text.split('\n')
-  const at = chance.int(lines.length)
+  const at = random.int(lines.length)
   const value = parsed(lines[at] as string)
   if (typeof value !== 'object' || value === null) {
-    return mutateText(text, chance, [pool.text(chance)])
+    return mutateText(text, random, [pool.text(random)])
   }
-  lines[at] = canonical(mutateValue(value, chance, pool))
+  lines[at] = canonical(mutateValue(value, random, pool))
   return lines.join('\n')
 }
 
 /** A copy with one to three changes. */
-export function mutateValue(value: object, chance: Random, pool: Pool): unknown {
+export function mutateValue(value: object, random: Random, pool: Pool): unknown {
   const root: Parent = { value: structuredClone(value) }
-  for (let left = chance.pick([1, 1, 2, 3]); left > 0; left--) {
+  for (let left = random.pick([1, 1, 2, 3]); left > 0; left--) {
     const places: Place[] = []
     collect(root, places)
-    const place = chance.pick(places)
-    changePlace(place, places, chance, pool)
+    const place = random.pick(places)
+    changePlace(place, places, random, pool)
   }
   return root['value']
 }
@@ -115,36 +115,36 @@ function set({ parent, key }: Place, value: unknown): void {
   })
 }
 
-function changePlace(place: Place, places: readonly Place[], chance: Random, pool: Pool): void {
+function changePlace(place: Place, places: readonly Place[], random: Random, pool: Pool): void {
   const { parent, key } = place
   const value = get(place)
-  if (chance.chance(880)) {
-    if (typeof value === 'string') return set(place, changedText(value, chance, pool))
-    if (typeof value === 'number') return set(place, changedNumber(value, chance, pool))
-    if (Array.isArray(value)) return set(place, changedList(value, chance, pool))
+  if (random.bernoulli(880)) {
+    if (typeof value === 'string') return set(place, changedText(value, random, pool))
+    if (typeof value === 'number') return set(place, changedNumber(value, random, pool))
+    if (Array.isArray(value)) return set(place, changedList(value, random, pool))
   }
-  switch (chance.int(6)) {
+  switch (random.int(6)) {
     case 0:
       if (Array.isArray(parent)) parent.splice(Number(key), 1)
       else if (key !== 'value') delete parent[key]
       return undefined
     case 1:
-      return set(place, chance.pick([0, '', [], {}, pool.text(chance), [value], { a: value }]))
+      return set(place, random.pick([0, '', [], {}, pool.text(random), [value], { a: value }]))
     case 2: {
       const isRecord = typeof value === 'object' && value !== null && !Array.isArray(value)
       const into = isRecord ? (value as Parent) : parent
       if (Array.isArray(into)) return undefined
-      return set({ parent: into, key: chance.pick(keys) }, chance.pick([1, '', pool.text(chance)]))
+      return set({ parent: into, key: random.pick(keys) }, random.pick([1, '', pool.text(random)]))
     }
     case 3:
-      return set(place, nested(value, chance))
+      return set(place, nested(value, random))
     default: {
-      const other = chance.pick(places)
+      const other = random.pick(places)
       const there = get(other)
       // What holds the other would hold itself.
       if (holds(value, other.parent) || holds(there, parent)) return undefined
       set(place, structuredClone(there))
-      return chance.chance(500) ? set(other, structuredClone(value)) : undefined
+      return random.bernoulli(500) ? set(other, structuredClone(value)) : undefined
     }
   }
 }
@@ -154,45 +154,45 @@ function holds(value: unknown, inner: Parent): boolean {
   return value === inner || Object.values(value).some((member) => holds(member, inner))
 }
 
-function nested(value: unknown, chance: Random): unknown {
+function nested(value: unknown, random: Random): unknown {
   let deep = value
-  for (let left = chance.pick([1, 11, 12, 13, 200]); left > 0; left--) deep = [deep]
+  for (let left = random.pick([1, 11, 12, 13, 200]); left > 0; left--) deep = [deep]
   return deep
 }
 
-function changedNumber(value: number, chance: Random, pool: Pool): number {
-  switch (chance.int(4)) {
+function changedNumber(value: number, random: Random, pool: Pool): number {
+  switch (random.int(4)) {
     case 0:
-      return value + chance.pick([-1, 1, 1_000, -1_000])
+      return value + random.pick([-1, 1, 1_000, -1_000])
     case 1:
-      return pool.number(chance)
+      return pool.number(random)
     default:
-      return chance.pick(ends)
+      return random.pick(ends)
   }
 }
 
-function changedText(value: string, chance: Random, pool: Pool): string {
+function changedText(value: string, random: Random, pool: Pool): string {
   if (isNote(value)) {
-    if (chance.chance(150)) return pool.note(chance)
-    return chance.chance(100) ? pool.like(value, chance) : mutateNote(value, chance, pool)
+    if (random.bernoulli(150)) return pool.note(random)
+    return random.bernoulli(100) ? pool.like(value, random) : mutateNote(value, random, pool)
   }
-  if (/^[0-9]{1,19}$/.test(value) && chance.chance(600)) return chance.pick(amounts)
-  if (/^[0-9,-]{0,99}$/.test(value) && chance.chance(400)) return chance.pick(taskRanges)
-  switch (chance.int(5)) {
+  if (/^[0-9]{1,19}$/.test(value) && random.bernoulli(600)) return random.pick(amounts)
+  if (/^[0-9,-]{0,99}$/.test(value) && random.bernoulli(400)) return random.pick(taskRanges)
+  switch (random.int(5)) {
     case 0:
     case 1:
     case 2:
-      return pool.like(value, chance)
+      return pool.like(value, random)
     case 3:
-      return value.startsWith('{') ? mutateDocument(value, chance, pool) : pool.text(chance)
+      return value.startsWith('{') ? mutateDocument(value, random, pool) : pool.text(random)
     default:
-      return mutateText(value, chance, [pool.text(chance)])
+      return mutateText(value, random, [pool.text(random)])
   }
 }
 
-function changedList(value: readonly unknown[], chance: Random, pool: Pool): unknown[] {
+function changedList(value: readonly unknown[], random: Random, pool: Pool): unknown[] {
   const copy = [...value]
-  switch (chance.int(6)) {
+  switch (random.int(6)) {
     case 0:
       return []
     case 1:
@@ -200,12 +200,12 @@ function changedList(value: readonly unknown[], chance: Random, pool: Pool): unk
     case 2:
       return copy.length > 10_000 ? copy : [...copy, ...structuredClone(copy)]
     case 3:
-      return [...copy, pool.text(chance)]
+      return [...copy, pool.text(random)]
     case 4:
-      return copy.slice(chance.int(copy.length + 1))
+      return copy.slice(random.int(copy.length + 1))
     default: {
       const most = mutatedCharactersMax / (1 + (JSON.stringify(copy)?.length ?? 0))
-      const times = Math.min(chance.pick([17, 65, 300, 1_001]), copy.length * Math.ceil(most))
+      const times = Math.min(random.pick([17, 65, 300, 1_001]), copy.length * Math.ceil(most))
       // Each its own: a change of one is to be no change of all.
       return Array.from({ length: times }, (_, at) => structuredClone(copy[at % copy.length]))
     }
@@ -213,32 +213,32 @@ function changedList(value: readonly unknown[], chance: Random, pool: Pool): unk
 }
 
 /** The text changed and signed again, or the note itself changed. */
-export function mutateNote(note: string, chance: Random, pool: Pool): string {
+export function mutateNote(note: string, random: Random, pool: Pool): string {
   const split = note.lastIndexOf('\n\n')
-  if (split < 0 || chance.chance(150)) return mutateText(note, chance, [pool.note(chance)])
+  if (split < 0 || random.bernoulli(150)) return mutateText(note, random, [pool.note(random)])
   const text = note.slice(0, split + 1)
   const signer = signerNamed(/^— (\S+) /.exec(note.slice(split + 2))?.[1] ?? '', pool)
-  const changed = chance.chance(80)
-    ? otherKind(text, chance, pool)
-    : changedLines(text, chance, pool)
-  const other = `site-${chance.pick(['a', 'b', 'c'])}.example/gridnode/s1`
-  const by = chance.chance(60) ? signerNamed(other, pool) : signer
-  if (!by || chance.chance(50)) return `${changed}${note.slice(split + 1)}`
+  const changed = random.bernoulli(80)
+    ? otherKind(text, random, pool)
+    : changedLines(text, random, pool)
+  const other = `site-${random.pick(['a', 'b', 'c'])}.example/gridnode/s1`
+  const by = random.bernoulli(60) ? signerNamed(other, pool) : signer
+  if (!by || random.bernoulli(50)) return `${changed}${note.slice(split + 1)}`
   return signed(changed, by) ?? `${changed}${note.slice(split + 1)}`
 }
 
-function changedLines(text: string, chance: Random, pool: Pool): string {
+function changedLines(text: string, random: Random, pool: Pool): string {
   const lines = text.split('\n')
   const at = lines.findIndex((line) => line.startsWith('{'))
   const value = at < 0 ? undefined : parsed(lines[at] as string)
-  if (typeof value !== 'object' || value === null) return mutateText(text, chance, [])
-  lines[at] = canonical(mutateValue(value, chance, pool))
+  if (typeof value !== 'object' || value === null) return mutateText(text, random, [])
+  lines[at] = canonical(mutateValue(value, random, pool))
   return lines.join('\n')
 }
 
 /** The body of one kind under the name of another. */
-function otherKind(text: string, chance: Random, pool: Pool): string {
-  const other = pool.note(chance)
+function otherKind(text: string, random: Random, pool: Pool): string {
+  const other = pool.note(random)
   const first = other.slice(0, other.indexOf('\n'))
   return first + text.slice(text.indexOf('\n'))
 }

@@ -103,31 +103,31 @@ const oddCharacters = [
 ]
 
 /** `text` with one to four changes; `others` are inputs that pieces are taken from. */
-export function mutateText(text: string, chance: Random, others: readonly string[]): string {
+export function mutateText(text: string, random: Random, others: readonly string[]): string {
   let changed = text
-  for (let left = chance.pick([1, 1, 1, 2, 3, 4]); left > 0; left--) {
-    changed = changeOnce(changed, chance, others)
+  for (let left = random.pick([1, 1, 1, 2, 3, 4]); left > 0; left--) {
+    changed = changeOnce(changed, random, others)
     if (changed.length > mutatedCharactersMax) changed = changed.slice(0, mutatedCharactersMax)
   }
   return changed
 }
 
 /** The same for bytes: nothing but the characters 0-255 comes out. */
-export function mutateBytes(text: string, chance: Random, others: readonly string[]): string {
-  const changed = mutateText(text, chance, others)
+export function mutateBytes(text: string, random: Random, others: readonly string[]): string {
+  const changed = mutateText(text, random, others)
   return /^[\0-\xff]*$/.test(changed) ? changed : Buffer.from(changed).toString('latin1')
 }
 
-function changeOnce(text: string, chance: Random, others: readonly string[]): string {
-  const at = chance.int(text.length + 1)
-  const end = Math.min(text.length, at + 1 + spanOf(chance, text.length))
+function changeOnce(text: string, random: Random, others: readonly string[]): string {
+  const at = random.int(text.length + 1)
+  const end = Math.min(text.length, at + 1 + spanOf(random, text.length))
   const put = (piece: string): string => text.slice(0, at) + piece + text.slice(at)
   const replace = (piece: string): string => text.slice(0, at) + piece + text.slice(end)
-  switch (chance.int(15)) {
+  switch (random.int(15)) {
     case 0:
-      return flipBit(text, chance)
+      return flipBit(text, random)
     case 1:
-      return flipBit(text, chance)
+      return flipBit(text, random)
     case 2:
       return text.slice(0, at)
     case 3:
@@ -137,71 +137,71 @@ function changeOnce(text: string, chance: Random, others: readonly string[]): st
     case 5:
       return put(text.slice(at, end))
     case 6:
-      return put(chance.pick(tokens))
+      return put(random.pick(tokens))
     case 7:
-      return replace(chance.pick(tokens))
+      return replace(random.pick(tokens))
     case 8:
-      return put(chance.pick(oddCharacters))
+      return put(random.pick(oddCharacters))
     case 9:
-      return changeNumber(text, chance)
+      return changeNumber(text, random)
     case 10:
-      return changeNumber(text, chance)
+      return changeNumber(text, random)
     case 11:
-      return splice(text, chance, others)
+      return splice(text, random, others)
     case 12:
-      return brokenUtf8(text, chance)
+      return brokenUtf8(text, random)
     case 13:
-      return chance.chance(60) ? oversize(text, chance, at) : flipBit(text, chance)
+      return random.bernoulli(60) ? oversize(text, random, at) : flipBit(text, random)
     default:
-      return swapLines(text, chance)
+      return swapLines(text, random)
   }
 }
 
-function spanOf(chance: Random, length: number): number {
-  return chance.int(Math.max(1, chance.pick([1, 4, 16, 64, length >> 1])))
+function spanOf(random: Random, length: number): number {
+  return random.int(Math.max(1, random.pick([1, 4, 16, 64, length >> 1])))
 }
 
-function flipBit(text: string, chance: Random): string {
-  if (text === '') return String.fromCharCode(chance.int(256))
-  const at = chance.int(text.length)
-  const bit = 1 << chance.pick([0, 1, 2, 3, 4, 5, 6, 7, 7, 12])
+function flipBit(text: string, random: Random): string {
+  if (text === '') return String.fromCharCode(random.int(256))
+  const at = random.int(text.length)
+  const bit = 1 << random.pick([0, 1, 2, 3, 4, 5, 6, 7, 7, 12])
   const code = text.charCodeAt(at) ^ bit
   return text.slice(0, at) + String.fromCharCode(code) + text.slice(at + 1)
 }
 
-function changeNumber(text: string, chance: Random): string {
+function changeNumber(text: string, random: Random): string {
   const start = text.slice(0, 65_536)
   const found = [...start.matchAll(/-?[0-9]+/g)]
-  if (found.length === 0) return chance.pick(numbers)
-  const { 0: digits, index } = chance.pick(found)
+  if (found.length === 0) return random.pick(numbers)
+  const { 0: digits, index } = random.pick(found)
   const value =
-    chance.chance(300) && digits.length < 15
-      ? String(Number(digits) + chance.pick([-1, 1, 10]))
-      : chance.pick(numbers)
+    random.bernoulli(300) && digits.length < 15
+      ? String(Number(digits) + random.pick([-1, 1, 10]))
+      : random.pick(numbers)
   return text.slice(0, index) + value + text.slice(index + digits.length)
 }
 
-function splice(text: string, chance: Random, others: readonly string[]): string {
+function splice(text: string, random: Random, others: readonly string[]): string {
   if (others.length === 0) return text
-  const other = chance.pick(others)
-  const [here, there] = [chance.int(text.length + 1), chance.int(other.length + 1)]
-  return chance.chance(500)
+  const other = random.pick(others)
+  const [here, there] = [random.int(text.length + 1), random.int(other.length + 1)]
+  return random.bernoulli(500)
     ? text.slice(0, here) + other.slice(there)
     : text.slice(0, here) + other.slice(there, there + 200) + text.slice(here)
 }
 
-function brokenUtf8(text: string, chance: Random): string {
+function brokenUtf8(text: string, random: Random): string {
   const bytes = Buffer.from(text)
   if (bytes.length === 0) return '\ufffd'
-  const at = chance.int(bytes.length)
-  bytes[at] = chance.pick([0x80, 0xbf, 0xc0, 0xc1, 0xe0, 0xed, 0xf4, 0xf5, 0xff, 0xfe])
-  return bytes.toString(chance.chance(500) ? 'utf8' : 'latin1')
+  const at = random.int(bytes.length)
+  bytes[at] = random.pick([0x80, 0xbf, 0xc0, 0xc1, 0xe0, 0xed, 0xf4, 0xf5, 0xff, 0xfe])
+  return bytes.toString(random.bernoulli(500) ? 'utf8' : 'latin1')
 }
 
 /** Something again and again, or nested. */
-function oversize(text: string, chance: Random, at: number): string {
-  const times = chance.pick([50, 1_000, 20_000, 200_000])
-  switch (chance.int(5)) {
+function oversize(text: string, random: Random, at: number): string {
+  const times = random.pick([50, 1_000, 20_000, 200_000])
+  switch (random.int(5)) {
     case 0:
       return `${'['.repeat(times)}${text}${']'.repeat(times)}`
     case 1:
@@ -209,18 +209,18 @@ function oversize(text: string, chance: Random, at: number): string {
     case 2:
       return text.slice(0, at) + '[('.repeat(times) + text.slice(at)
     default: {
-      const piece = chance.chance(500)
-        ? chance.pick([...tokens, ' a', '9,', '\n ', '-H'])
-        : text.slice(at, at + 1 + chance.int(40))
+      const piece = random.bernoulli(500)
+        ? random.pick([...tokens, ' a', '9,', '\n ', '-H'])
+        : text.slice(at, at + 1 + random.int(40))
       return text.slice(0, at) + piece.repeat(times) + text.slice(at)
     }
   }
 }
 
-function swapLines(text: string, chance: Random): string {
+function swapLines(text: string, random: Random): string {
   const lines = text.split('\n')
   if (lines.length < 2) return text + text
-  const [one, two] = [chance.int(lines.length), chance.int(lines.length)]
+  const [one, two] = [random.int(lines.length), random.int(lines.length)]
   const line = lines[one] as string
   lines[one] = lines[two] as string
   lines[two] = line

@@ -50,8 +50,8 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Random } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
-import { codeOf, demand, onlyThrows, same } from './demand.ts'
 import { mutateBytes, mutateText } from './mutate.ts'
+import { codeOf, requireThat, onlyThrows, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 export function nodeTargets(corpus: Corpus): Target[] {
@@ -62,7 +62,7 @@ export function nodeTargets(corpus: Corpus): Target[] {
 function pipeOf(bytes: Uint8Array): ReadingPipe {
   let at = 0
   const take = (count: number): Promise<Uint8Array | undefined> => {
-    demand(count <= 64 * 1024 * 1024, `a reader asks for ${count} bytes at once`)
+    requireThat(count <= 64 * 1024 * 1024, `a reader asks for ${count} bytes at once`)
     if (at === bytes.length) return Promise.resolve(undefined)
     if (at + count > bytes.length) {
       return Promise.reject(Object.assign(new Error('the stream broke'), { code: 'broken' }))
@@ -121,7 +121,7 @@ const frames = (corpus: Corpus): Target[] => [
         for (let left = 100; left > 0; left--) {
           const header = await readHeader(pipe, bound)
           if (!header) return
-          demand(header.bytes <= bound, 'a length within its bound')
+          requireThat(header.bytes <= bound, 'a length within its bound')
           if (header.kind === frameKind.error) await readError(pipe, header.bytes)
           textOf(await readBody(pipe, header.bytes))
         }
@@ -185,7 +185,7 @@ const frames = (corpus: Corpus): Target[] => [
         for (const name of ['a', 'b', 'c']) {
           const content = await reader.head(named(name))
           if (typeof content !== 'number') continue
-          demand(content <= 4 * 1024 * 1024, 'no more than a chunk')
+          requireThat(content <= 4 * 1024 * 1024, 'no more than a chunk')
           await reader.fill(new Uint8Array(content))
         }
         await reader.end()
@@ -205,7 +205,7 @@ const frames = (corpus: Corpus): Target[] => [
       await expecting(
         async () => {
           for await (const piece of log.serve(corpus.moments[0]!.site, input)) {
-            demand(piece.length === 1, 'a file that is not there')
+            requireThat(piece.length === 1, 'a file that is not there')
           }
         },
         (error) => codeOf(error) === 'malformed',
@@ -266,13 +266,13 @@ const api = (corpus: Corpus): Target[] => [
       bodies(corpus).flatMap((body) =>
         ['5', '12'].map((at) => `${at}\nabcd\nfrom=1&limit=5\n${body}`),
       ),
-    draw(chance, seeds, pool) {
-      const [, , , ...body] = chance.pick(seeds).split('\n')
-      const query = mutateText(chance.pick(queries), chance, ['&from=2'])
-      const name = chance.pick(['abcd', 'ab'.repeat(32), 'site-b.example', pool.text(chance)])
-      const whole = corpus.mutated(body.join('\n'), chance, pool)
+    draw(random, seeds, pool) {
+      const [, , , ...body] = random.pick(seeds).split('\n')
+      const query = mutateText(random.pick(queries), random, ['&from=2'])
+      const name = random.pick(['abcd', 'ab'.repeat(32), 'site-b.example', pool.text(random)])
+      const whole = corpus.mutated(body.join('\n'), random, pool)
       const head = [name, query].map((line) => line.replaceAll('\n', ''))
-      return [chance.int(endpoints.length), ...head, escaped(whole, chance)].join('\n')
+      return [random.int(endpoints.length), ...head, escaped(whole, random)].join('\n')
     },
     check(input) {
       const [at = '', place = '', query = '', ...body] = input.split('\n')
@@ -285,16 +285,16 @@ const api = (corpus: Corpus): Target[] => [
         body: whole,
       })
       if (asked.ok) encode(unshape(plain(asked.value)))
-      else demand(typeof asked.refusal.detail === 'string', 'a reason')
+      else requireThat(typeof asked.refusal.detail === 'string', 'a reason')
     },
   },
 ]
 
 /** JSON can name characters that no text can hold. */
-function escaped(text: string, chance: Random): string {
-  const odd = chance.pick(['\\ud800', '\\udc00', '\\u0000', '\\u001b', '\\u2028', '\\u0041'])
-  if (!chance.chance(250)) return text
-  return text.replace(chance.pick(['too much', 'bank 7', 'physics']), odd)
+function escaped(text: string, random: Random): string {
+  const odd = random.pick(['\\ud800', '\\udc00', '\\u0000', '\\u001b', '\\u2028', '\\u0041'])
+  if (!random.bernoulli(250)) return text
+  return text.replace(random.pick(['too much', 'bank 7', 'physics']), odd)
 }
 
 const machine = { cores: 8, memoryBytes: 2 ** 34 }
@@ -310,7 +310,7 @@ const slurm = (name: string): string =>
   readFileSync(join(import.meta.dirname, '..', 'fixtures', 'slurm', name), 'utf8')
 
 function counts(...all: readonly number[]): void {
-  for (const one of all) demand(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
+  for (const one of all) requireThat(Number.isSafeInteger(one) && one >= 0, `a count: ${one}`)
 }
 
 const texts: readonly Target[] = [
@@ -331,9 +331,15 @@ const texts: readonly Target[] = [
           : answer.kind === 'nothing'
             ? answer.why
             : (answer.row ?? '')
-      demand(Buffer.byteLength(words) <= 512 && words.isWellFormed(), 'words that a refusal takes')
+      requireThat(
+        Buffer.byteLength(words) <= 512 && words.isWellFormed(),
+        'words that a refusal takes',
+      )
       const factor = answer.kind === 'price' ? (answer.factorPermille ?? 1) : 1
-      demand(Number.isSafeInteger(factor) && factor >= 1 && factor <= 1_000_000, 'a factor of bids')
+      requireThat(
+        Number.isSafeInteger(factor) && factor >= 1 && factor <= 1_000_000,
+        'a factor of bids',
+      )
     },
   },
   {
@@ -354,7 +360,7 @@ const texts: readonly Target[] = [
     ],
     check(input) {
       for (const { project, month } of readUsageReport(usagePrefix + input)?.months ?? []) {
-        demand(!`${project}${month}`.includes('/'), 'parts of a key')
+        requireThat(!`${project}${month}`.includes('/'), 'parts of a key')
       }
     },
   },
@@ -392,14 +398,14 @@ const texts: readonly Target[] = [
       const rows = parseJobs(input) ?? []
       for (const { exitCode = 0, startEpochMs, endEpochMs, positions = [] } of rows) {
         counts(exitCode, startEpochMs, endEpochMs, ...positions.slice(0, 1_000))
-        demand(exitCode <= 255, `an exit code: ${exitCode}`)
+        requireThat(exitCode <= 255, `an exit code: ${exitCode}`)
       }
       indexRows(rows, rows[0]?.jobId ?? '1', 5)
       const nodes = parseNodes(input)
       if (nodes) {
         const { queues, node, reasons, gpuModels: _, nodeFeatures: _features, ...totals } = nodes
         counts(...Object.values(totals), ...(Object.values(node ?? {}) as number[]))
-        demand(
+        requireThat(
           reasons.every((reason) => reason.length > 0),
           'a reason has words',
         )
@@ -427,7 +433,7 @@ const texts: readonly Target[] = [
       const end = parseEnd(input, 7)
       if (end) {
         counts(end.durationMs, end.cpuMs)
-        demand(end.exitCode >= -1 && end.exitCode <= 255, `an exit code: ${end.exitCode}`)
+        requireThat(end.exitCode >= -1 && end.exitCode <= 255, `an exit code: ${end.exitCode}`)
       }
       counts(parseTimes(input))
     },
@@ -457,7 +463,7 @@ const files = (corpus: Corpus): Target[] => [
       const mark = { origin: corpus.logVerifier.name, size: 5, root: 'ab'.repeat(32) }
       return [encode({ ...mark, check: sha256Hex(`${mark.origin}\n5\n${mark.root}\n`) })]
     },
-    draw: (chance, seeds) => mutateBytes(seeds[0]!, chance, []),
+    draw: (random, seeds) => mutateBytes(seeds[0]!, random, []),
     check(input) {
       const path = join(scratch, 'mark')
       writeFileSync(path, Buffer.from(input, 'latin1'))
@@ -465,7 +471,7 @@ const files = (corpus: Corpus): Target[] => [
         () => readMark(path),
         (error) => codeOf(error) === 'CORRUPT',
       )
-      if (mark) demand(mark.size === 5, 'only what was written')
+      if (mark) requireThat(mark.size === 5, 'only what was written')
     },
   },
 ]

@@ -5,11 +5,11 @@ import type { Random } from '../sim/random.ts'
 
 export interface Pool {
   /** Another text of the same look, if there is one. */
-  like(text: string, chance: Random): string
+  like(text: string, random: Random): string
   /** Any text, number or list that a document has held. */
-  text(chance: Random): string
-  number(chance: Random): number
-  note(chance: Random): string
+  text(random: Random): string
+  number(random: Random): number
+  note(random: Random): string
   /** Whose keys sign changed notes. */
   readonly signers: ReadonlySet<string>
 }
@@ -72,9 +72,9 @@ export function poolOf(inputs: readonly string[], signers = everybody): Pool {
   const allNumbers = [...numbers]
   return {
     signers,
-    like: (text, chance) => chance.pick(byLook.get(lookOf(text)) ?? [text]),
-    text: (chance) => (all.length === 0 ? '' : chance.pick(chance.pick(all).texts)),
-    number: (chance) => chance.pick(allNumbers),
-    note: (chance) => (notes.length === 0 ? '' : chance.pick(chance.pick(notes).texts)),
+    like: (text, random) => random.pick(byLook.get(lookOf(text)) ?? [text]),
+    text: (random) => (all.length === 0 ? '' : random.pick(random.pick(all).texts)),
+    number: (random) => random.pick(allNumbers),
+    note: (random) => (notes.length === 0 ? '' : random.pick(random.pick(notes).texts)),
   }
 }

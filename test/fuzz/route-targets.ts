@@ -4,7 +4,7 @@ import { parseHello } from '../../node/net/routes/hello.ts'
 import { parsePreamble, ticketPreamble } from '../../node/net/routes/preamble.ts'
 import { parseRelayRequest, parseRelayResponse } from '../../node/net/routes/relay-messages.ts'
 import { codeOf } from '../../node/system/failure.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const ticket = '0123456789abcdef'.repeat(2)
@@ -22,8 +22,11 @@ export const routeTargets: readonly Target[] = [
     check(input) {
       const bytes = Buffer.from(input, 'latin1')
       const whole = parsePreamble(bytes)
-      demand(whole !== undefined || bytes.length < 5 + 16 * 1024, 'the port buffers one record')
-      demand((whole?.consumedBytes ?? 0) <= bytes.length, 'only received bytes are consumed')
+      requireThat(
+        whole !== undefined || bytes.length < 5 + 16 * 1024,
+        'the port buffers one record',
+      )
+      requireThat((whole?.consumedBytes ?? 0) <= bytes.length, 'only received bytes are consumed')
       const early = parsePreamble(bytes.subarray(0, bytes.length >> 1))
       if (early) same(JSON.stringify(early), JSON.stringify(whole))
     },
@@ -44,7 +47,7 @@ export const routeTargets: readonly Target[] = [
         if (text) same(JSON.stringify(parse(text)), text)
       }
       const granted = unlessMalformed(() => parseRelayResponse(input))
-      if (granted) demand(ticketPreamble(granted).length === 17, 'a ticket has 16 bytes')
+      if (granted) requireThat(ticketPreamble(granted).length === 17, 'a ticket has 16 bytes')
     },
   },
 ]

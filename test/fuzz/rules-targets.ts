@@ -84,7 +84,7 @@ import { jobWith } from '../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
 import { rentRow, spareRow } from '../sim/site/terms.ts'
 import type { Corpus } from './corpus.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import { scriptTargets } from './script-targets.ts'
 import type { Target } from './target.ts'
 
@@ -94,9 +94,12 @@ const detailMax = 3_000_000
 function detailed(read: Outcome<unknown, { readonly reason: string }>, input: string): void {
   if (read.ok) return
   const { reason, ...rest } = read.refusal
-  demand(typeof reason === 'string' && reason !== '', 'a refusal has a reason')
+  requireThat(typeof reason === 'string' && reason !== '', 'a refusal has a reason')
   const detail = JSON.stringify(rest)
-  demand(detail.length <= detailMax + 8 * input.length, `a detail of ${detail.length} characters`)
+  requireThat(
+    detail.length <= detailMax + 8 * input.length,
+    `a detail of ${detail.length} characters`,
+  )
 }
 
 export function rulesTargets(corpus: Corpus): Target[] {
@@ -121,7 +124,7 @@ const signed = (corpus: Corpus): Target[] => [
       if (!read.ok) return
       // Keys that are not known are passed over, and gone then.
       const known = encodeMessage(read.value)
-      demand(known.length <= input.length, 'nothing is made up')
+      requireThat(known.length <= input.length, 'nothing is made up')
       const again = decodeMessage(known)
       same(again.ok ? encodeMessage(again.value) : again.refusal.detail, known)
     },
@@ -153,12 +156,12 @@ const signed = (corpus: Corpus): Target[] => [
     name: 'leaves replayed',
     cost: 30,
     seeds: () => [corpus.leaves.join('\u0001')],
-    draw(chance, [all = ''], pool) {
+    draw(random, [all = ''], pool) {
       const leaves = all.split('\u0001')
-      const at = chance.int(leaves.length)
-      leaves[at] = chance.chance(300)
-        ? chance.pick(leaves)
-        : corpus.mutated(leaves[at]!, chance, pool)
+      const at = random.int(leaves.length)
+      leaves[at] = random.bernoulli(300)
+        ? random.pick(leaves)
+        : corpus.mutated(leaves[at]!, random, pool)
       return leaves.slice(0, at + 8).join('\u0001')
     },
     check(input) {
@@ -264,7 +267,7 @@ const market = (corpus: Corpus): Target[] => {
         detailed(compiled, input)
         if (!compiled.ok) return
         const { position = 0 } = compiled as { position?: number }
-        demand(position <= input.length, 'a position within the text')
+        requireThat(position <= input.length, 'a position within the text')
         for (const offer of [
           goodOffer(),
           goodOffer({
@@ -275,7 +278,7 @@ const market = (corpus: Corpus): Target[] => {
           }),
         ]) {
           const met = compiled.value(offerAttributes(offer))
-          if (met.ok) demand(typeof met.value === 'boolean', 'true or false')
+          if (met.ok) requireThat(typeof met.value === 'boolean', 'true or false')
           else detailed(met, input)
         }
       },
@@ -312,7 +315,7 @@ const jobs = (corpus: Corpus): Target[] => [
       const read = readJob(input)
       detailed(read, input)
       if (!read.ok) return
-      demand(rangesSize(read.value.tasks) >= 1, 'a task')
+      requireThat(rangesSize(read.value.tasks) >= 1, 'a task')
       compileRequirement(read.value.document.requirements)
       parseOutputPatterns(read.value.document.outputs)
     },
@@ -355,10 +358,10 @@ const jobs = (corpus: Corpus): Target[] => [
         if (!read.ok) continue
         const { cores = 1, memoryMib = 1, walltimeSeconds = 1, array, budget } = read.value
         for (const count of [cores, memoryMib, walltimeSeconds]) {
-          demand(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
+          requireThat(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
         }
-        if (array) demand(rangesSize(array.tasks) <= 100_000, 'no more tasks than a job has')
-        if (budget !== undefined) demand(budget >= 0n, 'no negative budget')
+        if (array) requireThat(rangesSize(array.tasks) <= 100_000, 'no more tasks than a job has')
+        if (budget !== undefined) requireThat(budget >= 0n, 'no negative budget')
       }
       const names = ['mem', 'time', 'array', 'export']
       for (const one of sbatchOptionNames.includes(name) ? [name] : names) {
@@ -376,7 +379,7 @@ const jobs = (corpus: Corpus): Target[] => [
       if (!document.ok) return
       const committed = { doc: trancheCommitment(document.value), tasks: 10 }
       const tasks = trancheTasks(document.value, committed)
-      if (tasks) demand(rangesSize(tasks) === 10, 'as many as were paid for')
+      if (tasks) requireThat(rangesSize(tasks) === 10, 'as many as were paid for')
     },
   },
 ]
@@ -413,12 +416,12 @@ const trees: readonly Target[] = [
     check(input) {
       const raw = /^[\0-\xff]*$/.test(input) ? Buffer.from(input, 'latin1') : Buffer.from(input)
       const root = unpackRoot(raw)
-      if (root.ok) demand(root.value.chunks.length > 0, 'a root has chunks')
+      if (root.ok) requireThat(root.value.chunks.length > 0, 'a root has chunks')
       else describeStageRefusal(root.refusal)
       const manifest = unpackManifest({ chunks: [chunk], sizeBytes: raw.length }, raw)
       if (!manifest.ok) return void describeStageRefusal(manifest.refusal)
       const again = packTree(manifest.value)
-      demand(again.ok, 'what was read can be packed')
+      requireThat(again.ok, 'what was read can be packed')
       if (again.ok) same(latin1(again.value.chunks[0]!.bytes), latin1(raw))
     },
   },
@@ -431,7 +434,7 @@ const trees: readonly Target[] = [
       const url = 'https://store.example/out/'
       for (const file of files.ok ? files.value : []) {
         const source = uploadedSource({ url, isArray: false }, 0, file)
-        demand(new URL(source.url).href.startsWith(url), 'an uploaded file is below out_to')
+        requireThat(new URL(source.url).href.startsWith(url), 'an uploaded file is below out_to')
       }
     },
   },
@@ -441,10 +444,10 @@ const trees: readonly Target[] = [
     seeds: () => [Buffer.from(encodeAttributes(timed.files, timed.links)!).toString()],
     check(input) {
       const manifest = applyAttributes(timed, Buffer.from(input))
-      demand(manifestOf(manifest).ok, 'attributes never make a manifest invalid')
+      requireThat(manifestOf(manifest).ok, 'attributes never make a manifest invalid')
       for (const link of withoutLinkCopies(manifest).links ?? []) {
         const to = linkDestination(link)
-        demand(!to?.split('/').includes('..'), 'a destination is inside the tree')
+        requireThat(!to?.split('/').includes('..'), 'a destination is inside the tree')
       }
     },
   },
@@ -483,14 +486,14 @@ const members = (corpus: Corpus): Target[] => [
         expires: 9,
       }),
     ],
-    draw(chance, [token = ''], pool) {
+    draw(random, [token = ''], pool) {
       const prefix = token.slice(0, token.indexOf('.') + 1)
       const text = Buffer.from(token.slice(prefix.length), 'base64url').toString('utf8')
-      if (chance.chance(300)) return corpus.mutated(token, chance, pool)
-      const changed = corpus.mutated(text, chance, pool)
-      const raw = Buffer.from(changed, chance.chance(500) ? 'utf8' : 'latin1')
-      if (raw.length > 0 && chance.chance(400)) raw[chance.int(raw.length)] = chance.int(256)
-      const mark = chance.chance(100) ? [0xef, 0xbb, 0xbf] : []
+      if (random.bernoulli(300)) return corpus.mutated(token, random, pool)
+      const changed = corpus.mutated(text, random, pool)
+      const raw = Buffer.from(changed, random.bernoulli(500) ? 'utf8' : 'latin1')
+      if (raw.length > 0 && random.bernoulli(400)) raw[random.int(raw.length)] = random.int(256)
+      const mark = random.bernoulli(100) ? [0xef, 0xbb, 0xbf] : []
       return prefix + Buffer.concat([Buffer.from(mark), raw]).toString('base64url')
     },
     check(input) {
@@ -541,7 +544,7 @@ const proofs = (corpus: Corpus): Target[] => [
       detailed(checked, input)
       if (!checked.ok) return
       const signers = corpus.signers(input)
-      demand(signers.has(checked.value.accused), 'the accused has signed something of it')
+      requireThat(signers.has(checked.value.accused), 'the accused has signed something of it')
     },
   },
   {
@@ -590,7 +593,7 @@ const proofs = (corpus: Corpus): Target[] => [
     check(input) {
       const read = loadLedger(input)
       detailed(read, input)
-      if (read.ok) demand(fromHex(read.value.state)?.length === 32, 'a state')
+      if (read.ok) requireThat(fromHex(read.value.state)?.length === 32, 'a state')
     },
   },
 ]

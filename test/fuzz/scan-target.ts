@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path'
 import { scanJob } from '../../cli/submit/scan/scan-job.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const directory = '/nonexistent/ada/job'
@@ -25,8 +25,8 @@ export const scanTarget: Target = {
     const env = { HOME: '/nonexistent/ada', PATH: '/usr/bin' }
     const scan = scanJob({ script, args: ['-a', 'b'], directory, env, mayFollow: () => false })
     for (const { path, line } of scan.paths) {
-      demand(path === resolve(path) && line >= 1, `a normalized path and a line: ${path}`)
-      demand(!/[\0\uFDD0-\uFDD5]/.test(path), `a path without unknown parts: ${path}`)
+      requireThat(path === resolve(path) && line >= 1, `a normalized path and a line: ${path}`)
+      requireThat(!/[\0\uFDD0-\uFDD5]/.test(path), `a path without unknown parts: ${path}`)
     }
   },
 }

@@ -11,7 +11,7 @@ import {
 } from '../../protocol/scripts/directives.ts'
 import { layoutError } from '../../protocol/scripts/options/node-layout.ts'
 import { dataOptionTargets } from './data-option-targets.ts'
-import { demand } from './demand.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const script = `#!/bin/sh
@@ -55,14 +55,14 @@ export const scriptTargets: readonly Target[] = [
         if (read.ok) {
           const { chunks, cores = 1, memoryMib = 1, walltimeSeconds = 1 } = read.value.options
           for (const count of [cores, memoryMib, walltimeSeconds]) {
-            demand(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
+            requireThat(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
           }
-          demand(chunks === undefined || layoutError(chunks) === undefined, 'chunks that fit')
+          requireThat(chunks === undefined || layoutError(chunks) === undefined, 'chunks that fit')
           continue
         }
-        demand(read.refusal.faults.length > 0, 'a fault')
+        requireThat(read.refusal.faults.length > 0, 'a fault')
         for (const fault of read.refusal.faults.slice(0, 100)) {
-          demand(fault.line >= 0 && formatDirectiveError(fault) !== '', 'a line')
+          requireThat(fault.line >= 0 && formatDirectiveError(fault) !== '', 'a line')
         }
       }
     },
@@ -82,8 +82,8 @@ export const scriptTargets: readonly Target[] = [
       const args = input.split(' ').slice(0, 2_000)
       for (const dialect of dialects) {
         const read = readArguments(dialect, args)
-        if (read.ok) demand(read.value.operands.length <= args.length, 'no more words')
-        else demand(read.refusal.faults.length > 0, 'a fault')
+        if (read.ok) requireThat(read.value.operands.length <= args.length, 'no more words')
+        else requireThat(read.refusal.faults.length > 0, 'a fault')
       }
     },
   },
@@ -115,7 +115,7 @@ export const scriptTargets: readonly Target[] = [
         )
         const inside = (path = 'x'): boolean =>
           !path.startsWith('/') && !path.split('/').includes('..') && path !== ''
-        demand(inside(paths.out) && inside(paths.error), 'a path inside')
+        requireThat(inside(paths.out) && inside(paths.error), 'a path inside')
       }
     },
   },

@@ -10,7 +10,7 @@ import {
   parseFrame,
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 export const sampleFrames: readonly SessionFrame[] = [
@@ -45,7 +45,7 @@ export function sessionTargets(): Target[] {
         const bytes = Buffer.from(input, 'latin1')
         const frames = splitFrames(bytes, bytes.length)
         same(splitFrames(bytes, 1 + (bytes.length >> 4)).join(), frames.join())
-        demand(textOf(bytes).startsWith(frames.join('')), 'frames are a prefix of the stream')
+        requireThat(textOf(bytes).startsWith(frames.join('')), 'frames are a prefix of the stream')
         for (const frame of frames) parseFrame(Buffer.from(frame, 'latin1'))
       },
     },
@@ -56,7 +56,8 @@ export function sessionTargets(): Target[] {
       check(input) {
         const bytes = encodeFrame({ kind: 'data', bytes: Buffer.from(input) }).fill(1, 0, 1)
         const frame = parseFrame(bytes)
-        if (frame.ok) demand(parseFrame(encodeFrame(frame.value)).ok, 'a frame can be passed on')
+        if (frame.ok)
+          requireThat(parseFrame(encodeFrame(frame.value)).ok, 'a frame can be passed on')
       },
     },
     {
@@ -67,7 +68,7 @@ export function sessionTargets(): Target[] {
       check(input) {
         const bytes = Buffer.from(input, 'latin1')
         const isSigned = signed.includes(textOf(bytes))
-        demand(parseFrame(bytes, position).ok === isSigned, 'only signed input is accepted')
+        requireThat(parseFrame(bytes, position).ok === isSigned, 'only signed input is accepted')
       },
     },
     {
@@ -75,13 +76,14 @@ export function sessionTargets(): Target[] {
       cost: 1,
       seeds: () => ['gridnode-port ok', 'gridnode-port closed 6006 8889'],
       check: (input) =>
-        demand((parsePortReply(input)?.listening.length ?? 0) <= 10, 'the list is bounded'),
+        requireThat((parsePortReply(input)?.listening.length ?? 0) <= 10, 'the list is bounded'),
     },
     {
       name: 'port-end',
       cost: 1,
       seeds: () => ['\ngridnode-port-end 0\n', 'srun: note\n\ngridnode-port-end 300000\n'],
-      check: (input) => demand(Number.isSafeInteger(parsePortEnd(input) ?? 0), 'a length is exact'),
+      check: (input) =>
+        requireThat(Number.isSafeInteger(parsePortEnd(input) ?? 0), 'a length is exact'),
     },
   ]
 }

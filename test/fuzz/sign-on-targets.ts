@@ -4,7 +4,7 @@ import { openAttempts } from '../../node/console/sign-on/attempts.ts'
 import { userNameOf } from '../../node/console/sign-on/identity.ts'
 import { readProxyHeader } from '../../node/console/sign-on/proxy-header.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const secret = '0123456789abcdef'.repeat(2)
@@ -30,7 +30,7 @@ export const signOnTargets: readonly Target[] = [
       if (qualified.ok) same(`${qualified.value}@uni.example`, input.toLowerCase())
       for (const user of [bare, qualified]) {
         const isSafe = !user.ok || (userPattern.test(user.value) && !/^[.-]/.test(user.value))
-        demand(isSafe, 'a user name is safe as a file name and as an argument')
+        requireThat(isSafe, 'a user name is safe as a file name and as an argument')
       }
     },
   },
@@ -38,6 +38,6 @@ export const signOnTargets: readonly Target[] = [
     name: 'sign-on attempt',
     cost: 1,
     seeds: () => [`1800000000000.${secret}.${'A'.repeat(43)}`],
-    check: (input) => demand(!attempts.verify(input, 0), 'only an issued attempt is valid'),
+    check: (input) => requireThat(!attempts.verify(input, 0), 'only an issued attempt is valid'),
   },
 ]

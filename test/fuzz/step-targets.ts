@@ -14,11 +14,11 @@ import { decodeMessage, encodeMessage } from '../../protocol/machine/model/messa
 import { coldTables, volatileTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
 import { step, type Stepped } from '../../protocol/machine/step.ts'
 import { checkRecords } from '../sim/checks/oracle.ts'
-import { random, spread, type Random } from '../sim/random.ts'
+import { seededRandom, spread, type Random } from '../sim/random.ts'
 import type { Corpus, Moment } from './corpus.ts'
-import { demand } from './demand.ts'
 import { mutateDocument } from './mutate-value.ts'
 import type { Pool } from './pool.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const sites = ['a', 'b', 'c', 'd', 'z'].map((letter) => `site-${letter}.example` as SiteName)
@@ -35,17 +35,17 @@ const messages = (corpus: Corpus): Target => ({
   name: 'messages to a site',
   cost: 25,
   seeds: () => corpus.messages.slice(0, 60).map((encoded, at) => `${at} 1 ${encoded}`),
-  draw(chance, _seeds, pool) {
-    if (chance.chance(700)) {
-      const at = chance.int(corpus.occasions.length)
+  draw(random, _seeds, pool) {
+    if (random.bernoulli(700)) {
+      const at = random.int(corpus.occasions.length)
       const { from, encoded } = corpus.occasions[at]!
-      return `${at} ${sites.indexOf(from)} ${drawMessage(encoded, chance, corpus, pool)}`
+      return `${at} ${sites.indexOf(from)} ${drawMessage(encoded, random, corpus, pool)}`
     }
-    const encoded = chance.pick(corpus.messages)
+    const encoded = random.pick(corpus.messages)
     const author = sites.indexOf(corpus.authors.get(encoded) ?? sites[0]!)
-    const from = chance.chance(800) ? author : chance.int(sites.length)
-    const drawn = drawMessage(encoded, chance, corpus, pool)
-    return `${chance.int(corpus.moments.length)} ${from} ${drawn}`
+    const from = random.bernoulli(800) ? author : random.int(sites.length)
+    const drawn = drawMessage(encoded, random, corpus, pool)
+    return `${random.int(corpus.moments.length)} ${from} ${drawn}`
   },
   check(input) {
     const [, at, by, encoded = ''] = /^(\d{1,6}) (\d) ([^]*)$/.exec(input) ?? []
@@ -56,19 +56,19 @@ const messages = (corpus: Corpus): Target => ({
     const stepped = checkStep(moment, { kind: 'messageReceived', from, encoded, at: moment.nowMs })
     if (decodeMessage(encoded).ok) return
     const tables = stepped.writes.map(({ table }) => table)
-    demand(
+    requireThat(
       tables.every((table) => table === 'counters') && stepped.effects.length === 0,
       `what cannot be read changed ${tables.join(', ')}`,
     )
   },
 })
 
-function drawMessage(encoded: string, chance: Random, corpus: Corpus, pool: Pool): string {
+function drawMessage(encoded: string, random: Random, corpus: Corpus, pool: Pool): string {
   // As it is at another moment, to another site, or by another one; else changed.
-  if (chance.chance(100)) return encoded
-  return chance.chance(700)
-    ? mutateDocument(encoded, chance, pool)
-    : corpus.mutated(encoded, chance, pool)
+  if (random.bernoulli(100)) return encoded
+  return random.bernoulli(700)
+    ? mutateDocument(encoded, random, pool)
+    : corpus.mutated(encoded, random, pool)
 }
 
 const gossip = (corpus: Corpus): Target => ({
@@ -85,7 +85,7 @@ const gossip = (corpus: Corpus): Target => ({
       if (judged.verdict !== 'accept') continue
       checkStep(moment, { ...judged.event, at: moment.nowMs } as Event)
     }
-    demand(view.writes().length === 0, 'judging changes nothing')
+    requireThat(view.writes().length === 0, 'judging changes nothing')
   },
 })
 
@@ -101,37 +101,37 @@ const events = (corpus: Corpus): Target => {
     name: 'events at a site',
     cost: 25,
     seeds: () => packed.slice(0, 60).map((event, at) => `${at} 0 ${event}`),
-    draw: (chance) =>
-      `${chance.int(corpus.moments.length)} ${chance.int(1_000_000)} ${chance.pick(packed)}`,
+    draw: (random) =>
+      `${random.int(corpus.moments.length)} ${random.int(1_000_000)} ${random.pick(packed)}`,
     check(input) {
       const [, at, seed, text = ''] = /^(\d{1,6}) (\d{1,7}) ([^]*)$/.exec(input) ?? []
       if (at === undefined || !packed.includes(text)) return
       const moment = corpus.moments[Number(at) % corpus.moments.length]!
-      const chance = random(Number(seed), 'events')
-      const event = Number(seed) === 0 ? unpack(text) : exchanged(unpack(text), chance, moment)
-      checkStep(moment, { ...(event as Event), at: moment.nowMs + chance.pick([0, 0, 1, 1e9]) })
+      const random = seededRandom(Number(seed), 'events')
+      const event = Number(seed) === 0 ? unpack(text) : exchanged(unpack(text), random, moment)
+      checkStep(moment, { ...(event as Event), at: moment.nowMs + random.pick([0, 0, 1, 1e9]) })
     },
   }
 }
 
 /** Ids become ids of the moment, times and sizes others of their type; the rest stays true. */
-function exchanged(value: unknown, chance: Random, moment: Moment): unknown {
-  if (Array.isArray(value)) return value.map((one) => exchanged(one, chance, moment))
+function exchanged(value: unknown, random: Random, moment: Moment): unknown {
+  if (Array.isArray(value)) return value.map((one) => exchanged(one, random, moment))
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
   return Object.fromEntries(
     Object.entries(value).map(([key, member]) => {
-      if (!chance.chance(500)) return [key, member]
+      if (!random.bernoulli(500)) return [key, member]
       const known = idsOf(key, moment)
-      if (known.length > 0 && typeof member === typeof known[0]) return [key, chance.pick(known)]
+      if (known.length > 0 && typeof member === typeof known[0]) return [key, random.pick(known)]
       if (
         /(Ms|Bytes|Total|Free|Queued|Running|Max|size)$/.test(key) &&
         typeof member === 'number'
       ) {
-        return [key, chance.pick([0, 1, member + 1, 1_750_000_000_000, Number.MAX_SAFE_INTEGER])]
+        return [key, random.pick([0, 1, member + 1, 1_750_000_000_000, Number.MAX_SAFE_INTEGER])]
       }
-      if (key === 'exitCode') return [key, chance.pick([-1, 0, 1, 137, 255])]
-      if (key === 'detail') return [key, 'x'.repeat(chance.pick([0, 300, 5_000]))]
-      return [key, exchanged(member, chance, moment)]
+      if (key === 'exitCode') return [key, random.pick([-1, 0, 1, 137, 255])]
+      if (key === 'detail') return [key, 'x'.repeat(random.pick([0, 300, 5_000]))]
+      return [key, exchanged(member, random, moment)]
     }),
   )
 }
@@ -169,8 +169,11 @@ export function checkStep(moment: Moment, event: Event): Stepped {
 
 function checkSize({ writes, effects }: Stepped, characters: number): void {
   const most = perStepMax + (perHundredMax * characters) / 100
-  demand(writes.length <= most, `${writes.length} records written for ${characters} characters`)
-  demand(effects.length <= most, `${effects.length} effects for ${characters} characters`)
+  requireThat(
+    writes.length <= most,
+    `${writes.length} records written for ${characters} characters`,
+  )
+  requireThat(effects.length <= most, `${effects.length} effects for ${characters} characters`)
 }
 
 /** What a node does with a step: it stores, sends, and goes on. */
@@ -184,8 +187,8 @@ function take({ site, self }: Moment, tables: Tables, stepped: Stepped): void {
       const encoded = encodeMessage(effect.message)
       const read = decodeMessage(encoded)
       const why = read.ok ? '' : read.refusal.detail
-      demand(read.ok, `${self.site} says what cannot be read: ${why}`)
-      demand(encoded.length <= limits.messageBytes, 'a message within its bound')
+      requireThat(read.ok, `${self.site} says what cannot be read: ${why}`)
+      requireThat(encoded.length <= limits.messageBytes, 'a message within its bound')
     } else if (effect.kind === 'answer') JSON.stringify(effect.answer, bigints)
   }
   encode([...(tables.get('counters')?.keys() ?? [])])

@@ -1,7 +1,7 @@
 // One thing that is fuzzed, and how: inputs are drawn, checked, and the first that breaks is cut
 // down to what still breaks it. The same seed and count draw the same inputs.
 
-import { random, type Random } from '../sim/random.ts'
+import { seededRandom, type Random } from '../sim/random.ts'
 import { mutateDocument } from './mutate-value.ts'
 import { mutateBytes, mutatedCharactersMax, mutateText } from './mutate.ts'
 import { poolOf, type Pool } from './pool.ts'
@@ -12,7 +12,7 @@ export interface Target {
   readonly seeds: () => readonly string[]
   readonly bytes?: boolean
   /** In place of the general mutations. */
-  readonly draw?: (chance: Random, seeds: readonly string[], pool: Pool) => string
+  readonly draw?: (random: Random, seeds: readonly string[], pool: Pool) => string
   /** How much a case costs, beside that of a small decoder. */
   readonly cost: number
   /** Throws when the input breaks a promise; what the code under test throws counts as well. */
@@ -48,7 +48,7 @@ export interface Budget {
 const msMaxOf = (input: string): number => 10_000 + input.length / 200
 
 export async function fuzz(target: Target, budget: Budget): Promise<Result> {
-  const chance = random(budget.seed, target.name)
+  const random = seededRandom(budget.seed, target.name)
   const seeds = target.seeds()
   const pool = poolOf(seeds)
   let [cases, slowestMs, slowestInput] = [0, 0, '']
@@ -57,7 +57,7 @@ export async function fuzz(target: Target, budget: Budget): Promise<Result> {
     if (failure) return { target: target.name, cases, slowestMs, slowestInput, failure }
   }
   for (; cases < budget.cases && (budget.goOn?.() ?? true); cases++) {
-    const input = (target.draw ?? drawGeneral(target))(chance, seeds, pool).slice(
+    const input = (target.draw ?? drawGeneral(target))(random, seeds, pool).slice(
       0,
       mutatedCharactersMax,
     )
@@ -80,11 +80,11 @@ export async function fuzz(target: Target, budget: Budget): Promise<Result> {
 }
 
 function drawGeneral(target: Target): NonNullable<Target['draw']> {
-  return (chance, seeds, pool) => {
-    const seed = chance.pick(seeds)
-    if (target.bytes === true) return mutateBytes(seed, chance, [chance.pick(seeds)])
-    if (chance.chance(600)) return mutateDocument(seed, chance, pool)
-    return mutateText(seed, chance, [chance.pick(seeds)])
+  return (random, seeds, pool) => {
+    const seed = random.pick(seeds)
+    if (target.bytes === true) return mutateBytes(seed, random, [random.pick(seeds)])
+    if (random.bernoulli(600)) return mutateDocument(seed, random, pool)
+    return mutateText(seed, random, [random.pick(seeds)])
   }
 }
 

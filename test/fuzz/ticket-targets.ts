@@ -12,7 +12,7 @@ import {
   encodeTicketResponse,
   isTicketRequest,
 } from '../../protocol/rules/jobs/data/tickets.ts'
-import { demand, onlyThrows, same } from './demand.ts'
+import { requireThat, onlyThrows, same } from './require-that.ts'
 import type { Target } from './target.ts'
 
 const digest = `sha256:${'a'.repeat(64)}`
@@ -62,16 +62,19 @@ export function ticketTargets(): Target[] {
         (error) => error instanceof DataError,
       )
       const url = reference && `${reference.origin}/v2/${reference.repository}`
-      demand(url === undefined || new URL(url).href === url, 'a reference yields a normalized URL')
+      requireThat(
+        url === undefined || new URL(url).href === url,
+        'a reference yields a normalized URL',
+      )
     }),
     target('registry-challenge', ['Bearer realm="https://t.example/a",service=s'], (input) => {
       const challenge = parseChallenge(input)
       const isValid =
         challenge?.kind !== 'bearer' || /^https?:$/.test(new URL(challenge.realm).protocol)
-      demand(isValid, 'a token service has an HTTP URL')
+      requireThat(isValid, 'a token service has an HTTP URL')
     }),
     target('registry-token', ['{"token":"t","expires_in":60}'], (input) => {
-      demand(/^[!-~]+$/.test(parseToken(input)?.token ?? '-'), 'a token is valid in a header')
+      requireThat(/^[!-~]+$/.test(parseToken(input)?.token ?? '-'), 'a token is valid in a header')
     }),
   ]
 }

@@ -17,7 +17,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest, secretHashOf } from '../../protocol/rules/ledger/membership.ts'
 import {
   federation,
-  happen,
+  dispatch,
   selfOf,
   startMs,
   untilHeardMs,
@@ -32,7 +32,7 @@ import { genesisOf, identityOf } from '../sim/site/identity.ts'
 import { headShown, proofShown, receiptsShown, replayed } from '../sim/site/show-head.ts'
 import { poolOf, termsOf } from '../sim/site/terms.ts'
 
-export type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
+export type TestEvent = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 
 export interface Hooks {
   /** Sites offer rentals and interruptible capacity, and most jobs use them. */
@@ -42,7 +42,7 @@ export interface Hooks {
   /** What comes to `to` in place of what `from` said. */
   readonly said?: (from: Site, to: Site, encoded: string, nowMs: number) => readonly string[]
   /** What happens at the site in place of what would, other than messages. */
-  readonly happens?: (site: Site, happening: Happening) => readonly Happening[]
+  readonly happens?: (site: Site, testEvent: TestEvent) => readonly TestEvent[]
   /** After everything that was done at a site. */
   readonly after?: (site: Site, nowMs: number) => void
 }
@@ -64,7 +64,7 @@ interface Running {
 const secret = '5e'.repeat(16)
 
 /** A walk of so many turns; chance decides what is done in each. */
-export function walk(count: number, turns: number, chance: Random, hooks: Hooks = {}): Traffic {
+export function walk(count: number, turns: number, random: Random, hooks: Hooks = {}): Traffic {
   const market: Partial<Self['market']> = {
     interimSeconds: 6,
     autoPermille: 300,
@@ -83,28 +83,28 @@ export function walk(count: number, turns: number, chance: Random, hooks: Hooks 
     Array.from({ length: count }, () => terms),
   )
   const running: Running[] = []
-  const happens = (site: Site, happening: Happening): readonly Effect[] => {
-    const instead = hooks.happens?.(site, happening) ?? [happening]
-    const effects = instead.flatMap((one) => happen(world, site, one))
+  const happens = (site: Site, testEvent: TestEvent): readonly Effect[] => {
+    const instead = hooks.happens?.(site, testEvent) ?? [testEvent]
+    const effects = instead.flatMap((one) => dispatch(world, site, one))
     hooks.after?.(site, world.nowMs)
     return effects
   }
-  const doings: Doings = { world, sites, chance, running, happens, hooks }
+  const doings: Doings = { world, sites, random, running, happens, hooks }
   time(doings, untilHeardMs)
   begin(doings)
   for (let turn = 0; turn < turns; turn++) {
     act(doings, turn)
     pump(doings)
-    time(doings, chance.pick([200, 1_000, 3_000, 12_000]))
+    time(doings, random.pick([200, 1_000, 3_000, 12_000]))
   }
   for (let left = 0; left < 8; left++) time(doings, 20_000)
   return { world, sites }
 }
 
 interface Doings extends Traffic {
-  readonly chance: Random
+  readonly random: Random
   readonly running: Running[]
-  readonly happens: (site: Site, happening: Happening) => readonly Effect[]
+  readonly happens: (site: Site, testEvent: TestEvent) => readonly Effect[]
   readonly hooks: Hooks
 }
 
@@ -139,11 +139,11 @@ function begin({ sites, happens }: Doings): void {
 }
 
 function act(doings: Doings, turn: number): void {
-  const { sites, chance, happens, world } = doings
-  const site = chance.pick(sites)
-  const other = chance.pick(sites)
+  const { sites, random, happens, world } = doings
+  const site = random.pick(sites)
+  const other = random.pick(sites)
   if (turn < 3) return submit(doings, sites[turn % sites.length]!, turn)
-  switch (chance.int(11)) {
+  switch (random.int(11)) {
     case 0:
     case 1:
       return submit(doings, site, turn)
@@ -163,7 +163,7 @@ function act(doings: Doings, turn: number): void {
         kind: 'creditRequested',
         request: 'k',
         site: other.name,
-        limit: microcredits(BigInt(chance.int(1_000_000_000))),
+        limit: microcredits(BigInt(random.int(1_000_000_000))),
       })
     case 5: {
       happens(site, {
@@ -173,10 +173,10 @@ function act(doings: Doings, turn: number): void {
         secretHash: secretHashOf(secret),
         expiresEpochMs: world.nowMs + 600_000,
       })
-      if (chance.int(4) === 0) {
+      if (random.int(4) === 0) {
         happens(site, { kind: 'inviteRevoked', request: 'r', secretHash: secretHashOf(secret) })
       }
-      const genesis = genesisOf(identityOf(4 + chance.int(3)), site.self.federation, startMs)
+      const genesis = genesisOf(identityOf(4 + random.int(3)), site.self.federation, startMs)
       const encoded = encodeJoinRequest({ secret, genesis, addresses: [] })
       return void happens(site, { kind: 'joinRequested', request: 'j', encoded })
     }
@@ -185,25 +185,25 @@ function act(doings: Doings, turn: number): void {
     case 7:
     case 8:
     case 9: {
-      const said = word(site, other, chance)
+      const said = word(site, other, random)
       return void happens(site, { kind: 'operatorRequested', request: 'w', asked: said })
     }
     default: {
       for (const { site: at, tranche, task } of doings.running) {
-        if (at === site) happens(site, failedWork(tranche, task, chance))
+        if (at === site) happens(site, failedWork(tranche, task, random))
       }
       return undefined
     }
   }
 }
 
-function failedWork(tranche: TrancheId, task: number, chance: Random): Happening {
+function failedWork(tranche: TrancheId, task: number, random: Random): TestEvent {
   const detail = 'it did not work'
-  switch (chance.int(4)) {
+  switch (random.int(4)) {
     case 0:
       return task % 2 === 1
         ? { kind: 'trancheSourcesFailed', tranche, failures: [{ task, detail }] }
-        : { kind: 'trancheStagingFailed', tranche, permanent: chance.chance(500), detail }
+        : { kind: 'trancheStagingFailed', tranche, permanent: random.bernoulli(500), detail }
     case 1:
       return { kind: 'trancheSubmitFailed', tranche, detail }
     case 2:
@@ -214,20 +214,20 @@ function failedWork(tranche: TrancheId, task: number, chance: Random): Happening
 }
 
 function submit(doings: Doings, site: Site, turn: number): void {
-  const { sites, chance, happens, hooks } = doings
+  const { sites, random, happens, hooks } = doings
   if (hooks.hasRentals && turn % 3 !== 1) return rent(doings, site, turn)
-  const many = chance.chance(500)
+  const many = random.bernoulli(500)
   const change: Partial<JobDocument> = {
     nonce: turn.toString(16).padStart(32, '0'),
     inputs: '',
     inputs_bytes: 0,
-    place: chance.pick(['remote', 'remote', 'anywhere', 'home']),
-    walltime_seconds: chance.pick([20, 60, 600]),
-    cores: chance.pick([1, 1, 2]),
-    sites: chance.chance(300) ? [chance.pick(sites).name] : [],
-    requirements: chance.chance(300) ? 'cores_total >= 2 && "gcc" in software || true' : '',
-    ...(many && { tasks: '1-4,7', array: 1, tasks_at_once: chance.pick([0, 2]) }),
-    ...(site === sites[1] && chance.chance(500) && { allocation: 'physics' }),
+    place: random.pick(['remote', 'remote', 'anywhere', 'home']),
+    walltime_seconds: random.pick([20, 60, 600]),
+    cores: random.pick([1, 1, 2]),
+    sites: random.bernoulli(300) ? [random.pick(sites).name] : [],
+    requirements: random.bernoulli(300) ? 'cores_total >= 2 && "gcc" in software || true' : '',
+    ...(many && { tasks: '1-4,7', array: 1, tasks_at_once: random.pick([0, 2]) }),
+    ...(site === sites[1] && random.bernoulli(500) && { allocation: 'physics' }),
   }
   const job = jobWith(change)
   if (many) happens(site, { kind: 'quoteRequested', request: 'q', document: job.document })
@@ -236,17 +236,17 @@ function submit(doings: Doings, site: Site, turn: number): void {
 }
 
 /** Requests a quote for a rental, and books one machine at every site. */
-function rent({ sites, chance, happens, world }: Doings, site: Site, turn: number): void {
+function rent({ sites, random, happens, world }: Doings, site: Site, turn: number): void {
   const job = jobWith({
     nonce: turn.toString(16).padStart(32, '0'),
     inputs: '',
     inputs_bytes: 0,
     tasks: `0-${sites.length - 1}`,
     array: 1,
-    cores: chance.pick([1, 2]),
+    cores: random.pick([1, 2]),
     rerun: 0,
   })
-  const start_ms = world.nowMs + chance.pick([8_000, 30_000])
+  const start_ms = world.nowMs + random.pick([8_000, 30_000])
   const document = { ...job.document, rental: { start_ms, machines: [] } }
   happens(site, { kind: 'quoteRequested', request: 'q', document })
   const machines = sites.map(({ name }) => ({ site: name, count: 1 }))
@@ -254,14 +254,14 @@ function rent({ sites, chance, happens, world }: Doings, site: Site, turn: numbe
   happens(site, { kind: 'jobSubmitted', request: 'r', job, alter })
 }
 
-function word(site: Site, other: Site, chance: Random): OperatorRequest {
+function word(site: Site, other: Site, random: Random): OperatorRequest {
   const holds = [...view(site).entries('ledgerHolds')].map(([sid]) => sid)
-  const hold = holds.length === 0 ? 'ab'.repeat(32) : chance.pick(holds)
-  const amount = microcredits(BigInt(chance.int(100_000)))
+  const hold = holds.length === 0 ? 'ab'.repeat(32) : random.pick(holds)
+  const amount = microcredits(BigInt(random.int(100_000)))
   const settle =
     [...view(site).entries('ledgerProposals')].find(([, { kind }]) => kind === 'settle')?.[0] ??
     hold
-  return chance.pick<OperatorRequest>([
+  return random.pick<OperatorRequest>([
     { verb: 'accept', hold },
     { verb: 'dispute', hold, contested: microcredits(1n), reason: 'too much', doc: '' },
     { verb: 'offer', hold, amount },
@@ -273,12 +273,12 @@ function word(site: Site, other: Site, chance: Random): OperatorRequest {
       verb: 'settle',
       site: other.name,
       amount,
-      payer: chance.pick(['us', 'them']),
+      payer: random.pick(['us', 'them']),
       reference: 'x',
     },
     { verb: 'settle_agree', settle },
     { verb: 'forgive_balance', site: other.name, amount, reference: 'y' },
-    { verb: 'close', site: other.name, forgive: chance.chance(500) },
+    { verb: 'close', site: other.name, forgive: random.bernoulli(500) },
   ])
 }
 
@@ -317,7 +317,7 @@ function pump(doings: Doings): void {
     if (target === from) return void happens(from, { kind: 'messageDelivered', message })
     const encoded = encodeMessage(message)
     for (const one of hooks.said?.(from, target, encoded, world.nowMs) ?? [encoded]) {
-      happen(world, target, { kind: 'messageReceived', from: from.name, encoded: one })
+      dispatch(world, target, { kind: 'messageReceived', from: from.name, encoded: one })
       hooks.after?.(target, world.nowMs)
     }
   }
@@ -328,13 +328,13 @@ function readerOf(site: Site): (table: string, key: string) => unknown {
 }
 
 function perform(doings: Doings, site: Site, effect: Effect): void {
-  const { sites, world, running, happens, chance } = doings
+  const { sites, world, running, happens, random } = doings
   const reader = readerOf(site)
   const tell = (to: SiteName, message: Message | undefined): void => {
     if (message) site.out.push({ to, message })
   }
   switch (effect.kind) {
-    case 'showHead':
+    case 'sendHead':
       return tell(effect.to, headShown(reader, site.identity.log, effect))
     case 'showHeads':
       for (const { site: to, known } of effect.to) {
@@ -379,8 +379,8 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
           tranche,
           task,
           startedEpochMs,
-          how: noticeSeconds !== undefined && chance.chance(500) ? 'stopped' : 'exited',
-          endsEpochMs: startedEpochMs + chance.pick([500, 4_000, 15_000]),
+          how: noticeSeconds !== undefined && random.bernoulli(500) ? 'stopped' : 'exited',
+          endsEpochMs: startedEpochMs + random.pick([500, 4_000, 15_000]),
         })
       }
       return observe(doings)
@@ -400,15 +400,15 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
         task,
         tree: 'ab'.repeat(32) as never,
         treeBytes: 9,
-        missing: chance.chance(100) ? ['out.txt'] : [],
+        missing: random.bernoulli(100) ? ['out.txt'] : [],
         ...(task % 2 === 1 && { unreturned, upload: { files: 0, bytes: 0, error: 'a: 403' } }),
       })
     }
-    case 'takeResult': {
+    case 'collectResult': {
       const { job, task, tranche } = effect
       return void happens(
         site,
-        chance.chance(100)
+        random.bernoulli(100)
           ? { kind: 'resultFailed', job, task, tranche, detail: 'not there' }
           : { kind: 'resultTaken', job, task, tranche },
       )
@@ -432,7 +432,7 @@ function publish(
     for (const one of hooks.said?.(from, site, note, world.nowMs) ?? [note]) {
       const heard = { topic, from: from.name, note: one, nowEpochMs: world.nowMs }
       const judged = judgeGossip(view(site), site.self, heard)
-      if (judged.verdict === 'accept') happens(site, judged.event as Happening)
+      if (judged.verdict === 'accept') happens(site, judged.event as TestEvent)
     }
   }
 }

@@ -27,7 +27,7 @@ import {
   encodeToken,
 } from '../../protocol/rules/jobs/users/token.ts'
 import { readVouch, signVouch } from '../../protocol/rules/jobs/users/vouch.ts'
-import { demand, same } from './demand.ts'
+import { requireThat, same } from './require-that.ts'
 import { signOnTargets } from './sign-on-targets.ts'
 import type { Target } from './target.ts'
 
@@ -63,7 +63,10 @@ function keyTargets(): Target[] {
         const bytes = Buffer.concat([body, sha256(body).subarray(0, 4)])
         const read = decodeToken(`gnt1.${bytes.toString('base64url')}`)
         if (!read.ok) return
-        demand(!read.value.addresses.some((one) => /^-|\s/.test(one)), 'an address is one word')
+        requireThat(
+          !read.value.addresses.some((one) => /^-|\s/.test(one)),
+          'an address is one word',
+        )
         const again = decodeToken(encodeToken(read.value))
         same(JSON.stringify(again), JSON.stringify(read))
       },
@@ -120,7 +123,7 @@ export function userTargets(): Target[] {
         same(JSON.stringify(again), JSON.stringify(parsed))
         for (const address of parsed.value.addresses.map(parseRemoteAddress)) {
           const isSafe = address?.kind !== 'ssh' || /^[^-\s]\S*$/.test(address.destination)
-          demand(isSafe, 'an ssh destination is one word and not an option')
+          requireThat(isSafe, 'an ssh destination is one word and not an option')
         }
       },
     },
@@ -133,7 +136,10 @@ export function userTargets(): Target[] {
       ],
       check(input) {
         const read = readGreeting(input)
-        demand(!read?.ok || !/\s/.test(read.value.host + read.value.prefix), 'valid in a request')
+        requireThat(
+          !read?.ok || !/\s/.test(read.value.host + read.value.prefix),
+          'valid in a request',
+        )
       },
     },
     {
@@ -142,7 +148,10 @@ export function userTargets(): Target[] {
       seeds: () => [`ssh-ed25519 ${toBase64(data)} ada@laptop`],
       check(input) {
         const parsed = parseSshKey(input)
-        demand(!parsed.ok || /^\S+ [\w+/=]+$/.test(parsed.value.key), 'a key is two plain words')
+        requireThat(
+          !parsed.ok || /^\S+ [\w+/=]+$/.test(parsed.value.key),
+          'a key is two plain words',
+        )
       },
     },
   ]

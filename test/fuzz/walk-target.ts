@@ -6,10 +6,10 @@ import { draft, type Tables } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { view, type Site } from '../protocol/machine/pair.ts'
 import { checkRecords } from '../sim/checks/oracle.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
-import { demand } from './demand.ts'
 import { poolOf, type Pool } from './pool.ts'
+import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 import { walk } from './traffic.ts'
 
@@ -25,7 +25,7 @@ export function walkTarget(corpus: Corpus): Target {
     name: 'walks with a hostile site',
     cost: 6_000,
     seeds: () => [],
-    draw: (chance) => String(chance.int(1_000_000_000)),
+    draw: (random) => String(random.int(1_000_000_000)),
     check(input) {
       if (!/^[0-9]{1,9}$/.test(input)) return
       hostileWalk(Number(input), corpus)
@@ -35,24 +35,24 @@ export function walkTarget(corpus: Corpus): Target {
 
 /** All that the liar has to work with was said in this very walk, and its keys are its own. */
 function hostileWalk(seed: number, corpus: Corpus): void {
-  const chance = random(seed, 'hostile walk')
-  const often = chance.pick([30, 150, 500])
+  const random = seededRandom(seed, 'hostile walk')
+  const often = random.pick([30, 150, 500])
   const late: string[] = []
   const heard: string[] = []
   let pool: Pool | undefined
   let liar: Site | undefined
   let checks = 0
-  const traffic = walk(chance.pick([3, 3, 4]), 14, random(seed, 'walk'), {
+  const traffic = walk(random.pick([3, 3, 4]), 14, seededRandom(seed, 'walk'), {
     hasRentals: seed % 3 === 0,
     hasPool: seed % 4 === 0,
     said(from, _to, encoded) {
       if (heard.length < heardMax) heard.push(encoded)
-      else heard[chance.int(heardMax)] = encoded
+      else heard[random.int(heardMax)] = encoded
       if (from.name !== liarName) return [encoded]
-      if (!pool || chance.chance(20)) pool = poolOf(heard, new Set([liarName, 'ada']))
+      if (!pool || random.bernoulli(20)) pool = poolOf(heard, new Set([liarName, 'ada']))
       liar = from
-      if (!chance.chance(often)) return [encoded]
-      switch (chance.int(7)) {
+      if (!random.bernoulli(often)) return [encoded]
+      switch (random.int(7)) {
         case 0:
           return []
         case 1:
@@ -63,17 +63,17 @@ function hostileWalk(seed: number, corpus: Corpus): void {
         case 3:
           return [encoded, ...late.splice(0, 3)]
         case 4:
-          return [chance.pick(heard), encoded]
+          return [random.pick(heard), encoded]
         case 5:
-          return [corpus.mutated(encoded, chance, pool), encoded]
+          return [corpus.mutated(encoded, random, pool), encoded]
         default:
-          return [corpus.mutated(encoded, chance, pool)]
+          return [corpus.mutated(encoded, random, pool)]
       }
     },
-    happens(_site, happening) {
+    happens(_site, testEvent) {
       // The own world of each is honest, but it may say a thing again.
-      const again = happening.kind !== 'jobSubmitted' && chance.chance(20)
-      return again ? [happening, happening] : [happening]
+      const again = testEvent.kind !== 'jobSubmitted' && random.bernoulli(20)
+      return again ? [testEvent, testEvent] : [testEvent]
     },
     after(site) {
       if (site !== liar && ++checks % 24 === 0) checkHonestSite(site, liar)
@@ -85,14 +85,20 @@ function hostileWalk(seed: number, corpus: Corpus): void {
 function checkHonestSite(site: Site, liar: Site | undefined): void {
   checkRecords({ identity: { site: site.name } }, draft<CoreTables>(site.tables as Tables))
   for (const [, { accused, what }] of view(site).entries('evidence')) {
-    demand(
+    requireThat(
       accused === liar?.name,
       `${site.name} has proof against ${accused}, which is honest: ${what}`,
     )
   }
   for (const [table, records] of site.tables) {
-    demand(records.size <= recordsMax, `${site.name} keeps ${records.size} records of ${table}`)
+    requireThat(
+      records.size <= recordsMax,
+      `${site.name} keeps ${records.size} records of ${table}`,
+    )
   }
   const names = [...view(site).entries('counters')].map(([name]) => name)
-  demand(names.length <= countersMax, `${names.length} counters: ${names.slice(0, 300).join(' ')}`)
+  requireThat(
+    names.length <= countersMax,
+    `${names.length} counters: ${names.slice(0, 300).join(' ')}`,
+  )
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { acceptWebSocket } from '../../node/web/websocket.ts'
 import { assert, suite } from '../harness.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 import { mutateBytes } from './mutate.ts'
 
 const seed = 1
@@ -44,9 +44,9 @@ t(`closes the stream after each of ${cases} inputs`, async (ctx) => {
     if (!stream.closed) await new Promise((resolve) => stream.once('close', resolve))
     return count
   }
-  const chance = random(seed, 'websocket')
+  const random = seededRandom(seed, 'websocket')
   for (let left = cases; left > 0; left--) {
-    const frames = mutateBytes(chance.pick(seeds), chance, seeds).slice(0, 200_000)
+    const frames = mutateBytes(random.pick(seeds), random, seeds).slice(0, 200_000)
     assert.ok((await deliveredBytes(frames)) <= frames.length)
   }
   for (const [index, expected] of [5, 5, 256].entries()) {

@@ -8,9 +8,9 @@ import { shellWord } from '../../protocol/base/shell-word.ts'
 import { follow, place } from '../e2e/batch-place.ts'
 import { gridnodeAs, run, type Ran } from '../e2e/command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   openFederation,
   settled,
   untilJob,
@@ -141,7 +141,7 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
   for (const site of [podSite, gridEngineSite]) {
     assert.match(await shown('invoice', site), new RegExp(site))
   }
-  await booksHold(federation)
+  await verifyLedgers(federation)
   for (const site of federation.sites) {
     const words = ['ledger', 'export', join(folder, 'ledgers', site.name)]
     assert.equal((await gridnodeAs(site, words, { user: 'ada', folder })).code, 0)
@@ -184,7 +184,7 @@ wc -w <input.txt >words.txt
   const file = (name: string): string => readFileSync(join(at.directory, name), 'utf8')
   assert.equal(file('count.out'), `count at ${podSite} in ${at.directory}\nrank 0\nrank 1\n1\n`)
   assert.equal(file('words.txt'), '3\n')
-  await booksHold(federation)
+  await verifyLedgers(federation)
   assert.match(await gridnode('balance', podSite), /owe/)
 })
 
@@ -263,7 +263,7 @@ t('logs -f, exec and forward reach a task that outlives its daemon', async (ctx)
   await running(job)
   await federation.site(podSite).kill()
   await federation.site(podSite).start()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const followed = gridnode('logs', '--follow', job)
   assert.equal(await fetchThrough(ctx, job, 8080), 'served\n')
   const inside = await attempt('exec', job, '--', 'sh', '-c', 'echo $GRIDNODE_JOB_ID; pwd; exit 3')

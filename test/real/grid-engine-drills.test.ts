@@ -1,7 +1,7 @@
 // What goes wrong at a scheduler, drilled on a real Grid Engine; and how it ends a task that cannot
 // keep its own walltime.
 // takes 110 s
-// whole check only
+// full suite only
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

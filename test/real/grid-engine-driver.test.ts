@@ -1,6 +1,6 @@
 // The driver of Grid Engine, held to the suite of all drivers on a real one, then to what only a
 // real one shows.
-// whole check only
+// full suite only
 // takes 250 s
 
 import { spawnSync } from 'node:child_process'

@@ -1,6 +1,6 @@
 // Scripts of Grid Engine, read here and by a real qsub: each is refused by both or means the same
 // to both. What Grid Engine honours and a federation cannot is told apart.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { writeFileSync } from 'node:fs'

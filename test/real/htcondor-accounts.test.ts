@@ -1,5 +1,5 @@
 // Tasks for other accounts on an HTCondor that root has started, as sites have it.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { chownSync } from 'node:fs'

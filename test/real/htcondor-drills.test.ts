@@ -1,6 +1,6 @@
 // What goes wrong at a scheduler, drilled on a real HTCondor. As root all of it runs once more as
 // another user.
-// whole check only
+// full suite only
 // takes 100 s
 
 import { htcondorDriver } from '../../node/scheduler/htcondor/driver.ts'

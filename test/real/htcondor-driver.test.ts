@@ -1,6 +1,6 @@
 // The driver of HTCondor, held to the suite of all drivers on a real pool, then to what only a real
 // one shows. HTCondor takes no jobs of root, so as root all of it runs once more as another user.
-// whole check only
+// full suite only
 // takes 200 s
 
 import { existsSync, rmSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // A real Prometheus reads a real site; alert rules and dashboard name only metrics that are there.
-// whole check only
+// full suite only
 // takes 25 s
 
 import { spawn, spawnSync } from 'node:child_process'

@@ -1,6 +1,6 @@
 // The driver of Slurm at a site whose accounting is a slurmdbd with MariaDB, as most have it: how
 // tasks ended that squeue has forgotten, associations that are enforced, and a database that hangs.
-// whole check only
+// full suite only
 // takes 80 s
 
 import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,7 @@
 // What goes wrong at a scheduler, drilled on a real Slurm; and what that does to a task which takes
 // too much memory.
 // takes 80 s
-// whole check only
+// full suite only
 
 import { join } from 'node:path'
 import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'

@@ -1,6 +1,6 @@
 // The driver of Slurm, held to the suite of all drivers on a real cluster, then to what only a real
 // one shows.
-// whole check only
+// full suite only
 // takes 110 s
 
 import { chownSync } from 'node:fs'

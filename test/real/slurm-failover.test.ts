@@ -1,11 +1,11 @@
 // Takeovers at a site with a real Slurm. Leader and standby are two processes on one directory.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { init } from '../../node/site/enroll.ts'
-import type { JobDetail, NodeInfo } from '../../protocol/api/jobs.ts'
+import type { JobDetail, DaemonInfo } from '../../protocol/api/jobs.ts'
 import { ended, untilJob } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { program, siteAt, type Launched, type Site } from '../e2e/site.ts'
@@ -126,7 +126,7 @@ async function startLeader(): Promise<void> {
   await eventually(() => leader.output().includes('the site is up'), {
     unless: exitOf(child),
   })
-  assert.equal((await site.client.get<NodeInfo>('/v1/info')).pid, child.pid)
+  assert.equal((await site.client.get<DaemonInfo>('/v1/info')).pid, child.pid)
 }
 
 interface Run {

@@ -1,5 +1,5 @@
 // Runs tasks in an image on a real Slurm cluster, and cancels them with scancel.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { spawnSync } from 'node:child_process'

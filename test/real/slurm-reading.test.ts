@@ -1,6 +1,6 @@
 // Scripts of Slurm, read here and by a real sbatch: each is refused by both or means the same to
 // both. What Slurm honours and a federation cannot is told apart.
-// whole check only
+// full suite only
 
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'

@@ -1,6 +1,6 @@
 // Slurm as sites set it up: hidden partitions, prologs that fail, jobs that are preempted or
 // suspended, partitions that are down, and a queue that is full.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs'

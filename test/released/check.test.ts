@@ -2,7 +2,7 @@
 // books and allocations, and has every command and option. The data, and the program that compares,
 // lie in a folder `shared` beside the checkout, where no commit can change them. Without it the
 // released program itself says what it offers, and leaves data in federation.test.ts.
-// whole check only
+// full suite only
 // takes 90 s
 // time limit: 1800 s
 

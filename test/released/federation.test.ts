@@ -1,7 +1,7 @@
 // Each released version and today's in one federation: they admit one another, run one another's
 // jobs on credit and on allocations, and agree on the books, which both find in order. A site is
 // upgraded while a job runs there: today's program finds what the earlier one has stored.
-// whole check only
+// full suite only
 // takes 150 s
 // time limit: 1800 s
 
@@ -15,7 +15,7 @@ import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import { gridnodeAs, run } from '../e2e/command.ts'
 import {
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   settled,
   untilExportsHold,
@@ -92,7 +92,7 @@ for (const version of released) {
       await site.start()
       sites.push(site)
     }
-    await everybodyMeets({ sites })
+    await waitForLinks({ sites })
   })
 
   const as = async (site: Site, ...words: string[]): Promise<string> => {
@@ -146,7 +146,7 @@ mkdir out; sleep 1
   }
 
   /** Every site exports its ledger; each version finds nothing wrong in all of them. */
-  const booksHold = async (): Promise<void> => {
+  const verifyLedgers = async (): Promise<void> => {
     await settled({ sites })
     for (const own of [earlier, program]) {
       const report = await untilExportsHold(
@@ -163,7 +163,7 @@ mkdir out; sleep 1
     // Wishes stay at the home.
     const wishes = ['--deadline', 'now+1hour', '--at-most', 'core-hour=9000', '--sites-max', '1']
     await work(today(), late(), 4, ...wishes)
-    await booksHold()
+    await verifyLedgers()
   })
 
   t(
@@ -292,7 +292,7 @@ mkdir out; sleep 1
     const last = await ended(today(), job)
     assert.equal([last.state, [...last.sites].sort()], ['done', names.toSorted()], last.note)
     assert.ok(BigInt(last.spent) <= BigInt(both.atMost))
-    await booksHold()
+    await verifyLedgers()
   })
 
   /** Gives the founder a price of its own at today's site, per core-hour. */
@@ -332,7 +332,7 @@ load_factor_max = 1
     const paid = new Set(lines.map(({ amount, used }) => Number(amount) / used.core_s))
     // Microcredits for a second of a core.
     assert.equal([paid.has(500_000), paid.has(250_000)], [true, true], [...paid].join())
-    await booksHold()
+    await verifyLedgers()
   })
 
   t('an allocation is spent under witnesses of both, at a host of the other', async () => {
@@ -363,7 +363,7 @@ load_factor_max = 1
       '--reference',
       'bank 17',
     )
-    await booksHold()
+    await verifyLedgers()
   })
 
   /** What a site says of its jobs, its books and its allocations, and what it says more later. */
@@ -409,9 +409,9 @@ load_factor_max = 1
     assert.equal(await as(late(), 'logs', job), 'founder.example\n')
     await as(founder(), 'release', held)
     assert.equal((await ended(founder(), held)).state, 'done')
-    await everybodyMeets({ sites })
+    await waitForLinks({ sites })
     await work(founder(), late(), 4)
-    await booksHold()
+    await verifyLedgers()
   })
 }
 

@@ -1,7 +1,7 @@
 // Files between today's site and a site of each released version, in both directions: the
 // attributes file never reaches a user, and results beyond a limit fail once. Since version 3, links
 // are preserved.
-// whole check only
+// full suite only
 // takes 45 s
 
 import {

@@ -1,6 +1,6 @@
 // A site of each released version buys graphics processors of today's, which it knows no price of:
 // it pays them with the core-hour, accuses nobody, and finds the books in order.
-// whole check only
+// full suite only
 // takes 15 s
 
 import { writeFileSync } from 'node:fs'

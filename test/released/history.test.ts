@@ -1,6 +1,6 @@
 // The latest release leaves a long history. Today's daemon archives it although it is killed during
 // the conversion, and the commands show the same jobs and results.
-// whole check only
+// full suite only
 // takes 25 s
 
 import { join } from 'node:path'

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { run } from '../e2e/command.ts'
-import { everybodyMeets, untilExportsHold } from '../e2e/federation.ts'
+import { waitForLinks, untilExportsHold } from '../e2e/federation.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
@@ -42,7 +42,7 @@ export async function openPair(
     options: options.today,
     sponsor: earlier,
   })
-  await everybodyMeets({ sites: [earlier, today] })
+  await waitForLinks({ sites: [earlier, today] })
   return { folder, earlier, today }
 }
 

@@ -1,5 +1,5 @@
 // Jobs that load modules, between today's site and a site of the last released version.
-// whole check only
+// full suite only
 // takes 10 s
 
 import { writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // The home recalls a task that is queued at a released host, and runs it at a site that is idle.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { readFileSync, writeFileSync } from 'node:fs'

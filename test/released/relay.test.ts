@@ -1,12 +1,12 @@
 // A site that cannot dial a released site trades with it through a relay. The relay dials a site
 // before version 3, which cannot call back [RELAY-2]. Later versions need no port, and can be relays.
-// whole check only
+// full suite only
 // takes 45 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gridnodeAs } from '../e2e/command.ts'
-import { everybodyMeets } from '../e2e/federation.ts'
+import { waitForLinks } from '../e2e/federation.ts'
 import { largeResultJob, peerOf, relayBetween } from '../e2e/remote/relays.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
@@ -70,7 +70,7 @@ async function tradeThrough(
   [one, other]: readonly [Site, Site],
   folder: string,
 ): Promise<void> {
-  await everybodyMeets({ sites: [hub, one, other] })
+  await waitForLinks({ sites: [hub, one, other] })
   assert.equal(await relayBetween(one, other), hub.name)
   for (const [home, host] of [
     [one, other],

@@ -1,6 +1,6 @@
 // A site of a version without rentals and interruptible capacity keeps trading, as home and as
 // host, with a site that offers them. The latest release buys and sells both.
-// whole check only
+// full suite only
 // takes 35 s
 
 import { writeFileSync } from 'node:fs'

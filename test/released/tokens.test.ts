@@ -1,6 +1,6 @@
 // Tokens and released versions. The last version without tokens admits only the job's own key as a
 // host, and refuses a token's key after a downgrade. Tokens of the latest release keep working.
-// whole check only
+// full suite only
 // takes 35 s
 
 import { writeFileSync } from 'node:fs'

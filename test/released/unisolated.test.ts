@@ -1,6 +1,6 @@
 // A new site on Slurm without job accounts refuses guest jobs until its config accepts the risk.
 // The last version that does not know this refusal still shows its reason.
-// whole check only
+// full suite only
 // takes 10 s
 
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,7 @@
 // Sites of a later version may say more: a message and an offer with a key that is not known here,
 // in whichever record of theirs, are what they would be without it. The records are those of the
 // codecs' own tables, so that a new one is held to it from its first day.
-// whole check only
+// full suite only
 
 import { encode, type Value } from '../../protocol/base/encoding.ts'
 import { seal } from '../../protocol/base/envelope.ts'

@@ -67,11 +67,11 @@ export function programOf(ctx: Context, { name, commit }: Released): string {
   const root = join(checkout, '.cache', 'released', commit)
   mkdirSync(dirname(root), { recursive: true })
   const install = [process.execPath, join(import.meta.dirname, 'install.ts'), commit, root]
-  demand('flock', ['--timeout', '1200', `${root}.lock`, ...install])
+  requireCommand('flock', ['--timeout', '1200', `${root}.lock`, ...install])
   return join(root, 'cli', 'gridnode')
 }
 
-function demand(command: string, words: readonly string[]): void {
+function requireCommand(command: string, words: readonly string[]): void {
   const ran = spawnSync(command, words, { encoding: 'utf8' })
   if (ran.status === 0) return
   throw new Error(`${command} ${words.join(' ')}: ${ran.error?.message ?? ran.stderr}`)

@@ -11,7 +11,7 @@ import { readMark } from '../../node/store/high-water-mark.ts'
 import { bundled } from '../bundled.ts'
 import { assert, sampled, suite, type Context } from '../harness.ts'
 import { goesOn, toldIn } from './histories.ts'
-import { countsOf, demandStrace, faultText, runTraced, type Fault, type Ran } from './strace.ts'
+import { countsOf, requireStrace, faultText, runTraced, type Fault, type Ran } from './strace.ts'
 import type { Told } from './writer.ts'
 
 const t = suite('commit path')
@@ -118,7 +118,7 @@ for (const scenario of scenarios) {
   t(
     scenario.name,
     async (ctx) => {
-      demandStrace(ctx)
+      requireStrace(ctx)
       const begin = performance.now()
       const outcomes = await sweep(ctx, scenario)
       report(outcomes, (performance.now() - begin) / 1_000)

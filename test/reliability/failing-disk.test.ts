@@ -4,21 +4,21 @@
 
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import {
-  booksHold,
+  verifyLedgers,
   entriesOf,
-  everybodyMeets,
+  waitForLinks,
   openFederation,
   type Federation,
 } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import { attach, demandStrace, filesUnder } from './strace.ts'
+import { attach, requireStrace, filesUnder } from './strace.ts'
 
 const t = suite('failing disk')
 
 let federation: Federation
 t.before(async (ctx) => {
-  demandStrace(ctx)
+  requireStrace(ctx)
   federation = await openFederation(ctx, { sites: [{ name: 'a.example' }, { name: 'b.example' }] })
 })
 
@@ -62,7 +62,7 @@ for (const { call, error, told } of faults) {
   t(`${call} fails with ${error}`, async (ctx) => {
     const [a, b] = federation.sites as [Site, Site]
     for (let limit = 1; limit <= 5; limit++) await a.client.post('/v1/credit', grant(limit))
-    await everybodyMeets(federation)
+    await waitForLinks(federation)
     const before = await saidBy(a.name, b)
     assert.equal(lastLimit(before), '5')
 
@@ -80,9 +80,9 @@ for (const { call, error, told } of faults) {
     assert.equal(await saidBy(a.name, b), before, 'the other site was told nothing')
 
     await a.start()
-    await everybodyMeets(federation)
+    await waitForLinks(federation)
     await a.client.post('/v1/credit', grant(100))
-    await everybodyMeets(federation)
+    await waitForLinks(federation)
     const after = await saidBy(a.name, b)
     assert.equal(after.slice(0, before.length), before)
     assert.equal(
@@ -96,6 +96,6 @@ for (const { call, error, told } of faults) {
       after.map(({ sid }) => sid),
       'both have the same',
     )
-    await booksHold(federation)
+    await verifyLedgers(federation)
   })
 }

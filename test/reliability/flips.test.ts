@@ -19,7 +19,7 @@ import {
   type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
 import { seed } from '../seed.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 // Only what a change has touched is verified anew.
 import '../sim/signatures.ts'
 
@@ -88,8 +88,8 @@ t('a random bit of every byte of a small ledger', async (ctx) => {
   const [home, host] = paid()
   const logs = [await exportOf(home, ctx.tmp()), await exportOf(host, ctx.tmp())] as const
   await holds(...logs)
-  const chance = random(seed, 'bits')
-  const count = await flipAll(logs[0], () => [1 << chance.int(7)])
+  const random = seededRandom(seed, 'bits')
+  const count = await flipAll(logs[0], () => [1 << random.int(7)])
   process.stdout.write(`  ${count} bits flipped, each found\n`)
 })
 
@@ -116,11 +116,11 @@ t('random bytes of a ledger of several tiles', async (ctx) => {
     ],
   )
   await holds(files)
-  const chance = random(seed, 'sample')
+  const random = seededRandom(seed, 'sample')
   for (let turn = 0; turn < largeSample; turn++) {
     const path = names[turn % names.length] as string
-    const at = chance.int((files.get(path) as Uint8Array).length)
-    const mask = 1 << chance.int(8)
+    const at = random.int((files.get(path) as Uint8Array).length)
+    const mask = 1 << random.int(8)
     await found(`byte ${at} of ${path} with ${mask} flipped`, flipped(files, path, at, mask))
   }
 })

@@ -18,7 +18,7 @@ export interface Ran {
 }
 
 /** Ends the test as skipped where nothing can be traced. */
-export function demandStrace(ctx: Context): void {
+export function requireStrace(ctx: Context): void {
   const probe = spawnSync('strace', ['-f', '-o', '/dev/null', 'true'], { encoding: 'utf8' })
   if (probe.status === 0) return
   ctx.skip(`strace does not work here: ${probe.error?.message ?? probe.stderr.slice(0, 200)}`)

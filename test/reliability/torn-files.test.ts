@@ -22,7 +22,7 @@ import { createInterface } from 'node:readline'
 import type { StoreError } from '../../node/store/store-error.ts'
 import { assert, isQuick, sampled, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
-import { random } from '../sim/random.ts'
+import { seededRandom } from '../sim/random.ts'
 import { goesOn } from './histories.ts'
 import type { Attempt, Outcome } from './programs/try-damage.ts'
 import { openWriter, type Told } from './writer.ts'
@@ -125,7 +125,7 @@ async function tryDamage(
 }
 
 function damagesTo(source: string): Damage[] {
-  const chance = random(seed, 'places')
+  const random = seededRandom(seed, 'places')
   const database = join(source, 'db')
   const files = [
     'ledger.mark',
@@ -139,8 +139,8 @@ function damagesTo(source: string): Damage[] {
     const cuts = [0, 1, length >> 2, length >> 1, length - (length >> 2), length - 1]
     const blocks = [0, length >> 2, length >> 1, Math.max(0, length - blockBytes)]
     const flips = Array.from({ length: Math.min(flipsPerFile, length) }, () => ({
-      at: chance.int(length),
-      mask: 1 << chance.int(8),
+      at: random.int(length),
+      mask: 1 << random.int(8),
     }))
     const change = (what: string, to: (bytes: Buffer) => Uint8Array): Damage => ({
       what: `${name} ${what}`,
@@ -187,7 +187,7 @@ for (const counted of [true, false]) {
       const ending = await tryDamage(directory, wanted, scratch).catch((cause: unknown) => {
         throw new Error(`${what}: ${String(cause)}`, { cause })
       })
-      if ('error' in ending) demandClear(what, ending.error)
+      if ('error' in ending) requireClear(what, ending.error)
       if (ending.kind === 'closed') assert.ok(!existsSync(join(directory, 'db.opening')))
       endings.push(ending)
       rmSync(directory, { recursive: true })
@@ -209,7 +209,7 @@ for (const counted of [true, false]) {
 }
 
 /** What a person is told names a file or directory and what to do. */
-function demandClear(what: string, { code, message }: Said): void {
+function requireClear(what: string, { code, message }: Said): void {
   assert.ok(code === 'QUARANTINE' || code === 'CORRUPT', `${what}: ${code}: ${message}`)
   assert.match(message, /damaged|missing|has lost|only \d+|published/)
 }

@@ -1,4 +1,4 @@
-// Which tests a run takes: all of them in the whole check, the quick ones under plain `npm test`,
+// Which tests a run takes: all of them in the full suite, the quick ones under plain `npm test`,
 // which says what it left out.
 
 import { spawnSync } from 'node:child_process'
@@ -11,7 +11,7 @@ const harness = join(import.meta.dirname, '../harness.ts')
 const runner = join(import.meta.dirname, '../run.ts')
 const heads = {
   'sim/walks.test.ts': '// Long walks.\n//\n// takes 80 s\n',
-  'real/slurm.test.ts': '// whole check only\n// time limit: 60 s\n',
+  'real/slurm.test.ts': '// full suite only\n// time limit: 60 s\n',
   'protocol/rules/a.test.ts': '',
   'protocol/rules/b.test.ts': '',
   'protocol/rules/long.test.ts': '// takes 9 s\n',
@@ -44,7 +44,7 @@ plans('begins with the longest file, and lets small ones share a process', (ctx)
   )
 })
 
-plans('leaves out what only the whole check runs when it is to be quick', (ctx) => {
+plans('leaves out what only the full suite runs when it is to be quick', (ctx) => {
   const root = plant(ctx, heads)
   assert.equal(planOf(root, [], true).leftOut, ['test/real/slurm.test.ts'])
   assert.equal(
@@ -61,7 +61,7 @@ runs('says in its last lines what it left out and how to run that', (ctx) => {
       const t = suite('s')
       t('counts', () => assert.equal(sampled([0, 1, 2, 3, 4], 2).length, isQuick ? 3 : 5))
       t.slow('walks far', () => undefined)`,
-    'b.test.ts': `// whole check only
+    'b.test.ts': `// full suite only
       import { suite } from '${harness}'
       suite('s')('b', () => undefined)`,
   })

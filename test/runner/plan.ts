@@ -2,7 +2,7 @@
 // in its opening comment decides:
 //
 //   // takes 80 s              how long all its cases take: the longest files begin first
-//   // whole check only        plain `npm test` leaves it out
+//   // full suite only        plain `npm test` leaves it out
 //   // time limit: 60 s        when it is ended as hanging, if not after half an hour
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -31,7 +31,7 @@ export interface Batch {
 
 export interface Plan {
   readonly batches: readonly Batch[]
-  /** Files that only the whole check runs. */
+  /** Files that only the full suite runs. */
   readonly leftOut: readonly string[]
 }
 
@@ -67,7 +67,7 @@ function readHead(path: string, text: string): TestFile {
     path,
     seconds: said(/^\/\/ takes (\d+) s$/m) ?? 1,
     limitSeconds: said(/^\/\/ time limit: (\d+) s$/m),
-    wholeOnly: /^\/\/ whole check only$/m.test(head),
+    wholeOnly: /^\/\/ full suite only$/m.test(head),
   }
 }
 

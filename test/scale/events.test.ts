@@ -34,16 +34,16 @@ function scene() {
   }
   const ask = (job: string, verb: string): void => {
     const asked = { verb, job, nonce: nonce() }
-    pair.happen(world, home, { kind: 'verbRequested', request: 'r', job, asked } as never)
+    pair.dispatch(world, home, { kind: 'verbRequested', request: 'r', job, asked } as never)
     pair.carry(world)
   }
   const finish = (): void => {
     pair.runOpen(world, host)
     pair.takeAll(world, home)
     for (const { id } of pair.hostTranches(host)) {
-      pair.happen(world, host, { kind: 'trancheRemoved', tranche: id })
+      pair.dispatch(world, host, { kind: 'trancheRemoved', tranche: id })
     }
-    pair.happen(world, host, { kind: 'capacityObserved', capacity: pair.capacity() })
+    pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity() })
     pair.pass(world, 2_000)
     host.effects.length = 0
     // This rig sends no receipts.
@@ -61,8 +61,8 @@ function scene() {
       cancellation: () => ask(second, 'cancel'),
       purge: () => ask(job, 'purge'),
       reconnection() {
-        pair.happen(world, home, { kind: 'peerWentDown', site: host.name })
-        pair.happen(world, host, { kind: 'peerWentDown', site: home.name })
+        pair.dispatch(world, home, { kind: 'peerWentDown', site: host.name })
+        pair.dispatch(world, host, { kind: 'peerWentDown', site: home.name })
         pair.meet(world, home, host)
       },
       'an idle minute': () => pair.pass(world, 60_000),
@@ -92,7 +92,7 @@ t('finished jobs occupy no memory, and no event reads them', async () => {
     world.nowMs += 3_600_000
     pair.pass(world, 120_000)
     for (const site of [home, host]) {
-      pair.happen(world, site, { kind: 'capacityObserved', capacity: pair.capacity() })
+      pair.dispatch(world, site, { kind: 'capacityObserved', capacity: pair.capacity() })
     }
     reads.push(await measure())
     const tables = [home, host].flatMap((site) =>

@@ -10,7 +10,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import { project } from './actors/allowance-draws.ts'
 import { leavesOf } from './checks/accounting.ts'
-import { demand } from './checks/oracle.ts'
+import { requireThat } from './checks/oracle.ts'
 import { holdSums } from './checks/sums.ts'
 import type { Machine } from './site/machine.ts'
 
@@ -60,7 +60,7 @@ export function checkAllowances({ identity: { site }, people, process }: Machine
   }
   for (const name of new Set([...sums.keys(), ...kept.keys()])) {
     const [is, was] = [sums, kept].map((all) => all.get(name) ?? { held: 0n, spent: 0n })
-    demand(
+    requireThat(
       is!.held === was!.held && is!.spent === was!.spent,
       'ALLOW-3',
       () =>
@@ -68,7 +68,7 @@ export function checkAllowances({ identity: { site }, people, process }: Machine
         `${was!.held} held and ${was!.spent} spent, its records make ${is!.held} and ${is!.spent}`,
     )
     const most = mostOf(people, name)
-    demand(
+    requireThat(
       most === undefined || is!.held + is!.spent <= most,
       'ALLOW-2',
       () => `${site}, ${name} has ${most}: ${is!.held} held, ${is!.spent} spent`,
@@ -105,7 +105,7 @@ export function checkSpent(machine: Machine): void {
   for (const [, used] of view.entries('usageMonths')) {
     if (used.home === site && used.site === site) spent -= used.amount
   }
-  demand(
+  requireThat(
     spent === accepted,
     'ALLOW-3',
     () => `${site}: people have spent ${spent} elsewhere, its ledger has paid ${accepted}`,

@@ -4,7 +4,7 @@
 
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
-import { random, type Random } from './random.ts'
+import { seededRandom, type Random } from './random.ts'
 import { crash, longOutage, type Machine } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import { planRestores } from './site/restoring.ts'
@@ -31,16 +31,16 @@ export function planFaults(world: FaultWorld): FaultPlan {
   const fuses = new Map<Machine, number>()
   const traps = new Map<Machine, string>()
   const cuts = new Set<() => void>()
-  const staging = random(seed, 'fault staging')
+  const staging = seededRandom(seed, 'fault staging')
   let healed = false
 
-  const every = (name: string, meanMs: number, act: (chance: Random) => void): void => {
+  const every = (name: string, meanMs: number, act: (random: Random) => void): void => {
     if (meanMs === 0) return
-    const chance = random(seed, `fault ${name}`)
+    const random = seededRandom(seed, `fault ${name}`)
     const next = (): void => {
-      time.after(chance.between(Math.floor(meanMs / 4), Math.floor((meanMs * 7) / 4)), () => {
+      time.after(random.between(Math.floor(meanMs / 4), Math.floor((meanMs * 7) / 4)), () => {
         if (healed) return
-        act(chance)
+        act(random)
         next()
       })
     }
@@ -49,35 +49,35 @@ export function planFaults(world: FaultWorld): FaultPlan {
 
   const running = (): Machine[] => machines.filter(({ process }) => process !== undefined)
 
-  every('crash', faults.crashEveryMs, (chance) => {
+  every('crash', faults.crashEveryMs, (random) => {
     const up = running()
     if (up.length === 0) return
-    const machine = chance.pick(up)
+    const machine = random.pick(up)
     // Most crashes come at a point between two writes or effects, which is where they hurt.
-    if (chance.chance(550)) traps.set(machine, chance.pick(painful))
-    else if (chance.chance(600)) fuses.set(machine, chance.int(12))
+    if (random.bernoulli(550)) traps.set(machine, random.pick(painful))
+    else if (random.bernoulli(600)) fuses.set(machine, random.int(12))
     else crash(machine, 'power')
   })
-  every('break', faults.breakEveryMs, (chance) => {
+  every('break', faults.breakEveryMs, (random) => {
     if (machines.length < 2) return
-    const [left, right] = [chance.pick(machines), chance.pick(machines)]
+    const [left, right] = [random.pick(machines), random.pick(machines)]
     if (left !== right) network.breakOff(left.identity.site, right.identity.site)
   })
-  every('partition', faults.partitionEveryMs, (chance) => {
-    const side = new Set(machines.filter(() => chance.chance(500)))
+  every('partition', faults.partitionEveryMs, (random) => {
+    const side = new Set(machines.filter(() => random.bernoulli(500)))
     const mend = cutBetween(network, machines, side)
     cuts.add(mend)
     world.log(`partition: ${[...side].map(({ identity }) => identity.site).join(', ') || 'none'}`)
-    const long = chance.chance(300)
-    time.after(chance.between(1_000, long ? 150_000 : 20_000), () => {
+    const long = random.bernoulli(300)
+    time.after(random.between(1_000, long ? 150_000 : 20_000), () => {
       cuts.delete(mend)
       mend()
     })
   })
-  every('silence', faults.silenceEveryMs, (chance) => {
-    const machine = chance.pick(machines)
-    const ms = chance.between(1_000, 6_000) * profile.leaseSeconds
-    if (chance.chance(500) && machine.process) {
+  every('silence', faults.silenceEveryMs, (random) => {
+    const machine = random.pick(machines)
+    const ms = random.between(1_000, 6_000) * profile.leaseSeconds
+    if (random.bernoulli(500) && machine.process) {
       crash(machine, longOutage)
       return void time.after(ms, () => startMachine(machine))
     }
@@ -89,28 +89,28 @@ export function planFaults(world: FaultWorld): FaultPlan {
       mend()
     })
   })
-  every('outage', faults.outageEveryMs, (chance) => {
-    const { scheduler, identity } = chance.pick(machines)
+  every('outage', faults.outageEveryMs, (random) => {
+    const { scheduler, identity } = random.pick(machines)
     scheduler.reachable = false
     world.log(`the scheduler of ${identity.site} does not answer`)
-    time.after(chance.between(1_000, 40_000), () => {
+    time.after(random.between(1_000, 40_000), () => {
       scheduler.reachable = true
     })
   })
   planSlowerFaults(world, every)
   const restores = planRestores(world)
-  every('restore', faults.restoreEveryMs, (chance) => restores.restore(chance))
-  every('rot', faults.rotEveryMs, (chance) => restores.rot(chance))
-  every('disk', faults.diskFailureEveryMs, (chance) => {
+  every('restore', faults.restoreEveryMs, (random) => restores.restore(random))
+  every('rot', faults.rotEveryMs, (random) => restores.rot(random))
+  every('disk', faults.diskFailureEveryMs, (random) => {
     const up = running()
-    if (up.length > 0) chance.pick(up).disk.failNext()
+    if (up.length > 0) random.pick(up).disk.failNext()
   })
 
   return {
     point(machine, what) {
       if (healed) return false
       // Random crashes rarely hit staging, which is where a takeover differs from a restart.
-      if (faults.takeovers > 0 && what === 'result trancheStaged' && staging.chance(200))
+      if (faults.takeovers > 0 && what === 'result trancheStaged' && staging.bernoulli(200))
         return true
       if (traps.get(machine) === what) {
         traps.delete(machine)
@@ -134,7 +134,7 @@ export function planFaults(world: FaultWorld): FaultPlan {
   }
 }
 
-type Every = (name: string, meanMs: number, act: (chance: Random) => void) => void
+type Every = (name: string, meanMs: number, act: (random: Random) => void) => void
 
 /** Links that are slow or dead in one direction, clocks that are set, sites that are drained. */
 function planSlowerFaults(
@@ -142,33 +142,33 @@ function planSlowerFaults(
   every: Every,
 ): void {
   const { faults } = profile
-  const link = (chance: Random): [string, string] | undefined => {
-    const [left, right] = [chance.pick(machines), chance.pick(machines)]
+  const link = (random: Random): [string, string] | undefined => {
+    const [left, right] = [random.pick(machines), random.pick(machines)]
     return left === right ? undefined : [left.identity.site, right.identity.site]
   }
-  every('deaf', faults.deafEveryMs, (chance) => {
-    const ends = link(chance)
+  every('deaf', faults.deafEveryMs, (random) => {
+    const ends = link(random)
     if (!ends) return
     log(`${ends[1]} hears nothing of ${ends[0]}`)
     network.deafen(...ends)
-    time.after(chance.between(1_000, 60_000), () => network.hear(...ends))
+    time.after(random.between(1_000, 60_000), () => network.hear(...ends))
   })
-  every('slow', faults.slowEveryMs, (chance) => {
-    const ends = link(chance)
+  every('slow', faults.slowEveryMs, (random) => {
+    const ends = link(random)
     if (!ends) return
-    const bytesPerMs = chance.pick([1, 4, 20])
+    const bytesPerMs = random.pick([1, 4, 20])
     log(`${ends.join(' and ')} have ${bytesPerMs} bytes a millisecond`)
     network.narrow(...ends, bytesPerMs)
-    time.after(chance.between(5_000, 60_000), () => network.narrow(...ends, undefined))
+    time.after(random.between(5_000, 60_000), () => network.narrow(...ends, undefined))
   })
-  every('clock', faults.clockEveryMs, (chance) => {
-    const machine = chance.pick(machines)
-    const byMs = chance.between(-150_000, 150_000)
+  every('clock', faults.clockEveryMs, (random) => {
+    const machine = random.pick(machines)
+    const byMs = random.between(-150_000, 150_000)
     machine.skewMs += byMs
     log(`the clock of ${machine.identity.site} is set by ${byMs} ms`)
   })
-  every('drain', faults.drainEveryMs, (chance) => {
-    const machine = chance.pick(machines)
+  every('drain', faults.drainEveryMs, (random) => {
+    const machine = random.pick(machines)
     machine.draining = !machine.draining
     log(`${machine.identity.site} ${machine.draining ? 'takes no new work' : 'takes work again'}`)
     // It is read at a start.
@@ -189,7 +189,7 @@ const painful: readonly string[] = [
   'stageTranche',
   'submitTranche',
   'collectTask',
-  'takeResult',
+  'collectResult',
   'removeTranche',
   'cancelTranche',
   'send statements',
@@ -199,7 +199,7 @@ const painful: readonly string[] = [
   'send answer',
   'send announce',
   'answer',
-  'layInputs',
+  'mergeInputs',
   'releaseInputs',
   'send contract_closed',
 ]

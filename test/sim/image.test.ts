@@ -1,6 +1,6 @@
 // The IMAGE experiment: on virtual time, so that no machine is too slow for it.
 // takes 7 s
-// whole check only
+// full suite only
 
 import { assert, suite } from '../harness.ts'
 import { imageTasks, runImage } from './image.ts'

@@ -30,7 +30,7 @@ export interface Endpoint {
 
 export interface NetworkOptions {
   readonly time: VirtualTime
-  readonly chance: Random
+  readonly random: Random
   readonly delayMsMax: number
   /** In a thousand. */
   loss: number
@@ -97,7 +97,7 @@ const idleMs = 60_000
 const pingsMissedMs = [5_000, 20_000] as const
 
 export function createNetwork(options: NetworkOptions): Network {
-  const { time, chance } = options
+  const { time, random } = options
   const endpoints = new Map<string, Endpoint>()
   const pairs = new Map<string, Pair>()
 
@@ -128,7 +128,7 @@ export function createNetwork(options: NetworkOptions): Network {
   const tryLater = (pair: Pair): void => {
     if (pair.trying) return
     pair.trying = true
-    time.after(retryMs + chance.int(500), () => {
+    time.after(retryMs + random.int(500), () => {
       pair.trying = false
       connect(pair)
     })
@@ -157,10 +157,11 @@ export function createNetwork(options: NetworkOptions): Network {
 
   const tellUp = (pair: Pair, end: 0 | 1, session: number): void => {
     const endpoint = endpoints.get(pair.names[end])
-    time.after(chance.int(options.delayMsMax), () => {
+    time.after(random.int(options.delayMsMax), () => {
       if (pair.session !== session || endpoints.get(pair.names[end]) !== endpoint) return
       // An end that had not noticed the break sees a new connection in place of the old one.
-      if (pair.told[end] !== undefined && chance.chance(500)) endpoint?.wentDown(other(pair, end))
+      if (pair.told[end] !== undefined && random.bernoulli(500))
+        endpoint?.wentDown(other(pair, end))
       pair.told[end] = session
       endpoint?.cameUp(other(pair, end))
     })
@@ -184,8 +185,8 @@ export function createNetwork(options: NetworkOptions): Network {
     pair.session = undefined
     for (const end of [0, 1] as const) {
       const endpoint = endpoints.get(pair.names[end])
-      const slow = chance.chance(200) ? 8_000 : 500
-      time.after(chance.int(slow), () => {
+      const slow = random.bernoulli(200) ? 8_000 : 500
+      time.after(random.int(slow), () => {
         if (pair.told[end] !== session || endpoints.get(pair.names[end]) !== endpoint) return
         pair.told[end] = undefined
         endpoint?.wentDown(other(pair, end))
@@ -196,9 +197,9 @@ export function createNetwork(options: NetworkOptions): Network {
 
   const deliver = (pair: Pair, session: number, message: Message): void => {
     pair.usedMs = time.now()
-    const slow = chance.chance(50) ? 5 : 1
-    const earliest = throughAt(pair, message) + chance.int(options.delayMsMax * slow)
-    const inOrder = !chance.chance(options.overtaking)
+    const slow = random.bernoulli(50) ? 5 : 1
+    const earliest = throughAt(pair, message) + random.int(options.delayMsMax * slow)
+    const inOrder = !random.bernoulli(options.overtaking)
     const at = inOrder ? Math.max(earliest, pair.arrives.get(message.to) ?? 0) : earliest
     if (inOrder) pair.arrives.set(message.to, at)
     time.after(at - time.now(), () => {
@@ -237,20 +238,20 @@ export function createNetwork(options: NetworkOptions): Network {
     reach(from, to) {
       const pair = pairOf(from, to)
       pair.wanted.add(from)
-      time.after(1 + chance.int(2 * options.delayMsMax), () => connect(pair))
+      time.after(1 + random.int(2 * options.delayMsMax), () => connect(pair))
     },
     send(from, to, encoded) {
       const pair = pairOf(from, to)
       const { session } = pair
-      if (session === undefined || chance.chance(options.loss)) return
+      if (session === undefined || random.bernoulli(options.loss)) return
       deliver(pair, session, { from, to, encoded })
-      if (chance.chance(options.doubled)) deliver(pair, session, { from, to, encoded })
+      if (random.bernoulli(options.doubled)) deliver(pair, session, { from, to, encoded })
     },
     publish(from, gossip) {
       for (const [to, endpoint] of endpoints) {
         const pair = pairOf(from, to)
-        if (to === from || pair.session === undefined || chance.chance(options.loss)) continue
-        time.after(chance.int(2 * options.delayMsMax), () => {
+        if (to === from || pair.session === undefined || random.bernoulli(options.loss)) continue
+        time.after(random.int(2 * options.delayMsMax), () => {
           if (endpoints.get(to) === endpoint && !pair.deaf.has(to)) endpoint.heard(from, gossip)
         })
       }
@@ -274,7 +275,7 @@ export function createNetwork(options: NetworkOptions): Network {
       const pair = pairOf(from, to)
       pair.deaf.add(to)
       const { session } = pair
-      time.after(chance.between(...pingsMissedMs), () => {
+      time.after(random.between(...pingsMissedMs), () => {
         if (pair.deaf.size > 0 && pair.session === session) disconnect(pair)
       })
     },

@@ -6,7 +6,7 @@ import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { Strategy } from './actors/strategies.ts'
 import { askedKinds, kinds, rentalKinds, type Faults } from './kinds.ts'
-import { random } from './random.ts'
+import { seededRandom } from './random.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
 
 export interface SiteProfile {
@@ -182,22 +182,22 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
   if (overrides.kind === 'takeovers') return withTakeovers(seed, overrides)
   if (overrides.kind === 'silences') return withSilences(seed, overrides)
   if (overrides.kind === 'queues') return withQueues(seed, overrides)
-  const chance = random(seed, 'profile')
-  const drawn = chance.pick([...kinds, kinds.at(-1)!, kinds.at(-1)!])
+  const random = seededRandom(seed, 'profile')
+  const drawn = random.pick([...kinds, kinds.at(-1)!, kinds.at(-1)!])
   const kind = [...kinds, ...askedKinds].find(({ name }) => name === overrides.kind) ?? drawn
-  const sites = chance.pick([2, 3, 3, 3, 4, 5])
-  const terms = random(seed, 'terms')
-  const wishes = random(seed, 'wishes')
-  const jobs = chance.between(2, 8)
-  const tasksMax = chance.pick([1, 6, 20, 40])
-  const windowMs = chance.pick([300, 1_000, 2_000])
-  const late = chance.chance(250)
-  const minutes = chance.between(2, 5)
+  const sites = random.pick([2, 3, 3, 3, 4, 5])
+  const terms = seededRandom(seed, 'terms')
+  const wishes = seededRandom(seed, 'wishes')
+  const jobs = random.between(2, 8)
+  const tasksMax = random.pick([1, 6, 20, 40])
+  const windowMs = random.pick([300, 1_000, 2_000])
+  const late = random.bernoulli(250)
+  const minutes = random.between(2, 5)
   const without = overrides.without ?? []
-  const lies = random(seed, 'lies').pick(lieNames)
+  const lies = seededRandom(seed, 'lies').pick(lieNames)
   const liar = overrides.liar ?? (kind.name === 'liars' ? lies : undefined)
-  const bidderFails = random(seed, 'bidder').pick(['refuse', 'posted', ...Array(8)] as const)
-  const isCircle = random(seed, 'links').chance(600) && !without.includes('links')
+  const bidderFails = seededRandom(seed, 'bidder').pick(['refuse', 'posted', ...Array(8)] as const)
+  const isCircle = seededRandom(seed, 'links').bernoulli(600) && !without.includes('links')
   const profile: Profile = {
     seed,
     command: commandFor(seed, overrides),
@@ -210,9 +210,9 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     jobs: overrides.jobs ?? jobs,
     tasksMax: overrides.tasks ?? tasksMax,
     minutes: overrides.length ?? minutes,
-    commitMsMax: chance.pick([0, 5, 50, 300]),
+    commitMsMax: random.pick([0, 5, 50, 300]),
     windowMs,
-    leaseSeconds: chance.pick([40, 90, 300]),
+    leaseSeconds: random.pick([40, 90, 300]),
     interimSeconds: terms.pick([8, 20, 60, 900]),
     exposurePermille: terms.pick([200, 500, 1_000]),
     keepResultsSeconds: 6 * 3_600,
@@ -237,26 +237,26 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
 /** Most clocks agree within the 5 s of RENT-10, and most sites give credit. */
 function withRentals(seed: number, overrides: Overrides): Profile {
   const { kind: name = '', ...others } = overrides
-  const chance = random(seed, 'rentals')
-  const sites = chance.pick([2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 6, 8])
+  const random = seededRandom(seed, 'rentals')
+  const sites = random.pick([2, 2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 6, 8])
   const isCalm = name === 'calm-rentals'
   const base = profileOf(seed, { sites, length: 2, ...others, ...(isCalm && { kind: 'calm' }) })
   const withTerms = (site: SiteProfile): SiteProfile => {
     const cores = Math.max(4, site.size.cores)
     const rentals = {
-      cores: chance.pick([2, 3, 4, cores]),
+      cores: random.pick([2, 3, 4, cores]),
       soonestSeconds: 5,
       aheadSeconds: 86_400,
-      bookedCoreHoursMax: chance.pick([0, 1]),
+      bookedCoreHoursMax: random.pick([0, 1]),
     }
     return {
       ...site,
       size: { ...site.size, cores, memoryMib: cores * 2_048 },
-      ...(chance.chance(950) && { skewMs: Math.trunc(site.skewMs / 60) }),
-      ...(chance.chance(900) && { creditLimit: microcredits(plenty) }),
-      ...(chance.chance(950) && name !== 'interruptible' && { rentals }),
-      sellsSpare: chance.chance(750),
-      isEmbedded: chance.chance(600),
+      ...(random.bernoulli(950) && { skewMs: Math.trunc(site.skewMs / 60) }),
+      ...(random.bernoulli(900) && { creditLimit: microcredits(plenty) }),
+      ...(random.bernoulli(950) && name !== 'interruptible' && { rentals }),
+      sellsSpare: random.bernoulli(750),
+      isEmbedded: random.bernoulli(600),
     }
   }
   return {
@@ -265,7 +265,7 @@ function withRentals(seed: number, overrides: Overrides): Profile {
     command: commandFor(seed, overrides),
     sites: base.sites.map(withTerms),
     offerSeconds: 120,
-    leaseSeconds: chance.pick([40, 90]),
+    leaseSeconds: random.pick([40, 90]),
     tasksMax: overrides.tasks ?? Math.min(base.tasksMax, 8),
     ...(isCalm && { verbs: 0, late: false }),
     ...(name === 'interruptible'
@@ -273,7 +273,7 @@ function withRentals(seed: number, overrides: Overrides): Profile {
       : {
           interruptiblePermille: 300,
           jobs: overrides.jobs ?? Math.min(base.jobs, 3),
-          rentals: chance.between(4, 9),
+          rentals: random.between(4, 9),
         }),
   }
 }
@@ -281,14 +281,14 @@ function withRentals(seed: number, overrides: Overrides): Profile {
 /** Adds takeovers to the faults of the seed's own kind. A third of the seeds have rentals. */
 function withTakeovers(seed: number, overrides: Overrides): Profile {
   const { kind: _, ...others } = overrides
-  const chance = random(seed, 'takeovers')
-  const base = profileOf(seed, { ...others, ...(chance.chance(333) && { kind: 'rentals' }) })
-  const faults = { ...base.faults, crashEveryMs: chance.pick([8_000, 20_000]), takeovers: 750 }
+  const random = seededRandom(seed, 'takeovers')
+  const base = profileOf(seed, { ...others, ...(random.bernoulli(333) && { kind: 'rentals' }) })
+  const faults = { ...base.faults, crashEveryMs: random.pick([8_000, 20_000]), takeovers: 750 }
   return {
     ...base,
     name: `takeovers ${base.name}`,
     command: commandFor(seed, overrides),
-    sites: base.sites.map((site) => ({ isEmbedded: chance.chance(500), ...site })),
+    sites: base.sites.map((site) => ({ isEmbedded: random.bernoulli(500), ...site })),
     faults: withoutFaults(faults, overrides.without ?? []),
   }
 }
@@ -296,14 +296,18 @@ function withTakeovers(seed: number, overrides: Overrides): Profile {
 /** Adds long outages to the faults of the seed's own kind, with leases shorter than most tasks. */
 function withSilences(seed: number, overrides: Overrides): Profile {
   const { kind: _, ...others } = overrides
-  const chance = random(seed, 'silences')
-  const base = profileOf(seed, { length: 3, ...(chance.chance(500) && { tasks: 20 }), ...others })
-  const faults = { ...base.faults, silenceEveryMs: chance.pick([15_000, 40_000]) }
+  const random = seededRandom(seed, 'silences')
+  const base = profileOf(seed, {
+    length: 3,
+    ...(random.bernoulli(500) && { tasks: 20 }),
+    ...others,
+  })
+  const faults = { ...base.faults, silenceEveryMs: random.pick([15_000, 40_000]) }
   return {
     ...base,
     name: `silences ${base.name}`,
     command: commandFor(seed, overrides),
-    leaseSeconds: chance.pick([10, 10, 20]),
+    leaseSeconds: random.pick([10, 10, 20]),
     faults: withoutFaults(faults, overrides.without ?? []),
   }
 }
@@ -313,8 +317,8 @@ function withQueues(seed: number, overrides: Overrides): Profile {
   const { kind: _kind, ...others } = overrides
   const base = profileOf(seed, { jobs: 24, length: 3, ...others })
   const { bidderFails: _, linkedToAll: __, ...profile } = base
-  const chance = random(profile.seed, 'queues')
-  const closed = chance.chance(500) ? 1 : undefined
+  const random = seededRandom(profile.seed, 'queues')
+  const closed = random.bernoulli(500) ? 1 : undefined
   return {
     ...profile,
     name: `queues ${profile.name}`,
@@ -323,7 +327,7 @@ function withQueues(seed: number, overrides: Overrides): Profile {
     verbs: 0,
     waitsPermille: 0,
     sites: profile.sites.slice(0, 3).map((site, at) => {
-      const cores = chance.pick([2, 4])
+      const cores = random.pick([2, 4])
       return {
         ...site,
         size: { ...site.size, cores, memoryMib: cores * 2_048 },
@@ -341,7 +345,7 @@ function withQueues(seed: number, overrides: Overrides): Profile {
         ['cat', 200],
       ]),
       agePoints: 0,
-      fairPoints: chance.pick([0, 0, 10_000]),
+      fairPoints: random.pick([0, 0, 10_000]),
       fairHalfLifeSeconds: 3_600,
       urgent: 0,
       urgentSeconds: 600,
@@ -396,7 +400,7 @@ function withDeadlines(profile: Profile): Profile {
 /** What happens in some runs of a kind, each by a stream of its own. */
 function sometimes(seed: number, kind: string): Partial<Faults> {
   const drawn = (name: string, permille: number): boolean =>
-    random(seed, `sometimes ${name}`).chance(permille)
+    seededRandom(seed, `sometimes ${name}`).bernoulli(permille)
   return {
     ...(kind !== 'calm' && { torn: 400 }),
     ...(drawn('grants', 300) && { grantEveryMs: 15_000 }),
@@ -428,15 +432,15 @@ export const lieNames = [
 const plenty = 1_000_000_000n
 
 function siteProfile(seed: number, at: number): SiteProfile {
-  const chance = random(seed, `site ${at}`)
-  const cores = chance.pick([1, 2, 4, 8, 16])
+  const random = seededRandom(seed, `site ${at}`)
+  const cores = random.pick([1, 2, 4, 8, 16])
   return {
-    size: { cores, memoryMib: cores * 2_048, walltimeSecondsMax: chance.pick([3_600, 86_400]) },
-    coreHour: microcredits(BigInt(chance.between(0, 20)) * 100_000n),
-    task: microcredits(BigInt(chance.pick([0, 0, 1_000, 50_000]))),
-    speedPermille: chance.pick([500, 1_000, 2_000]),
-    creditLimit: microcredits(chance.pick([0n, 200_000n, 2_000_000n, plenty, plenty])),
-    skewMs: chance.between(-90_000, 90_000),
-    attributes: [{ name: 'gpu', value: chance.pick(['none', 'a100']) }],
+    size: { cores, memoryMib: cores * 2_048, walltimeSecondsMax: random.pick([3_600, 86_400]) },
+    coreHour: microcredits(BigInt(random.between(0, 20)) * 100_000n),
+    task: microcredits(BigInt(random.pick([0, 0, 1_000, 50_000]))),
+    speedPermille: random.pick([500, 1_000, 2_000]),
+    creditLimit: microcredits(random.pick([0n, 200_000n, 2_000_000n, plenty, plenty])),
+    skewMs: random.between(-90_000, 90_000),
+    attributes: [{ name: 'gpu', value: random.pick(['none', 'a100']) }],
   }
 }

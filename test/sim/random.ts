@@ -7,12 +7,12 @@ export interface Random {
   /** `low` to `high`, both included. */
   between(low: number, high: number): number
   /** True so many times in a thousand. */
-  chance(permille: number): boolean
+  bernoulli(permille: number): boolean
   pick<T>(list: readonly T[]): T
 }
 
 /** The stream of `name` under `seed`: sfc32, seeded by the text. */
-export function random(seed: number, name: string): Random {
+export function seededRandom(seed: number, name: string): Random {
   let [a, b, c, counter] = [spread(`${seed} a ${name}`), spread(`${seed} b ${name}`), seed | 0, 1]
   const next = (): number => {
     const sum = (a + b + counter) | 0
@@ -27,7 +27,7 @@ export function random(seed: number, name: string): Random {
   return {
     int,
     between: (low, high) => low + int(high - low + 1),
-    chance: (permille) => int(1_000) < permille,
+    bernoulli: (permille) => int(1_000) < permille,
     pick<T>(list: readonly T[]): T {
       if (list.length === 0) throw new Error('nothing to pick from')
       return list[int(list.length)] as T

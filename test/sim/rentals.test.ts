@@ -1,6 +1,6 @@
 // Rentals and interruptible jobs in the simulator: fixed seeds with their outcomes, and one rental
 // at two sites with a crash at each point, a restored disk or a dishonest host.
-// whole check only
+// full suite only
 // takes 20 s
 
 import type { JobId } from '../../protocol/base/ids.ts'

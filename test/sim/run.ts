@@ -22,13 +22,13 @@ import { checkSpent } from './allowances.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
 import { checkInvariants } from './checks/invariants.ts'
-import { checkSite, demand } from './checks/oracle.ts'
+import { checkSite, requireThat } from './checks/oracle.ts'
 import { watchQueues } from './checks/queue.ts'
 import { checkRentals, watchRentals, type Outcomes } from './checks/rentals.ts'
 import { checkTokenPayments } from './checks/token-budgets.ts'
 import { planFaults } from './faults.ts'
 import { commandFor, type Profile } from './profile.ts'
-import { random } from './random.ts'
+import { seededRandom } from './random.ts'
 import { startArchivists } from './site/archive.ts'
 import { selfOf, type Machine } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
@@ -112,11 +112,11 @@ function explained(world: World, error: unknown): Error {
 function startUsers(world: World): void {
   const { profile, time, machines } = world
   for (let index = 0; index < profile.jobs; index++) {
-    const chance = random(profile.seed, `user ${index}`)
+    const random = seededRandom(profile.seed, `user ${index}`)
     // A queue forms only if most jobs have the same home.
-    const machine = chance.pick(profile.queues && index % 4 > 0 ? machines.slice(0, 1) : machines)
+    const machine = random.pick(profile.queues && index % 4 > 0 ? machines.slice(0, 1) : machines)
     const signed = drawJob(profile, index)
-    const at = chance.int(chance.chance(500) ? 15_000 : profile.minutes * 40_000)
+    const at = random.int(random.bernoulli(500) ? 15_000 : profile.minutes * 40_000)
     let id = signed.id
     const submit = (): void => {
       const waits = withWait(world, machine, signed, index)
@@ -128,8 +128,8 @@ function startUsers(world: World): void {
     }
     const signer = { key: signed.document.key, parent: () => parentJob(machine.identity.site) }
     time.after(at, () => withToken(world, machine, signer, submit))
-    if (chance.chance(200)) {
-      time.after(at + chance.between(50, 60_000), () => world.cancel(machine, id))
+    if (random.bernoulli(200)) {
+      time.after(at + random.between(50, 60_000), () => world.cancel(machine, id))
     }
   }
 }
@@ -158,7 +158,7 @@ export function rest(world: World): void {
   const restMs = restMinutes * 60_000 * (liar === undefined ? 1 : 3)
   const end = world.time.now() + restMs
   for (let busy = whatIsOpen(world); busy.length > 0; busy = whatIsOpen(world)) {
-    demand(
+    requireThat(
       world.time.now() < end,
       'laws 1 and 5',
       () => `still open after ${restMs / 60_000} healed minutes: ${busy.slice(0, 10).join('; ')}`,

@@ -19,7 +19,7 @@ import { checkHeard, checkSent, checkSite } from './checks/oracle.ts'
 import { checkTokenBudgets } from './checks/token-budgets.ts'
 import { createNetwork } from './network.ts'
 import { noFaults, type Profile } from './profile.ts'
-import { random, spread, type Random } from './random.ts'
+import { seededRandom, spread, type Random } from './random.ts'
 import { found, genesisOf, join } from './site/identity.ts'
 import {
   failOver,
@@ -53,7 +53,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
   const { faults } = profile
   const network = createNetwork({
     time,
-    chance: random(profile.seed, 'network'),
+    random: seededRandom(profile.seed, 'network'),
     delayMsMax: faults.delayMsMax,
     loss: faults.loss,
     doubled: faults.doubled,
@@ -63,8 +63,8 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
   const requests = new Map<string, (answer: MachineResponse) => void>()
   const said = new Map<string, string>()
   const interruptible = new Set<string>()
-  const downs = random(profile.seed, 'downs')
-  const takeovers = random(profile.seed, 'fault takeover')
+  const downs = seededRandom(profile.seed, 'downs')
+  const takeovers = seededRandom(profile.seed, 'fault takeover')
   let [rolling, lineCount, commits, crashes, asked, messages] = [0, 0, 0, 0, 0, 0]
 
   const log = (text: string): void => {
@@ -112,8 +112,8 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     crashed(machine, why) {
       crashes++
       if (why === longOutage) return
-      if (!world.healed && takeovers.chance(faults.takeovers)) failOver(machine)
-      if (!world.healed && downs.chance(faults.changes)) change(machine, downs)
+      if (!world.healed && takeovers.bernoulli(faults.takeovers)) failOver(machine)
+      if (!world.healed && downs.bernoulli(faults.changes)) change(machine, downs)
       time.after(world.downMs(), () => startMachine(machine))
     },
     log: (machine, what) => log(`${machine.identity.site.split('.')[0]}: ${what}`),
@@ -135,7 +135,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     point: () => false,
     healed: false,
     downMs: () =>
-      downs.chance(150) ? downs.between(60_000, 200_000) : downs.between(1_000, 15_000),
+      downs.bernoulli(150) ? downs.between(60_000, 200_000) : downs.between(1_000, 15_000),
     lines,
     log,
     hash: () => `${(rolling >>> 0).toString(16).padStart(8, '0')} ${lineCount}`,
@@ -215,13 +215,13 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
  * What an administrator, or a clock, does to a site that is down; limits only rise, so the oracle
  * can tell.
  */
-function change(machine: Machine, chance: Random): void {
-  switch (chance.int(3)) {
+function change(machine: Machine, random: Random): void {
+  switch (random.int(3)) {
     case 0:
-      machine.skewMs += chance.between(-200_000, 200_000)
+      machine.skewMs += random.between(-200_000, 200_000)
       break
     case 1:
-      machine.coreHour = microcredits(BigInt(chance.between(0, 30)) * 100_000n)
+      machine.coreHour = microcredits(BigInt(random.between(0, 30)) * 100_000n)
       break
     default:
       machine.creditLimit = microcredits(machine.creditLimit * 2n + 100_000n)
@@ -243,7 +243,7 @@ function enrol(world: World): void {
     if (newcomer && late) {
       const sponsored = (): void =>
         admit(world, { newcomer, sponsor: machines[1]! }, () => undefined)
-      world.time.after(random(profile.seed, 'late').int(profile.minutes * 60_000), sponsored)
+      world.time.after(seededRandom(profile.seed, 'late').int(profile.minutes * 60_000), sponsored)
     } else if (newcomer) {
       const sponsor = machines[Math.floor(at / 2)]!
       admit(world, { newcomer, sponsor }, () => next(at + 1))

@@ -1,6 +1,6 @@
 // Ledgers verified by Python (test/verifiers/python): the vectors, fresh exports, and every kind of
 // tampering; and its table of fields is that of the verifier in Go.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { readFileSync } from 'node:fs'

@@ -7,7 +7,7 @@
 
 import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
-import type { NodeInfo, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo, PeerRow } from '../../../protocol/api/jobs.ts'
 import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
@@ -46,7 +46,7 @@ async function runAudit(context: Context): Promise<number> {
   const [site, ...more] = args.words
   if (site === undefined || more.length > 0) throw usageFailure('expected one site name')
   const client = context.client()
-  const { site: own } = await client.get<NodeInfo>('/v1/info')
+  const { site: own } = await client.get<DaemonInfo>('/v1/info')
   const peers = await client.get<readonly PeerRow[]>('/v1/peers')
   const members = [own, ...peers.map((peer) => peer.site)]
   if (!members.includes(site)) {

@@ -10,7 +10,7 @@ import {
 import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
 import type { PeerRow } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import { formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
+import { dayMs, formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
 import {
   openLedgers,
@@ -64,8 +64,6 @@ export const reputation: Command = {
     'site; unresponsiveness does not.',
   run: runReputation,
 }
-
-const dayMs = 86_400_000
 
 async function runReputation(context: Context): Promise<number> {
   const { args, terminal, json } = context

@@ -2,7 +2,7 @@
 // of tab-separated fields on standard input; the response is a line that starts with an error
 // number. The client side is in session.h.
 
-import type { NodeInfo } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -110,7 +110,7 @@ async function handleRequest(
   const [first = '', ...rest] = fields
   switch (call) {
     case 'hello':
-      return [(await context.client().get<NodeInfo>('/v1/info')).site]
+      return [(await context.client().get<DaemonInfo>('/v1/info')).site]
     case 'run':
       return run(context, request)
     case 'ps':

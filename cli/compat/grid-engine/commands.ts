@@ -1,7 +1,7 @@
 // Emulates the Grid Engine commands `qsub`, `qstat`, `qacct`, `qdel`, `qhold`, `qrls`, `qalter`,
 // `qmod`, `qconf` and `qselect`, with the output formats that their callers parse.
 
-import type { NodeInfo, OfferRow } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
@@ -453,7 +453,7 @@ export async function qconf(context: Context, args: readonly string[]): Promise<
     case '-sh':
     case '-ss':
     case '-sel': {
-      const { site } = await context.client().get<NodeInfo>('/v1/info')
+      const { site } = await context.client().get<DaemonInfo>('/v1/info')
       const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
       const names = option === '-sel' ? offers.map((row) => row.site) : [site]
       await out.write(`${names.join('\n')}\n`)

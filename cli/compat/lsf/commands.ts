@@ -3,7 +3,7 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { NodeInfo, OfferRow } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -242,7 +242,7 @@ export async function lshosts(context: Context, args: readonly string[]): Promis
 
 /** Prints the version, which callers use to detect whether bjobs supports JSON. */
 export async function lsid(context: Context): Promise<number> {
-  const { site, federationName } = await context.client().get<NodeInfo>('/v1/info')
+  const { site, federationName } = await context.client().get<DaemonInfo>('/v1/info')
   await context.terminal.out.write(
     'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode\n' +
       `\nMy cluster name is ${federationName}\nMy master name is ${site}\n`,

@@ -2,7 +2,7 @@
 // resolves those options is loaded only for jobs that use them.
 
 import { resolve } from 'node:path'
-import type { NodeInfo } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -84,9 +84,9 @@ function withLiteralPath(input: InputOption, from: string): InputOption {
 
 /** An older daemon would reject the job as malformed, and only after the upload. */
 async function requireDataSupport({ client }: Context): Promise<void> {
-  let info: NodeInfo
+  let info: DaemonInfo
   try {
-    info = await client().get<NodeInfo>('/v1/info')
+    info = await client().get<DaemonInfo>('/v1/info')
   } catch (error) {
     // `explain` and a dry run need no daemon. Other commands fail at their next request.
     if (error instanceof CommandFailure) return

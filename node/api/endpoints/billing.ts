@@ -96,7 +96,7 @@ async function adjust(
   const response = await watchers.request((request) =>
     loop.push({ kind: 'operatorRequested', request, asked: command }),
   )
-  return response.kind === 'spoken'
+  return response.kind === 'issued'
     ? ok({ amount: response.amount ?? '0', detail: response.detail })
     : refusalOf(response)
 }

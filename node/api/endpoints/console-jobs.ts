@@ -1,7 +1,7 @@
 // Local API endpoints through which the web console submits and modifies jobs.
 
 import type {
-  AgainResponse,
+  ResubmissionResponse,
   DraftResponse,
   TreeResponse,
   Value,
@@ -166,7 +166,7 @@ export const consoleJobEndpoints = [
     'GET /v1/view/jobs/:id/again',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    ofJob(async (node, job, _, { viewer }): Reply<AgainResponse> => {
+    ofJob(async (node, job, _, { viewer }): Reply<ResubmissionResponse> => {
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const { data } = document
       const stored = data && (await storedData(node.chunks, { ...document, data }))
@@ -271,7 +271,7 @@ async function dataOf(
 async function storedInputs(
   { chunks }: Services,
   inputs: Hash,
-): Promise<AgainResponse['inputs'] | undefined> {
+): Promise<ResubmissionResponse['inputs'] | undefined> {
   const tree = await loadTree(chunks, inputs).catch(() => undefined)
   if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
   const { manifest } = tree

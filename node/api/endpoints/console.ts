@@ -2,7 +2,7 @@
 
 import type {
   ChangesResponse,
-  DoorResponse,
+  LoginInfoResponse,
   DrainPreview,
   HistoryResponse,
   JobsPage,
@@ -144,7 +144,7 @@ export const consoleEndpoints = [
     'GET /v1/view/door',
     { socket: 'user', browser: 'public', remote: 'public' },
     noParams,
-    async ({ tables, self }): Reply<DoorResponse> =>
+    async ({ tables, self }): Reply<LoginInfoResponse> =>
       ok({
         site: self.site,
         federationName: ledgerHead(viewOf(tables))?.federationName ?? '',

@@ -392,7 +392,7 @@ export const ledgerEndpoints = [
       const response = await watchers.request((request) =>
         loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
       )
-      if (response.kind !== 'spoken') return refusalOf(response)
+      if (response.kind !== 'issued') return refusalOf(response)
       const { sids, detail, note, left } = response
       return ok({ sids, detail, note, left })
     },

@@ -111,7 +111,7 @@ async function execute(
   const response = await watchers.request((request) =>
     loop.push({ kind: 'operatorRequested', request, asked: params }),
   )
-  if (response.kind !== 'spoken') return refusalOf(response)
+  if (response.kind !== 'issued') return refusalOf(response)
   const { sids, detail, note, left } = response
   return ok({ sids, detail, note, left })
 }

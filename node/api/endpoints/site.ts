@@ -8,7 +8,7 @@ import type {
   HostedJobsResponse,
 } from '../../../protocol/api/guests.ts'
 import type { HealthResponse } from '../../../protocol/api/health.ts'
-import type { NodeInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
 import type { PricesResponse } from '../../../protocol/api/prices.ts'
 import type { BackupResponse, ReloadResponse } from '../../../protocol/api/site.ts'
 import { clip } from '../../../protocol/base/clip.ts'
@@ -60,7 +60,7 @@ export const siteEndpoints = [
     'GET /v1/info',
     { socket: 'user', browser: 'login', remote: 'read' },
     noParams,
-    async (node, _, caller): Reply<NodeInfo> => {
+    async (node, _, caller): Reply<DaemonInfo> => {
       const { tables, self, info, logins } = node
       const held = get(tables, 'quarantine', 'own')
       const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
@@ -367,7 +367,7 @@ export const siteEndpoints = [
  * Returns the size of one compute node, or undefined if the scheduler is unreachable or does not
  * report it.
  */
-export function wholeNodeOf(capacity: CapacityRecord | undefined): NodeInfo['node'] {
+export function wholeNodeOf(capacity: CapacityRecord | undefined): DaemonInfo['node'] {
   if (!capacity) return undefined
   const { reachable, coresPerTaskMax, memoryMibPerTaskMax, node } = capacity
   if (!reachable || coresPerTaskMax === 0 || memoryMibPerTaskMax === 0) return undefined

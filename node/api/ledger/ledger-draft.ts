@@ -36,7 +36,7 @@ export function previewStatements(
     at,
   })
   const response = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))[0]
-  if (response?.kind !== 'spoken' && response?.kind !== 'done') {
+  if (response?.kind !== 'issued' && response?.kind !== 'done') {
     return refusalOf(
       response ?? {
         kind: 'refused',
@@ -47,7 +47,7 @@ export function previewStatements(
   }
   return ok({
     detail: response.detail,
-    left: response.kind === 'spoken' ? response.left : [],
+    left: response.kind === 'issued' ? response.left : [],
     statements: writes.flatMap(({ table, key, value }) =>
       table === 'ledgerEntries' && typeof value === 'string' ? [entryRow(Number(key), value)] : [],
     ),

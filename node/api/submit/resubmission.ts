@@ -1,7 +1,7 @@
 // Converts an earlier job to a console draft for resubmission: its script, and the options that the
 // script does not set. Settings that cannot be expressed as console options are listed.
 
-import type { AgainResponse, DraftJob } from '../../../protocol/api/drafts.ts'
+import type { ResubmissionResponse, DraftJob } from '../../../protocol/api/drafts.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import {
   formatCredits,
@@ -92,7 +92,7 @@ export function alteredIn(changed: JobChange): Partial<ConstrainedJob> {
 export function resubmissionDraft(
   job: ConstrainedJob,
   scripted: DraftJob | undefined,
-): Omit<AgainResponse, 'inputs' | 'inputsGone'> {
+): Omit<ResubmissionResponse, 'inputs' | 'inputsGone'> {
   const fromScript = { ...scripted?.document, ...scripted?.wishes }
   const differsFromScript = (field: Field): boolean =>
     !(job.chunks && sizes.includes(field)) && !isSame(job[field], fromScript[field])

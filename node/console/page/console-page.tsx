@@ -6,7 +6,7 @@ import type { SessionResponse } from '../../../protocol/api/console.ts'
 import { Frame } from './frame/frame.tsx'
 import { Verify } from './frame/routes.tsx'
 import { finishSignOn } from './login/sign-on.ts'
-import type { Shown } from './shared/html.ts'
+import type { Rendered } from './shared/html.ts'
 import { later } from './shared/lazy-page.tsx'
 import { watchChanges } from './shared/live.ts'
 import { applyTheme } from './shared/preferences.ts'
@@ -18,7 +18,7 @@ const Login = later('Login', () => import('./login/login-page.tsx'))
 
 type Who = SessionResponse | Refused | undefined
 
-function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
+function Console({ opening }: { opening: Promise<SessionResponse> }): Rendered {
   const [who, setWho] = useState<Who>()
   const place = useRoute()
   useEffect(() => {

@@ -5,6 +5,7 @@
 // a cleanup has succeeded, and no task of its holder is staged before that.
 
 import type { StrayJobRow } from '../../../protocol/api/guests.ts'
+import { dayMs, hourMs } from '../../../protocol/base/units.ts'
 import type { HistoryRecord } from '../../../protocol/machine/model/account-records.ts'
 import {
   isSameHolder,
@@ -39,8 +40,6 @@ export interface PoolFault {
   readonly todo: string
 }
 
-const hourMs = 3_600_000
-const dayMs = 24 * hourMs
 /** Each inspection adds a line to the sudo log, so idle accounts are inspected only hourly. */
 const inspectEveryMs = 60_000
 /** Tranches that end together share one inspection. */

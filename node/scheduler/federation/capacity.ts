@@ -1,11 +1,11 @@
 // Selects the sites of the other federation that may run tasks, and adds up their capacity. Pure.
 
+import { mebibyte } from '../../../protocol/base/units.ts'
 import type { Capacity } from '../driver.ts'
 import type { Offer } from './responses.ts'
 
 /** A job can name at most this many sites. */
 const sitesMax = 64
-const mebibyte = 2 ** 20
 
 /**
  * Returns the largest sites that may run tasks.

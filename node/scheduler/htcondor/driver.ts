@@ -7,6 +7,7 @@
 // query finds them. After that the driver queries condor_history.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
 import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
@@ -47,7 +48,6 @@ export function htcondorDriver(config: HtcondorConfig): BatchDriver {
   return new BatchDriver(htcondorDialect(config), config)
 }
 
-const mebibyte = 1024 * 1024
 /**
  * Time after the walltime at which HTCondor terminates a task. The job script should have
  * terminated it by then.

@@ -1,6 +1,7 @@
 // Parses the JSON output of condor_q, condor_history and condor_status. Pure. Tested against
 // fixtures modeled on the HTCondor manual and source code (test/fixtures/htcondor).
 
+import { mebibyte } from '../../../protocol/base/units.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
 import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
@@ -222,7 +223,6 @@ export function parseSubmitted(text: string): string | undefined {
   return /^(\d+)\.\d+ - \1\.\d+\s*$/m.exec(text)?.[1]
 }
 
-const mebibyte = 1024 * 1024
 /** HTCondor has no time limits, which is represented as 366 days. */
 const unlimitedSeconds = 366 * 86_400
 

@@ -6,6 +6,7 @@
 // because bsub would parse every line that starts with #BSUB in a script on standard input.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -71,8 +72,6 @@ export function lsfDriver(config: LsfConfig): BatchDriver {
   const forQueue = (queue: string): SchedulerDialect => lsfDialect({ ...config, queue })
   return new BatchDriver(lsfDialect(config), config, forQueue)
 }
-
-const mebibyte = 1024 * 1024
 
 export function lsfDialect(config: LsfConfig): SchedulerDialect {
   const { confDirectory } = config

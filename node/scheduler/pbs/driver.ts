@@ -7,6 +7,7 @@
 // records of the job scripts are used.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -77,8 +78,6 @@ export function pbsDriver(config: PbsConfig): BatchDriver {
   const forQueue = (queue: string): SchedulerDialect => pbsDialect({ ...config, queue })
   return new BatchDriver(pbsDialect(config), config, forQueue)
 }
-
-const mebibyte = 1024 * 1024
 
 export function pbsDialect(config: PbsConfig): SchedulerDialect {
   // Whether the server retains finished jobs, as of the last `capacity` call. If it does not,

@@ -4,6 +4,7 @@
 // records of the job scripts are used.
 
 import { dirname, join } from 'node:path'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type {
@@ -35,8 +36,6 @@ export function torqueDriver(config: PbsConfig): BatchDriver {
   const forQueue = (queue: string): SchedulerDialect => torqueDialect({ ...config, queue })
   return new BatchDriver(torqueDialect(config), config, forQueue)
 }
-
-const mebibyte = 1024 * 1024
 
 /** PBSE_UNKJOBID (15001), truncated to an 8-bit exit code. */
 const unknownJobCode = 15_001 & 255

@@ -5,6 +5,7 @@
 // counted, because the site cannot offer resources of other partitions.
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../driver.ts'
@@ -64,8 +65,6 @@ export interface NodeRow {
   readonly gpuModels: readonly string[]
   readonly features: readonly string[]
 }
-
-const mebibyte = 1024 * 1024
 
 /**
  * States of nodes that are operational and accept jobs. A `planned` or `mixed-` node is reserved

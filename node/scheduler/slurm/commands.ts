@@ -1,6 +1,7 @@
 // Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
+import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
@@ -9,8 +10,6 @@ import { isoTime } from '../batch/rentals/timing.ts'
 import type { Chunk, ControlAction, Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
-
-const mebibyte = 1024 * 1024
 
 export interface SubmitOptions {
   readonly partition?: string | undefined

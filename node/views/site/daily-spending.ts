@@ -2,6 +2,7 @@
 
 import type { LostRow, MoneyResponse } from '../../../protocol/api/console.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { dayMs } from '../../../protocol/base/units.ts'
 import {
   costliestMax,
   lostBy,
@@ -10,7 +11,7 @@ import {
   timeOfUsage,
 } from '../../../protocol/machine/ledger/spent-days.ts'
 import type { JobUsage, SpentDay } from '../../../protocol/machine/model/log-records.ts'
-import { dayMs, dayOf } from '../../../protocol/rules/ledger/digest.ts'
+import { dayOf } from '../../../protocol/rules/ledger/digest.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { overviewOf } from '../jobs/overview.ts'

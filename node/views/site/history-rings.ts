@@ -4,6 +4,7 @@
 // Invariant: a slot that a crash leaves half written reads as empty.
 
 import type { FileHandle } from 'node:fs/promises'
+import { minuteMs } from '../../../protocol/base/units.ts'
 
 export interface RingPoint {
   readonly epochMs: number
@@ -12,7 +13,6 @@ export interface RingPoint {
 
 export type Numbers = readonly [number, number, number]
 
-const minuteMs = 60_000
 /** The first ring has the raw samples, the second has hourly values. */
 export const rings = [
   { stepMs: 5 * minuteMs, places: 576, at: 0 },

@@ -7,12 +7,12 @@
 import type { TradeResponse, TradeRow } from '../../../protocol/api/console.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { dayMs } from '../../../protocol/base/units.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 
-const dayMs = 86_400_000
 const daysShown = 30
 /** A credit hold that is paid in parts also needs the earlier total, so the scan starts earlier. */
 const daysRead = 2 * daysShown

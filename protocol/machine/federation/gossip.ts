@@ -19,7 +19,7 @@ type Unstamped<E> = Omit<E, 'at'>
 export type GossipJudgement =
   | {
       readonly verdict: 'accept'
-      readonly event: Unstamped<EventOf<'offerHeard'>> | Unstamped<EventOf<'callHeard'>>
+      readonly event: Unstamped<EventOf<'offerReceived'>> | Unstamped<EventOf<'callReceived'>>
     }
   | { readonly verdict: 'ignore' | 'reject' }
 
@@ -43,7 +43,7 @@ export function judgeGossip(
 
 /** [GOSSIP-3] Returns whether an accepted note is forwarded. */
 export function isForwarded({ event }: Extract<GossipJudgement, { verdict: 'accept' }>): boolean {
-  return event.kind !== 'offerHeard' || event.kept.offer.flooded !== 1
+  return event.kind !== 'offerReceived' || event.kept.offer.flooded !== 1
 }
 
 function judgeOffer(view: View<CoreTables>, self: Self, message: GossipMessage): GossipJudgement {
@@ -51,7 +51,7 @@ function judgeOffer(view: View<CoreTables>, self: Self, message: GossipMessage):
   if (considered.ok) {
     const kept = considered.value
     if (kept.offer.site !== message.from) return { verdict: 'reject' }
-    return { verdict: 'accept', event: { kind: 'offerHeard', kept } }
+    return { verdict: 'accept', event: { kind: 'offerReceived', kept } }
   }
   switch (considered.refusal.reason) {
     case 'not_newer':
@@ -71,7 +71,7 @@ function judgeCall(view: View<CoreTables>, self: Self, message: GossipMessage): 
   if (!verifier) return { verdict: 'ignore' }
   const read = readAnnouncement(note, { federation: self.federation, from, verifier })
   return read.ok
-    ? { verdict: 'accept', event: { kind: 'callHeard', from, note } }
+    ? { verdict: 'accept', event: { kind: 'callReceived', from, note } }
     : judgeUnreadable(view, self, message)
 }
 

@@ -123,7 +123,7 @@ export function onHistoryWanted(
 ): void {
   const { issued_e, issued, received_e, received, cursor } = message
   turn.effects.push({
-    kind: 'tellHistory',
+    kind: 'sendHistory',
     to: from,
     issued: { e: issued_e, n: issued },
     received: { e: received_e, n: received },

@@ -59,9 +59,9 @@ export function inputBytes(turn: Turn, id: JobId): number {
 
 /** Requests merged inputs for tasks that are otherwise ready. */
 export function requestInputs(turn: Turn, job: JobId, tasks: Ranges): void {
-  if (turn.effects.some((effect) => effect.kind === 'layInputs' && effect.job === job)) return
+  if (turn.effects.some((effect) => effect.kind === 'mergeInputs' && effect.job === job)) return
   const generation = turn.view.get('inherited', job)?.wish ?? 0
-  turn.effects.push({ kind: 'layInputs', job, wish: generation, tasks })
+  turn.effects.push({ kind: 'mergeInputs', job, wish: generation, tasks })
 }
 
 /** Invalidates earlier input requests after the job's dependencies have changed. */

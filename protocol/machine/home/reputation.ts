@@ -5,6 +5,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import {
   clampMicrocredits,
+  dayMs,
   microcredits,
   zeroMicrocredits,
   type Microcredits,
@@ -20,8 +21,6 @@ import {
 import { isFrozen } from '../ledger/evidence.ts'
 import type { StartRecord } from '../model/queue-records.ts'
 import type { Turn } from '../model/turn.ts'
-
-const dayMs = 86_400_000
 
 type Reader = Pick<Turn, 'now'> & {
   readonly view: Turn['view']

@@ -30,7 +30,7 @@ const spaceWaitMsMax = 3 * 24 * 3_600_000
 
 export function fetchResult(turn: Turn, { job, task, tranche, host, report }: HomeTask): void {
   if (!report) return
-  turn.effects.push({ kind: 'takeResult', job, task, tranche, host, tree: report.tree })
+  turn.effects.push({ kind: 'collectResult', job, task, tranche, host, tree: report.tree })
 }
 
 function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {

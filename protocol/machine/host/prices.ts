@@ -6,7 +6,7 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { formatDuration } from '../../base/units.ts'
+import { formatDuration, hourMs } from '../../base/units.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
@@ -240,7 +240,6 @@ function publish({ view, self, now }: Turn, rates: TariffRates): Sid | undefined
   return sid
 }
 
-const hourMs = 3_600_000
 /** Maximum number of on-demand tariffs per hour, for one home and in total. */
 export const tariffsOnDemandMax = { home: 4, all: 16 } as const
 /** A peer that recovers its ledger imports at most 1,024 tariffs per site [RECOVER-2]. */

@@ -81,7 +81,7 @@ export function runCommands(turn: Turn, id: TrancheId): void {
   turn.effects.push({ kind: 'controlTranche', tranche: id, n: next.n })
 }
 
-export function onCommandDone(turn: Turn, event: EventOf<'orderDone'>): void {
+export function onCommandDone(turn: Turn, event: EventOf<'commandDone'>): void {
   const { tranche: id, n, words: message } = event
   const control = turn.view.get('hostOrders', id)
   const tranche = turn.view.get('hostTranches', id)
@@ -98,7 +98,7 @@ export function onCommandDone(turn: Turn, event: EventOf<'orderDone'>): void {
 }
 
 /** [CONTROL-4] Retries a failed command later, unless it is a signal. */
-export function onCommandFailed(turn: Turn, event: EventOf<'orderFailed'>): void {
+export function onCommandFailed(turn: Turn, event: EventOf<'commandFailed'>): void {
   const { tranche: id, n, detail } = event
   const control = turn.view.get('hostOrders', id)
   const first = control?.open[0]
@@ -112,7 +112,7 @@ export function onCommandFailed(turn: Turn, event: EventOf<'orderFailed'>): void
 
 function unknownSignal(turn: Turn, tranche: TrancheId, n: number, why: string): void {
   const message = `the signal may not have been delivered and will not be resent: ${why}`
-  onCommandDone(turn, { kind: 'orderDone', at: turn.now, tranche, n, words: message })
+  onCommandDone(turn, { kind: 'commandDone', at: turn.now, tranche, n, words: message })
 }
 
 /** [CONTROL-3] Repeats an interrupted command after startup, unless it is a signal. */

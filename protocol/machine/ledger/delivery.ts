@@ -275,7 +275,7 @@ export function deliver(turn: Turn): void {
 function resendFromLog(turn: Turn, peer: SiteName, acked: number): void {
   const { view, self } = turn
   const { e } = directionOf(view, self.site, peer)
-  turn.effects.push({ kind: 'tellHistory', to: peer, received: { e, n: acked }, cursor: '' })
+  turn.effects.push({ kind: 'sendHistory', to: peer, received: { e, n: acked }, cursor: '' })
 }
 
 /** Grants a member its configured credit limit if the ledger has a different one. */

@@ -75,7 +75,7 @@ export function onHeadWanted(turn: Turn, from: SiteName, message: MessageOf<'hea
   if (isQuarantined(turn)) return
   if (whyNoPublicStatements(turn)) return turn.view.put('headsOwed', from, message)
   const [known = 0, also = 0] = sizes
-  turn.effects.push({ kind: 'showHead', to: from, known, also, roots })
+  turn.effects.push({ kind: 'sendHead', to: from, known, also, roots })
 }
 
 /**

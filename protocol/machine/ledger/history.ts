@@ -12,7 +12,7 @@ import type { Effect } from '../model/effects.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 
-type HistoryRequest = Extract<Effect, { readonly kind: 'tellHistory' }>
+type HistoryRequest = Extract<Effect, { readonly kind: 'sendHistory' }>
 
 export interface LogRead {
   readonly table: 'ledgerNumbers' | 'ledgerEntries'

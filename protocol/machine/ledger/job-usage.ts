@@ -7,9 +7,9 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import type { JobId } from '../../base/ids.ts'
 import { monthAfter, monthOf, monthStart } from '../../base/months.ts'
-import { clampMicrocredits } from '../../base/units.ts'
+import { clampMicrocredits, dayMs } from '../../base/units.ts'
 import { addDetails, addUsage, joinTimes, type RunTimes } from '../../rules/jobs/run.ts'
-import { dayMs, dayOf } from '../../rules/ledger/digest.ts'
+import { dayOf } from '../../rules/ledger/digest.ts'
 import type { JobUsage, UsageGroup, UsageMonth } from '../model/log-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import {

@@ -16,7 +16,7 @@ export function queueNotice(turn: Turn, key: string, notice: Notice): void {
   const isFull = view.count('notices') >= noticesMax && !view.get('notices', key)
   if (isFull) return count(turn, 'notices_dropped')
   view.put('notices', key, notice)
-  turn.effects.push({ kind: 'giveNotices' })
+  turn.effects.push({ kind: 'deliverNotices' })
 }
 
 /** Queues the final usage record of a credit hold, if usage records are enabled. */
@@ -47,11 +47,11 @@ export function noteFinalUsage(
 
 export function onNoticeDelivered(
   turn: Turn,
-  { key, epochMs, taken }: EventOf<'noticeGiven'>,
+  { key, epochMs, taken }: EventOf<'noticeDelivered'>,
 ): void {
   // A newer notification with the same key must still be sent.
   if (turn.view.get('notices', key)?.epochMs !== epochMs) return
   turn.view.remove('notices', key)
   count(turn, taken ? 'notices_given' : 'notices_given_up')
-  turn.effects.push({ kind: 'giveNotices' })
+  turn.effects.push({ kind: 'deliverNotices' })
 }

@@ -1,9 +1,9 @@
 // Retains the task reports behind each final claim for a limited time after payment, so that a
 // charge can be explained. Only the newest of them are listed in memory.
 
+import { dayMs } from '../../base/units.ts'
 import { formatDocument } from '../../rules/audit/documents.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
-import { dayMs } from '../../rules/ledger/digest.ts'
 import { trancheDocument } from '../../rules/market/contract.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { documentsKey } from '../model/log-records.ts'

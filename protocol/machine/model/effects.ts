@@ -62,7 +62,7 @@ export type Effect =
   | { readonly kind: 'send'; readonly to: SiteName; readonly message: Message }
   /** Sign the latest local head, and prove to a peer that it extends the head that the peer has. */
   | {
-      readonly kind: 'showHead'
+      readonly kind: 'sendHead'
       readonly to: SiteName
       /** Sizes of two heads that the peer has, or 0 for none; at most the ledger's size. */
       readonly known: number
@@ -70,7 +70,7 @@ export type Effect =
       /** Roots that this site signed for these sizes, in hex. The local tree must match them. */
       readonly roots: readonly { readonly size: number; readonly root: string }[]
     }
-  /** Send the same latest head to several witnesses. `known` is as in `showHead`. */
+  /** Send the same latest head to several witnesses. `known` is as in `sendHead`. */
   | {
       readonly kind: 'showHeads'
       readonly to: readonly { readonly site: SiteName; readonly known: number }[]
@@ -107,7 +107,7 @@ export type Effect =
    * indication that they are complete.
    */
   | {
-      readonly kind: 'tellHistory'
+      readonly kind: 'sendHistory'
       readonly to: SiteName
       readonly issued?: { readonly e: number; readonly n: number }
       readonly received: { readonly e: number; readonly n: number }
@@ -155,8 +155,8 @@ export type Effect =
   | { readonly kind: 'connectMembers' }
   /** Open a link to a non-neighbor; `peerCameUp` or `peerNotReached` follows. */
   | { readonly kind: 'reach'; readonly site: SiteName }
-  /** Deliver the notifications queued in `notices`; `noticeGiven` follows for each. */
-  | { readonly kind: 'giveNotices' }
+  /** Deliver the notifications queued in `notices`; `noticeDelivered` follows for each. */
+  | { readonly kind: 'deliverNotices' }
   /** Query the pricing program for the price of a call; `bidderAnswered` follows. */
   | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuery }
   /** Fetch a tranche's inputs from its home and create its task directories. */
@@ -165,7 +165,7 @@ export type Effect =
   /** Cancel the given tasks, or all tasks if `tasks` is absent. */
   | { readonly kind: 'cancelTranche'; readonly tranche: TrancheId; readonly tasks?: Ranges }
   /**
-   * Execute the tranche's first pending command (`hostOrders`); `orderDone` or `orderFailed`
+   * Execute the tranche's first pending command (`hostOrders`); `commandDone` or `commandFailed`
    * follows.
    */
   | { readonly kind: 'controlTranche'; readonly tranche: TrancheId; readonly n: number }
@@ -179,7 +179,7 @@ export type Effect =
   /** Remove a finished tranche from the scheduler and delete its directories. */
   | { readonly kind: 'removeTranche'; readonly tranche: TrancheId; readonly contract: ContractId }
   | {
-      readonly kind: 'takeResult'
+      readonly kind: 'collectResult'
       readonly job: JobId
       readonly task: number
       readonly tranche: TrancheId
@@ -191,7 +191,7 @@ export type Effect =
    * `wish` is the generation of the request.
    */
   | {
-      readonly kind: 'layInputs'
+      readonly kind: 'mergeInputs'
       readonly job: JobId
       readonly wish: number
       readonly tasks: Ranges
@@ -218,7 +218,7 @@ export type MachineResponse =
       readonly state: string
     }
   | { readonly kind: 'done'; readonly detail: string }
-  | ({ readonly kind: 'spoken' } & OperatorResponse)
+  | ({ readonly kind: 'issued' } & OperatorResponse)
   | ({ readonly kind: 'quoted' } & Quoted)
   | ({ readonly kind: 'estimated' } & Estimated)
   | { readonly kind: 'joined'; readonly encoded: string }

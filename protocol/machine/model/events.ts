@@ -107,13 +107,13 @@ export type Event = { readonly at: number } & (
   /** A connection requested by the `reach` effect has failed. */
   | { readonly kind: 'peerNotReached'; readonly site: SiteName }
   /** An offer was received by gossip and accepted by the topic's validator. */
-  | { readonly kind: 'offerHeard'; readonly kept: StoredOffer }
+  | { readonly kind: 'offerReceived'; readonly kept: StoredOffer }
   /** A call for bids from `from` was received by gossip and accepted by the topic's validator. */
-  | { readonly kind: 'callHeard'; readonly from: SiteName; readonly note: string }
+  | { readonly kind: 'callReceived'; readonly from: SiteName; readonly note: string }
   | { readonly kind: 'capacityObserved'; readonly capacity: CapacityRecord }
   /** The notification with this timestamp was delivered (`taken`) or abandoned. */
   | {
-      readonly kind: 'noticeGiven'
+      readonly kind: 'noticeDelivered'
       readonly key: string
       readonly epochMs: number
       readonly taken: boolean
@@ -189,10 +189,10 @@ export type Event = { readonly at: number } & (
       readonly isLogout?: true
     }
   /** The authority of a project has responded. */
-  | { readonly kind: 'projectHeard'; readonly project: string; readonly heard: CachedProject }
+  | { readonly kind: 'projectReceived'; readonly project: string; readonly heard: CachedProject }
   /** An administrative action was performed, to be recorded in the admin log. */
   | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
-  | { readonly kind: 'personForgotten'; readonly request: string; readonly user: string }
+  | { readonly kind: 'userRemoved'; readonly request: string; readonly user: string }
   | {
       readonly kind: 'userErased'
       readonly request: string
@@ -325,14 +325,14 @@ export type Event = { readonly at: number } & (
     }
   /** The scheduler has processed a control command. `words` is '' on success, else the reason. */
   | {
-      readonly kind: 'orderDone'
+      readonly kind: 'commandDone'
       readonly tranche: TrancheId
       readonly n: number
       readonly words: string
     }
   /** A control command failed with an error and may or may not have taken effect. */
   | {
-      readonly kind: 'orderFailed'
+      readonly kind: 'commandFailed'
       readonly tranche: TrancheId
       readonly n: number
       readonly detail: string
@@ -358,7 +358,7 @@ export type Event = { readonly at: number } & (
       readonly detail: string
     }
   | { readonly kind: 'trancheRemoved'; readonly tranche: TrancheId }
-  /** The `layInputs` effect has merged the inputs of `tasks` with the output files of `from`. */
+  /** The `mergeInputs` effect has merged the inputs of `tasks` with the output files of `from`. */
   | {
       readonly kind: 'inputsLaid'
       readonly job: JobId

@@ -18,7 +18,7 @@ export function onOperatorRequest(
 ): void {
   const result = execute(turn, params)
   count(turn, result.ok ? `operator_${params.verb}` : 'operator_refused')
-  if (result.ok) answer(turn, request, { kind: 'spoken', ...result.value })
+  if (result.ok) answer(turn, request, { kind: 'issued', ...result.value })
   else answer(turn, request, { kind: 'refused', ...result.refusal })
 }
 

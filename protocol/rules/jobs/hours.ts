@@ -5,6 +5,7 @@
 // therefore an hour shorter or longer when the offset changes during it.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { minuteMs } from '../../base/units.ts'
 
 /** An interval of the week, in minutes from Monday 00:00; `until` may be in the next week. */
 export interface Span {
@@ -25,7 +26,6 @@ export interface Zone {
   readonly offsetChanges?: readonly OffsetChange[] | undefined
 }
 
-const minuteMs = 60_000
 const dayMinutes = 24 * 60
 const weekMinutes = 7 * dayMinutes
 /** 1 January 1970 was a Thursday. */

@@ -5,6 +5,7 @@
 // queue_size [QUEUE-3], queue_full [QUEUE-4].
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { hourMs } from '../../base/units.ts'
 import { opensAt, type Span, type Zone } from './hours.ts'
 import { matchesProject } from './users/account-map.ts'
 import type { Wait } from './wait-reason.ts'
@@ -193,7 +194,6 @@ export interface Ranking {
   readonly usedPermille: number
 }
 
-const hourMs = 3_600_000
 const ageHoursMax = 7 * 24
 
 /** Returns the points of the queue and the owner. They are compared with `urgent`. */

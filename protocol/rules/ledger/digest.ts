@@ -18,10 +18,10 @@ import {
   unshape,
   type Shaped,
 } from '../../base/shape.ts'
+import { dayMs } from '../../base/units.ts'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const recordBytesMax = 4_096
-export const dayMs = 86_400_000
 
 export const digestRecordShape = record({
   job: jobId(),

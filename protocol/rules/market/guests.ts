@@ -1,7 +1,7 @@
 // Decides whether a guest task can run at a site: its full walltime must fit within the site's
 // guest hours.
 
-import { formatDuration } from '../../base/units.ts'
+import { dayMs, formatDuration } from '../../base/units.ts'
 import { closesAt, opensAt, weekTime, type Span, type Zone } from '../jobs/hours.ts'
 
 export interface GuestRules extends Zone {
@@ -65,8 +65,6 @@ export function rentalBlocker(
   if (startMs + walltimeSeconds * 1_000 <= untilEpochMs) return undefined
   return `guest hours end at ${text(untilEpochMs)}, before the rental would`
 }
-
-const dayMs = 24 * 3_600_000
 
 /** Formats a time as `08:00`, with the weekday if it is a day or more ahead. */
 function timeText(rules: GuestRules, atMs: number, nowMs: number): string {

@@ -17,7 +17,13 @@ import {
   text,
   type Shaped,
 } from '../../base/shape.ts'
-import { clampMicrocredits, mulDivDown, mulDivUp, type Microcredits } from '../../base/units.ts'
+import {
+  clampMicrocredits,
+  hourMs,
+  mulDivDown,
+  mulDivUp,
+  type Microcredits,
+} from '../../base/units.ts'
 import {
   closesAt,
   longestOpenMs,
@@ -323,7 +329,6 @@ export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): num
   }
 }
 
-const hourMs = 3_600_000
 const weekMs = 7 * 24 * hourMs
 const walltimeStepMs = 300_000
 

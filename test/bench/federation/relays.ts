@@ -4,7 +4,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { ended, everybodyMeets } from '../../e2e/federation.ts'
+import { ended, waitForLinks } from '../../e2e/federation.ts'
 import { counterOf, largeResultJob, peerOf, relayBetween } from '../../e2e/remote/relays.ts'
 import type { Site } from '../../e2e/site.ts'
 import { eventually, type Context } from '../../harness.ts'
@@ -63,7 +63,7 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   const reconfigure = async (site: Site, set: Record<string, string>): Promise<void> => {
     site.configure(ctx, set)
     await site.bringUp()
-    await everybodyMeets({ sites })
+    await waitForLinks({ sites })
     await relayBetween(home, relayed)
   }
   /** Returns the seconds from the end of `outage` until more data arrives. */

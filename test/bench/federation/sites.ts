@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
-import { everybodyMeets } from '../../e2e/federation.ts'
+import { waitForLinks } from '../../e2e/federation.ts'
 import { siteAt, type Site } from '../../e2e/site.ts'
 import type { Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
@@ -60,7 +60,7 @@ export async function openSites(
   const sites = [founder, ...members]
   // A site without a scheduler publishes no offer.
   const hosts = sites.filter((_, at) => !plans[at]!.options?.includes('none'))
-  await everybodyMeets({ sites: hosts })
+  await waitForLinks({ sites: hosts })
   return sites
 }
 

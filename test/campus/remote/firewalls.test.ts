@@ -1,6 +1,6 @@
 // Two sites that accept no connections trade through a relay, one of them only through an HTTP
 // proxy and nginx. Users submit from a login node that cannot see the daemon's sockets.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { execFileSync } from 'node:child_process'

@@ -1,7 +1,7 @@
 // Tests the archive for machines without npm: unpacked into a folder with a blank in its name, it
 // runs the demo with only the system's own programs in the PATH.
 // takes 60 s
-// whole check only
+// full suite only
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'

@@ -1,6 +1,6 @@
 // Tests how `submit` pins URLs, lists buckets and resolves images, against real servers.
 //
-// whole check only
+// full suite only
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

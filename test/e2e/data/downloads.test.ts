@@ -1,10 +1,10 @@
 // Tests downloads through the commands and real daemons: interrupted transfers, a killed host, the
 // guard and the proxy [DATA-5] [DATA-7].
-// whole check only
+// full suite only
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeInfo } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { sha256, sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {
@@ -51,7 +51,7 @@ async function submit(ctx: Context, content: Buffer): Promise<string> {
 }
 
 async function fetchedBytes(): Promise<number> {
-  return (await host.client.get<NodeInfo>('/v1/info')).counters['data_bytes_fetched'] ?? 0
+  return (await host.client.get<DaemonInfo>('/v1/info')).counters['data_bytes_fetched'] ?? 0
 }
 
 /** Sends half of each of the first four ranges, and then calls `interrupt` with the connection. */

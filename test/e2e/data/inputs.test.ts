@@ -1,6 +1,6 @@
 // Inputs by URL, per-task inputs, data sets and read-only local files, through the command line,
 // real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
-import { booksHold, ended, openFederation, type Federation } from '../federation.ts'
+import { verifyLedgers, ended, openFederation, type Federation } from '../federation.ts'
 import { logOf, resultsOf, sha256 } from '../jobs.ts'
 import type { Site } from '../site.ts'
 
@@ -216,5 +216,5 @@ ${sum}; cat state; sum ref table
 t('leaves only the cache behind, and the ledgers agree', async () => {
   await cleanedUp(sandboxed)
   await cleanedUp(open)
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })

@@ -1,6 +1,6 @@
 // Tests the selection of sites for jobs with data through the commands: offers, eligibility, failed
 // sources, prices and health.
-// whole check only
+// full suite only
 
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { dataToolsDirectory, programPath } from '../../real/data/service.ts'
 import { gridnodeAs } from '../command.ts'
-import { booksHold, ended, openFederation, untilJob, type Federation } from '../federation.ts'
+import { verifyLedgers, ended, openFederation, untilJob, type Federation } from '../federation.ts'
 import type { Site } from '../site.ts'
 
 const t = suite('the market for jobs with data')
@@ -92,7 +92,7 @@ t('[DATA-6] a source that is gone fails only its task, at no cost', async () => 
     ['done', 'source_failed', 'done'],
   )
   assert.match(await run(home, 'status', job), /part-2.csv.*404/)
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('a reload changes prices and data sets, and health names a missing path', async (ctx) => {

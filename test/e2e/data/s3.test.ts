@@ -1,6 +1,6 @@
 // Runs jobs that need secrets through the command line and real daemons, with a real S3 server,
 // registry and file server [DATA-8] [DATA-9]. This is the only file that starts SeaweedFS.
-// whole check only
+// full suite only
 // takes 30 s
 
 import {
@@ -17,7 +17,7 @@ import { openHttpClient } from '../../../node/data/client.ts'
 import { presign, s3Secret, s3SettingsOf } from '../../../node/data/s3.ts'
 import { uploadFile } from '../../../node/data/upload.ts'
 import { operationOf } from '../../../node/home/ticket-service.ts'
-import type { NodeInfo } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { encodePath } from '../../../protocol/rules/jobs/data/tickets.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
@@ -213,7 +213,7 @@ function spoolBytes(): number {
 }
 
 async function fetchedBytes(site: string): Promise<number> {
-  const { counters } = await federation.site(site).client.get<NodeInfo>('/v1/info')
+  const { counters } = await federation.site(site).client.get<DaemonInfo>('/v1/info')
   return counters['data_bytes_fetched'] ?? 0
 }
 

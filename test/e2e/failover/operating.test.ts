@@ -1,6 +1,6 @@
 // Types the section "Failover" of docs/OPERATING.md word for word, on two machines that share the
 // data directory. test/manual/systemctl applies the shipped unit.
-// whole check only
+// full suite only
 // takes 15 s
 
 import { execFileSync } from 'node:child_process'
@@ -13,13 +13,13 @@ import { assert, eventually, suite } from '../../harness.ts'
 import { failoverHeadings, openTerminal, type Terminal } from '../../manual/terminal.ts'
 import { readableTree } from '../../readable-tree.ts'
 import { checkout } from '../../released/versions.ts'
-import { demandNamespaces, openStar } from '../namespaces.ts'
+import { requireNamespaces, openStar } from '../namespaces.ts'
 
 const t = suite('OPERATING, failover')
 
 t('a standby is added, and both machines are upgraded while a job waits', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
-  demandNamespaces(ctx)
+  requireNamespaces(ctx)
   // Without its dependencies, the archive is much quicker to build and to unpack.
   const [program, archive] = [await installProgram(ctx), 'gridnode-0-linux-any.tar.gz']
   rmSync(join(program, 'node_modules'), { recursive: true })

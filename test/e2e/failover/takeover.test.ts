@@ -1,20 +1,20 @@
 // A standby takes over from a leader that is killed, frozen or stopped, while a second site trades
 // with it. The daemons of a.example alternate between two announced ports, like two machines.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeInfo, SubmitResponse } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo, SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { startRange, startScriptedServer } from '../../node/data/scripted-server.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { gridnode, gridnodeAs, type As, type Ran } from '../command.ts'
-import { booksHold, ended, everybodyMeets, jobOf, openFederation } from '../federation.ts'
+import { verifyLedgers, ended, waitForLinks, jobOf, openFederation } from '../federation.ts'
 import { prepare, submit } from '../jobs.ts'
 import { openCallers } from '../remote/callers.ts'
 import { rent, rentsOut, startingIn } from '../rentals/renter.ts'
@@ -79,8 +79,8 @@ async function startStandby(): Promise<() => Promise<void>> {
   }
 }
 
-function info(): Promise<NodeInfo> {
-  return leader.client.get<NodeInfo>('/v1/info')
+function info(): Promise<DaemonInfo> {
+  return leader.client.get<DaemonInfo>('/v1/info')
 }
 
 function output({ code, out, err }: Ran): string {
@@ -122,8 +122,8 @@ async function fetchedAfterJob(): Promise<number> {
 
 async function ledgersHold(): Promise<void> {
   const sites = [leader, host]
-  await everybodyMeets({ sites })
-  await booksHold({ directory, sites, site: () => leader })
+  await waitForLinks({ sites })
+  await verifyLedgers({ directory, sites, site: () => leader })
   for (const { client } of sites) assert.equal(await client.get('/v1/evidence'), [])
 }
 

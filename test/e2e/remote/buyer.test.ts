@@ -1,5 +1,5 @@
 // A site without a scheduler and without a port buys from another site [BUY-1].
-// whole check only
+// full suite only
 // takes 10 s
 
 import { connect } from 'node:net'
@@ -8,7 +8,7 @@ import { openWebSocket } from '../../../node/web/websocket.ts'
 import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnode, gridnodeAs } from '../command.ts'
-import { booksHold, openFederation, type Federation } from '../federation.ts'
+import { verifyLedgers, openFederation, type Federation } from '../federation.ts'
 import { siteAt, type Site } from '../site.ts'
 
 const t = suite('a site that only buys')
@@ -54,7 +54,7 @@ t('runs its jobs elsewhere, is healthy, and is not listed in the offers', async 
     )
     assert.match(await succeeds('health', '--dir', directory), /^OK: /)
   }
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('explains why a job cannot run there', async (ctx) => {

@@ -1,6 +1,6 @@
 // Jobs that submit jobs [CHILD-1 to CHILD-4]. The home has no port and the tasks are sandboxed, so
 // a task can reach the home only through its host.
-// whole check only
+// full suite only
 // takes 25 s
 
 import { spawnSync } from 'node:child_process'
@@ -16,9 +16,9 @@ import { decodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { run, type Ran } from '../command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   openFederation,
   type Federation,
@@ -142,7 +142,7 @@ t('the token survives restarts, has limits, and ends with the task', async () =>
   await Promise.all(federation.sites.map((site) => site.kill()))
   await Promise.all(federation.sites.map((site) => site.start()))
   // A job that exceeds the budget is refused at submission only once the host's prices are known.
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const listed = await eventually(async () => (await gridnode(task, 'status', '--json')).out)
   assert.equal(
     (JSON.parse(listed) as JobDetail[]).map((one) => one.job),
@@ -169,7 +169,7 @@ t('the token survives restarts, has limits, and ends with the task', async () =>
   await output(owner, 'cancel', '--children', job)
   assert.equal((await ended(home, child)).state, 'cancelled')
   assert.equal((await jobOf(home, other)).state, 'held')
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('every refusal names --may-submit or what it needs', async () => {

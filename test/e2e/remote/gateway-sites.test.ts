@@ -1,6 +1,6 @@
 // Joins two federations by a gateway site in each direction, as OPERATING describes, and runs jobs
 // through both.
-// whole check only
+// full suite only
 // takes 35 s
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { freePort } from '../../real/free-ports.ts'
 import { gridnode, gridnodeAs, run, type Ran } from '../command.ts'
 import {
   ended,
-  everybodyMeets,
+  waitForLinks,
   openFederation,
   settled,
   untilExportsHold,
@@ -72,7 +72,7 @@ async function addGateway(ctx: Context, cluster: Site, other: Site): Promise<Sid
   }
   const gateway = siteAt(ctx, 'gw.example', directory)
   await gateway.start()
-  await everybodyMeets({ sites: [cluster, gateway] })
+  await waitForLinks({ sites: [cluster, gateway] })
   return { cluster, gateway }
 }
 
@@ -100,7 +100,7 @@ t("[FED-1] each gateway site offers only the other federation's own cores", asyn
     // A new daemon reads the offers when the other gateway site is certainly among them.
     await gateway.kill()
     await gateway.start()
-    await everybodyMeets({ sites: [cluster, gateway] })
+    await waitForLinks({ sites: [cluster, gateway] })
     const offers = await gateway.client.get<OfferRow[]>('/v1/offers')
     const own = offers.find((offer) => offer.own)
     assert.equal([own?.scheduler, own?.coresTotal, own?.data], ['federation', cores, undefined])
@@ -218,7 +218,7 @@ t('a job that cannot pass, or that the other federation cannot run, says why', a
 t('the ledgers of both federations verify, and health shows both amounts', async (ctx) => {
   for (const { cluster, gateway } of [a!, b!]) {
     const sites = [cluster, gateway]
-    await everybodyMeets({ sites })
+    await waitForLinks({ sites })
     await settled({ sites })
     await untilExportsHold({ sites, directory: ctx.tmp() }, async (directory) =>
       JSON.parse((await gridnode('verify', '--json', directory)).out),

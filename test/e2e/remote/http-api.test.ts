@@ -1,7 +1,7 @@
 // The stable HTTP API with real curl against a real daemon: the examples of its reference page,
 // word for word, at the site's port and behind nginx, and every response against its schema.
 //
-// whole check only
+// full suite only
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // Two sites without a port trade through a relay, also when it is killed during a transfer.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { statSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import type { HealthResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { gridnode, gridnodeAs } from '../command.ts'
-import { booksHold, ended, openFederation, type Federation } from '../federation.ts'
+import { verifyLedgers, ended, openFederation, type Federation } from '../federation.ts'
 import type { Site } from '../site.ts'
 import { counterOf, largeResultJob, peerOf, relayBetween } from './relays.ts'
 
@@ -70,7 +70,7 @@ t('without one, its result continues when the relay returns', async (ctx) => {
   await gridnodeAs(a, ['fetch', job, 'fetched'], { user: 'ada', folder })
   assert.equal(statSync(join(folder, 'fetched/result')).size, 16 * mebibyte)
   await Promise.all(federation.sites.map((site) => site.bringUp()))
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t.slow('if no member relays, peers, health and why say so', async (ctx: Context) => {

@@ -1,7 +1,7 @@
 // Queries and jobs for the tests and the benchmark of relays.
 
 import type { PeerRow } from '../../../protocol/api/jobs.ts'
-import type { NodeInfo } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { eventually } from '../../harness.ts'
 import type { Site } from '../site.ts'
 
@@ -10,7 +10,7 @@ export async function peerOf(site: Site, peer: Site): Promise<PeerRow | undefine
 }
 
 export async function counterOf(site: Site, name: string): Promise<number> {
-  return (await site.client.get<NodeInfo>('/v1/info')).counters[name] ?? 0
+  return (await site.client.get<DaemonInfo>('/v1/info')).counters[name] ?? 0
 }
 
 /** Waits until `site` is linked to `peer` through a relay, and returns the relay's name. */

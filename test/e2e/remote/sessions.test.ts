@@ -1,6 +1,6 @@
 // Tests streamed sessions and `gridnode forward` with real daemons [STREAM-1] [PORT-1] [PORT-2]
 // [PORT-3]. inside.test.ts covers `exec` and `shell` from a third site.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { spawn } from 'node:child_process'

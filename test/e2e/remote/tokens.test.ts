@@ -1,5 +1,5 @@
 // Uses tokens and a laptop's login against real daemons, with tasks that run at a second site.
-// whole check only
+// full suite only
 // takes 25 s
 
 import { spawn } from 'node:child_process'

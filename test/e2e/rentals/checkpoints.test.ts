@@ -1,13 +1,13 @@
 // Tests `--checkpoint` with real daemons: an array that is preempted, stopped and moved in turn,
 // and a checkpoint that its host cannot return.
-// whole check only
+// full suite only
 // takes 30 s
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnodeAs } from '../command.ts'
-import { booksHold, ended, jobOf, openFederation, type Federation } from '../federation.ts'
+import { verifyLedgers, ended, jobOf, openFederation, type Federation } from '../federation.ts'
 import { submit } from '../jobs.ts'
 import type { Site } from '../site.ts'
 
@@ -124,5 +124,5 @@ t('[RUN-15] a checkpoint that is too large is reported', async () => {
     err.replaceAll(/\s+/g, ' '),
     /no checkpoint arrived from b.example \(results of 1 GiB exceed .* starts from the beginning/,
   )
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })

@@ -1,6 +1,6 @@
 // Rents machines at real daemons with the embedded executor: at one site, at two that start
 // together, and from another machine with a token.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { lastBefore, programOf } from '../../released/versions.ts'
 import { gridnodeAs, run, type As } from '../command.ts'
 import {
   ended,
-  everybodyMeets,
+  waitForLinks,
   jobOf,
   ledgerOf,
   openFederation,
@@ -186,7 +186,7 @@ t("[TOKEN-3] a token rents from another machine, within the token's budget", asy
 t('[RENT-8] two sites start together while their home is down beyond its lease', async (ctx) => {
   home.configure(ctx, { 'market.lease': `"${leaseMs / 1_000}s"` })
   await home.bringUp()
-  await everybodyMeets(federation)
+  await waitForLinks(federation)
   const record = (task: number | string): string => join(ada.folder, `ran-${task}`)
   const script = `#!/bin/sh\necho $GRIDNODE_SITE >${record('$GRIDNODE_TASK_ID')}\n`
   writeFileSync(join(ada.folder, 'machine.sh'), script)

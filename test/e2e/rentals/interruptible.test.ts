@@ -1,6 +1,6 @@
 // Tests interruptible jobs with real daemons: preemption by the embedded executor and by Slurm, the
 // notice, the charge, and the next run at another site.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import type { HealthResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../../real/slurm-cluster.ts'
 import { gridnodeAs } from '../command.ts'
-import { booksHold, ended, jobOf, openFederation, settled, whyOf } from '../federation.ts'
+import { verifyLedgers, ended, jobOf, openFederation, settled, whyOf } from '../federation.ts'
 import type { Federation, SitePlan } from '../federation.ts'
 import { logOf, submit } from '../jobs.ts'
 
@@ -136,7 +136,7 @@ t("[SPARE-5] a job of the site preempts a task by Slurm's preemption", async (ct
   const sinceEpochMs = Date.now()
   await cluster.command(['sbatch', '--exclusive', '--output=/dev/null', '--chdir=/', '--wrap=true'])
   await checkPreempted(job, 's.example', sinceEpochMs)
-  await booksHold(federation)
+  await verifyLedgers(federation)
 })
 
 t('[SPARE-5] health warns if GraceTime is shorter than the notice', async (ctx) => {

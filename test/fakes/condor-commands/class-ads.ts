@@ -55,7 +55,7 @@ export function evaluate(text: string, ad: Ad): Value {
     const token = tokens[at]
     return token?.kind === 'sign' && signs.includes(token.sign) ? token.sign : undefined
   }
-  const demand = (sign: string): void => {
+  const requireThat = (sign: string): void => {
     if (!isSign(sign)) throw new Error(`Parse error of expression: expected ${sign} in ${text}`)
     at++
   }
@@ -65,7 +65,7 @@ export function evaluate(text: string, ad: Ad): Value {
       at++
       if (sign === '(') {
         const value = binary(0)
-        demand(')')
+        requireThat(')')
         return value
       }
       const value = primary()
@@ -79,8 +79,8 @@ export function evaluate(text: string, ad: Ad): Value {
     if (name === 'true' || name === 'false') return name === 'true'
     if (name === 'undefined') return undefined
     if (name === 'time') {
-      demand('(')
-      demand(')')
+      requireThat('(')
+      requireThat(')')
       return Math.floor(Date.now() / 1000)
     }
     return Object.entries(ad).find(([key]) => key.toLowerCase() === name)?.[1]

@@ -28,10 +28,10 @@ function quotes(
   const asked: LoopEvent[] = []
   const watchers = openWatchers()
   const loop: Loop = {
-    push(happening) {
-      asked.push(happening)
-      if (happening.kind !== 'quoteRequested') return
-      watchers.respond(happening.request, {
+    push(testEvent) {
+      asked.push(testEvent)
+      if (testEvent.kind !== 'quoteRequested') return
+      watchers.respond(testEvent.request, {
         kind: 'quoted',
         tasks: 1,
         budget: microcredits(0n),

@@ -1,6 +1,6 @@
 // The books in the web console, after a job that another site has run: what the administrator and
 // an auditor see is what the commands say.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { spawnSync } from 'node:child_process'

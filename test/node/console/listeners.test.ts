@@ -2,7 +2,7 @@
 // sites under two paths, and ssh. What a job writes arrives while it runs, so nothing on the way
 // holds answers back. All of it in Firefox, by the keyboard alone: a job is handed in, watched at
 // another site, its results are saved, and another one is cancelled.
-// whole check only
+// full suite only
 // takes 20 s
 
 import { spawn } from 'node:child_process'

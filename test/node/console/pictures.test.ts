@@ -5,7 +5,7 @@
 //
 // GRIDNODE_PICTURES_OF=jobs,queue takes those alone.
 //
-// whole check only
+// full suite only
 // takes 140 s
 
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 // A download of results continues after a break, at the address that the browser was given.
 //
-// whole check only
+// full suite only
 
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'

@@ -2,7 +2,7 @@
 // logged in by a link, a job at the second site from its first line to its results, and one at the
 // third that is cancelled. What is there under way has no fault that axe finds, and breaks no rule
 // of the page's policy.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { spawnSync } from 'node:child_process'
@@ -12,7 +12,7 @@ import { packSnapshot, takeSnapshot } from '../../../cli/submit/inputs.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import {
-  booksHold,
+  verifyLedgers,
   ended as endOf,
   ledgerOf,
   openFederation,
@@ -318,7 +318,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   assert.equal([ended.code, ended.err], [0, ''], 'the command line cancels a job of the browser')
   assert.equal(wrong, [], 'no error, and no breach of the policy')
   await endOf(site!, id)
-  await booksHold(federation)
+  await verifyLedgers(federation)
   const jobs = await Promise.all([walked, nap, id].map((job) => endOf(site!, job)))
   assert.equal(
     jobs.map(({ state }) => state),

@@ -1,5 +1,5 @@
 // Runs the image tests for a daemon that is not root, in which bubblewrap uses user namespaces.
-// whole check only
+// full suite only
 
 import { join } from 'node:path'
 import { suite } from '../../harness.ts'

@@ -44,7 +44,7 @@ function opened(
     self: () => ({ site, people }),
     loop: {
       tables,
-      push: (event: Event) => heard.push(event.kind === 'projectHeard' ? event.heard : event),
+      push: (event: Event) => heard.push(event.kind === 'projectReceived' ? event.heard : event),
     },
     network: { request: (_: SiteName, question: string) => request(question) },
     logger: { warn: () => undefined },

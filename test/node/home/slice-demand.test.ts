@@ -9,7 +9,7 @@ import { assert, suite } from '../../harness.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   submitJob,
   untilHeardMs,
@@ -94,8 +94,8 @@ t('[SLICE-1] no money is wanted for tasks that wait for something else', async (
   assert.equal(await wanted(), 0n)
   submit({ place: 'remote' })
   assert.equal(await wanted(), 1_000n + 60_000n)
-  happen(world, home!, {
-    kind: 'projectHeard',
+  dispatch(world, home!, {
+    kind: 'projectReceived',
     project: 'climate',
     heard: { people: [], most: microcredits(60_999n) },
   })
@@ -108,10 +108,10 @@ t('[SLICE-1] money is wanted for the rest of a job whose first tasks have used i
   const [world, authority, home, host] = federation(3, [{}, { people }])
   pass(world, untilHeardMs)
   const policy = { witnesses: [host!.name], quorum: 1, authorities: [authority!.name] }
-  happen(world, authority!, { kind: 'policyRequested', request: 'p', policy })
+  dispatch(world, authority!, { kind: 'policyRequested', request: 'p', policy })
   carry(world)
   const cap = 1_000n + 60_000n
-  happen(world, authority!, {
+  dispatch(world, authority!, {
     kind: 'grantRequested',
     request: 'g',
     grant: {

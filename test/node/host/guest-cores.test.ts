@@ -8,7 +8,7 @@ import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { seed } from '../../seed.ts'
-import { random } from '../../sim/random.ts'
+import { seededRandom } from '../../sim/random.ts'
 import { makeTag, never, statuses } from '../../suites/driver-rig.ts'
 import { driverSuite } from '../../suites/driver.ts'
 
@@ -150,9 +150,9 @@ t('a lower limit and a refusal return the tasks that wait', async (ctx) => {
 
 t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async (ctx) => {
   const { state, cluster, open } = site(ctx)
-  const chance = random(seed, 'guest cores')
+  const random = seededRandom(seed, 'guest cores')
   const all = Array.from({ length: 8 }, () =>
-    guest(chance.between(1, 6), chance.between(1, 5), chance.between(1, 3)),
+    guest(random.between(1, 6), random.between(1, 5), random.between(1, 3)),
   )
   const total = all.reduce((sum, { tasks }) => sum + tasks.length, 0)
   const unanswered = [...all]
@@ -160,14 +160,14 @@ t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async 
   for (let ended = 0, second = 0; ended < total; second++) {
     assert.ok(second < 2_000, `${ended} of ${total} tasks have ended`)
     state.now += 1_000
-    if (chance.chance(100)) driver = await open()
-    cluster.faults.answersLost = chance.chance(300)
+    if (random.bernoulli(100)) driver = await open()
+    cluster.faults.answersLost = random.bernoulli(300)
     const [next] = unanswered
     if (next) await driver.submit(next, never).then(() => unanswered.shift(), String)
     cluster.faults.answersLost = false
     ended = (
       await driver.query(never).finally(() => {
-        cluster.faults.answersLost = chance.chance(300)
+        cluster.faults.answersLost = random.bernoulli(300)
       })
     ).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
     await nextTurn()

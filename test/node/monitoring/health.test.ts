@@ -10,7 +10,7 @@ import { assert, suite } from '../../harness.ts'
 import {
   capacity,
   federation,
-  happen,
+  dispatch,
   pass,
   submitJob,
   view,
@@ -217,7 +217,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   standby: () => ({ standby: { unseenMs: 120_000, lastMachine: 'head2' } }),
   root_key: ({ world }) => ({ rootKeyEpochMs: world.nowMs - 25 * hourMs }),
   drained({ home }) {
-    happen({ nowMs: 1, sites: new Map() }, home, {
+    dispatch({ nowMs: 1, sites: new Map() }, home, {
       kind: 'drainRequested',
       request: 'r',
       drain: true,
@@ -337,7 +337,7 @@ t('a missing backup is a finding only at a site that has peers and is not new', 
 
 function observeData(world: World, site: Site, change: Partial<DataCapacity>): undefined {
   const data = { cacheBytesMax: 1, images: 'none', missingDatasets: [], ...change } as const
-  happen(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
+  dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
 }
 
 t('RENT-7: a fault of reservations is a warning about submissions', () => {

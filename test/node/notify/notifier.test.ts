@@ -58,8 +58,8 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
   const [run, mail] = [program('run'), program('mail')]
   const kept = new Map(notices.map((notice) => [keyOf(notice), notice]))
   const push = (event: Event | Omit<Event, 'at'>): void => {
-    if (event.kind !== 'noticeGiven') throw new Error(`${event.kind} was not expected`)
-    const { key } = event as Extract<Event, { kind: 'noticeGiven' }>
+    if (event.kind !== 'noticeDelivered') throw new Error(`${event.kind} was not expected`)
+    const { key } = event as Extract<Event, { kind: 'noticeDelivered' }>
     // As the loop does: later, and then it says that something has changed.
     queueMicrotask(() => {
       kept.delete(key)

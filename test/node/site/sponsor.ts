@@ -48,7 +48,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
   const tables = await store.loadAll()
   await store.close()
   const self = selfOf(site, federation, keys.statement)
-  const happen = (event: Record<string, unknown>): MachineResponse | undefined => {
+  const dispatch = (event: Record<string, unknown>): MachineResponse | undefined => {
     const stepped = step(self, tables, { at: clock.now(), request: 'r', ...event } as Event)
     applyWrites(tables, stepped.writes, coldTables)
     for (const effect of stepped.effects) if (effect.kind === 'answer') return effect.answer
@@ -71,7 +71,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
     },
     async onJoin(request) {
       requests.push(request)
-      const told = happen({ kind: 'joinRequested', encoded: request })
+      const told = dispatch({ kind: 'joinRequested', encoded: request })
       if (told?.kind === 'joined') return sponsor.meddle?.(told.encoded) ?? told.encoded
       if (told?.kind !== 'refused') throw new Error('the core gave no answer')
       const { code, detail } = told
@@ -79,7 +79,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
     },
   })
   const addresses = network.addresses()
-  happen({ kind: 'started', addresses })
+  dispatch({ kind: 'started', addresses })
   let stopped: Promise<void> | undefined
   const sponsor: Sponsor = {
     site,
@@ -92,7 +92,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
       const secret = toHex(entropy.randomBytes(16))
       const expires = clock.now() + 3_600_000
       const secretHash = secretHashOf(secret)
-      happen({ kind: 'inviteRequested', issuer: undefined, secretHash, expiresEpochMs: expires })
+      dispatch({ kind: 'inviteRequested', issuer: undefined, secretHash, expiresEpochMs: expires })
       const key = toHex(keys.network.publicKey)
       const token = { federation, name: 'test', sponsor: site, key, addresses, secret, expires }
       return formatJoinToken({ ...token, ...changes })

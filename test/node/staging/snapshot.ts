@@ -58,7 +58,7 @@ export async function snapshot(options: SnapshotOptions): Promise<StoredTree> {
   const built = builder.finish()
   const manifest = options.attributes ? built.manifest : withoutAttributes(built.manifest)
   if (built.overflow) throw new StagingError('TREE_TOO_LARGE', overflowText(built.overflow))
-  demandNoProblems(built)
+  requireNoProblems(built)
   return { manifest, treeHash: await storeTree(store, manifest, options.owner) }
 }
 
@@ -113,7 +113,7 @@ function placeOf(source: string, base: string): string {
   return inside.startsWith('..') ? basename(source) : inside
 }
 
-function demandNoProblems({ problems }: Pick<BuiltTree, 'problems'>): void {
+function requireNoProblems({ problems }: Pick<BuiltTree, 'problems'>): void {
   if (problems.length === 0) return
   const lines = problems.slice(0, 10).map(({ path, problem }) => `${quoted(path)} ${problem}`)
   if (problems.length > lines.length) lines.push(`and ${problems.length - lines.length} more`)

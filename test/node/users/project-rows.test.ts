@@ -12,7 +12,7 @@ import type { GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import {
   federation,
-  happen,
+  dispatch,
   startMs,
   submitJob,
   view,
@@ -109,7 +109,11 @@ t('of another authority have left what their slices have, whatever one person ma
   }
   home!.tables.set('ledgerGrants', new Map([[slice.sid, slice]]))
   const each = { amount: microcredits(6n), period: 'month' } as const
-  happen(world, home!, { kind: 'projectHeard', project: 'climate', heard: { people: [], each } })
+  dispatch(world, home!, {
+    kind: 'projectReceived',
+    project: 'climate',
+    heard: { people: [], each },
+  })
   const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
   assert.equal(row!.allowance?.left, '70')
 })

@@ -5,7 +5,7 @@ import { openWatchers } from '../../../node/loop/watchers.ts'
 import { remoteViewer } from '../../../node/users/remote-keys.ts'
 import { openRemoteLogins } from '../../../node/users/remote-logins.ts'
 import { assert, suite } from '../../harness.ts'
-import { federation, happen } from '../../protocol/machine/pair.ts'
+import { federation, dispatch } from '../../protocol/machine/pair.ts'
 
 const t = suite('remote logins')
 const minuteMs = 60_000
@@ -16,7 +16,7 @@ async function logIn(isAdmin: boolean) {
   const { tables } = site!
   const watchers = openWatchers()
   const push: Loop['push'] = (event) => {
-    for (const effect of happen(world, site!, event)) {
+    for (const effect of dispatch(world, site!, event)) {
       if (effect.kind === 'answer') watchers.respond(effect.request, effect.answer)
     }
   }

@@ -26,7 +26,7 @@ import {
 const t = suite('history and books')
 
 /** Numbers that look random and are the same in each run. */
-function chance(seed: number): (below: number) => number {
+function seededRandom(seed: number): (below: number) => number {
   let state = seed
   return (below) => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
@@ -154,7 +154,7 @@ function inputFor(deal: Deal, roll: (below: number) => number): [TestSite, State
 t('at every step of random walks the sums are those of the books', () => {
   const said = new Map<string, number>()
   for (let seed = 1; seed <= 16; seed++) {
-    const roll = chance(seed)
+    const roll = seededRandom(seed)
     const [home, host] = federation('a.example', 'b.example') as [TestSite, TestSite]
     const deal = agreedDeal(home, host, 100_000)
     const check = [follow(home), follow(host)]

@@ -60,7 +60,7 @@ t('a debt of nothing, to oneself, or both ways is a mistake of the caller', () =
 })
 
 /** Numbers that look random and are the same in each run. */
-function chance(seed: number): (below: number) => number {
+function seededRandom(seed: number): (below: number) => number {
   let state = seed
   return (below) => {
     state = (state * 1_103_515_245 + 12_345) % 2_147_483_648
@@ -70,7 +70,7 @@ function chance(seed: number): (below: number) => number {
 
 t('in random webs positions stay, no debt grows, none is new, no circle is left', () => {
   for (let seed = 1; seed <= 200; seed++) {
-    const roll = chance(seed)
+    const roll = seededRandom(seed)
     const names = Array.from({ length: 2 + roll(9) }, (_, at) => `s${at}`)
     const debts: Debt[] = []
     for (const [at, left] of names.entries()) {

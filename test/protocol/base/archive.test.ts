@@ -4,7 +4,7 @@ import { archivedRange, attachRanges } from '../../../node/store/archive-range.t
 import { attachArchive, releaseArchive } from '../../../protocol/base/archive.ts'
 import { applyWrites, draft, type Draft, type Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
-import { random } from '../../sim/random.ts'
+import { seededRandom } from '../../sim/random.ts'
 
 const t = suite('archive')
 type Rows = { rows: number; parts: number; archivedTables: { records: number } }
@@ -26,7 +26,7 @@ function attach(tables: Tables, disk: Map<string, unknown>): void {
 
 t('a record is found by key wherever it is, and by scans only while resident', async () => {
   for (const hasDisk of [true, false]) {
-    const chance = random(44, `archive ${hasDisk}`)
+    const random = seededRandom(44, `archive ${hasDisk}`)
     const [tables, disk] = [new Map() as Tables, new Map<string, unknown>()]
     if (hasDisk) attach(tables, disk)
     const [model, archived] = [new Map<string, number>(), new Set<string>()]
@@ -41,8 +41,8 @@ t('a record is found by key wherever it is, and by scans only while resident', a
     }
     for (let step = 0; step < 1_000; step++) {
       const view = draft<Rows>(tables)
-      for (let left = chance.int(5); left > 0; left--) {
-        const [key, action] = [chance.pick(keys), chance.pick(['put', 'remove', 'archive'])]
+      for (let left = random.int(5); left > 0; left--) {
+        const [key, action] = [random.pick(keys), random.pick(['put', 'remove', 'archive'])]
         if (action === 'archive') view.archive('rows', key)
         else if (action === 'remove') view.remove('rows', key)
         else view.put('rows', key, step % 8)

@@ -13,7 +13,7 @@ import {
   trancheIdOf,
 } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
-import { random } from '../../sim/random.ts'
+import { seededRandom } from '../../sim/random.ts'
 
 const t = suite('ids')
 
@@ -44,11 +44,12 @@ t('of all short texts exactly the site names are taken', () => {
 })
 
 t('long random texts are site names by the same words', () => {
-  const chance = random(1, 'names')
+  const random = seededRandom(1, 'names')
   let taken = 0
   for (let round = 0; round < 5_000; round++) {
-    const letter = (): string => chance.pick(chance.chance(60) ? ['-', '.'] : ['a', 'z', '0', '9'])
-    const text = Array.from({ length: chance.between(50, 70) }, letter).join('')
+    const letter = (): string =>
+      random.pick(random.bernoulli(60) ? ['-', '.'] : ['a', 'z', '0', '9'])
+    const text = Array.from({ length: random.between(50, 70) }, letter).join('')
     const expected = slowIsSiteName(text) ? text : undefined
     assert.equal(parseSiteName(text), expected, `round ${round}: '${text}'`)
     if (expected !== undefined) taken++
@@ -126,10 +127,10 @@ t("contracts and tranches are named by the beginning of their statement's sid", 
 })
 
 t('the order of ids and names is that of their bytes', () => {
-  const chance = random(1, 'order')
+  const random = seededRandom(1, 'order')
   const draw = (): string =>
-    Array.from({ length: chance.int(4) }, () =>
-      String.fromCharCode(chance.between(0x20, 0x7e)),
+    Array.from({ length: random.int(4) }, () =>
+      String.fromCharCode(random.between(0x20, 0x7e)),
     ).join('')
   for (let round = 0; round < 5_000; round++) {
     const [left, right] = [draw(), draw()]

@@ -15,7 +15,7 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { assert, suite } from '../../harness.ts'
-import { random } from '../../sim/random.ts'
+import { seededRandom } from '../../sim/random.ts'
 
 const seed = 1
 const cases = 4_000
@@ -42,11 +42,11 @@ interface Drawn {
 
 /** Sparse and dense, empty and full sets; frozen, so that no operation changes its arguments. */
 function draws(name: string): () => Drawn {
-  const chance = random(seed, name)
+  const random = seededRandom(seed, name)
   return () => {
-    const [from, below, permille] = [chance.int(4), chance.int(28), chance.int(1_001)]
+    const [from, below, permille] = [random.int(4), random.int(28), random.int(1_001)]
     const set = new Set<number>()
-    for (let value = from; value < below; value++) if (chance.chance(permille)) set.add(value)
+    for (let value = from; value < below; value++) if (random.bernoulli(permille)) set.add(value)
     const ranges = slowRanges(set)
     for (const range of ranges) Object.freeze(range)
     return { set, ranges: Object.freeze(ranges) }
@@ -103,9 +103,9 @@ t('taking gives the smallest and the rest', () => {
 })
 
 t('any numbers in any order, repeated too, become canonical ranges', () => {
-  const chance = random(seed, 'of')
+  const random = seededRandom(seed, 'of')
   for (let round = 0; round < cases; round++) {
-    const values = Array.from({ length: chance.int(20) }, () => chance.int(24))
+    const values = Array.from({ length: random.int(20) }, () => random.int(24))
     const expected = slowRanges(new Set(values))
     assert.equal(rangesOf(values), expected, `seed ${seed}, round ${round}`)
     assert.equal(rangesOf(new Set(values).values()), expected)

@@ -11,7 +11,7 @@ import {
   type Write,
 } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
-import { random, type Random } from '../../sim/random.ts'
+import { seededRandom, type Random } from '../../sim/random.ts'
 
 interface Rows {
   fruits: number
@@ -60,23 +60,23 @@ function shows(view: View<Rows>, model: Model, at: string): void {
 }
 
 /** One random write or removal, in both. */
-function change(view: View<Rows>, model: Model, chance: Random): string {
-  const [table, key] = [chance.pick(names), chance.pick(keys)]
-  if (chance.chance(400)) {
+function change(view: View<Rows>, model: Model, random: Random): string {
+  const [table, key] = [random.pick(names), random.pick(keys)]
+  if (random.bernoulli(400)) {
     view.remove(table, key)
     model.delete(`${table}/${key}`)
   } else {
-    const value = chance.int(100)
+    const value = random.int(100)
     view.put(table, key, value)
     model.set(`${table}/${key}`, value)
   }
   return `${table}/${key}`
 }
 
-function filled(chance: Random): Model {
+function filled(random: Random): Model {
   const model: Model = new Map()
   for (const table of names) {
-    for (const key of keys) if (chance.chance(500)) model.set(`${table}/${key}`, chance.int(100))
+    for (const key of keys) if (random.bernoulli(500)) model.set(`${table}/${key}`, random.int(100))
   }
   return model
 }
@@ -93,15 +93,15 @@ function replayed(from: Model, writes: readonly Write[]): Model {
 
 t('a draft shows its own writes over the tables, which stay as they are', () => {
   for (let round = 0; round < 500; round++) {
-    const chance = random(seed, `draft ${round}`)
-    const before = filled(chance)
+    const random = seededRandom(seed, `draft ${round}`)
+    const before = filled(random)
     const tables = tablesOf(before)
     const trial = draft<Rows>(tables)
     const model = new Map(before)
     shows(trial, model, `round ${round}`)
     const touched = new Set<string>()
     for (let turn = 0; turn < 12; turn++) {
-      touched.add(change(trial, model, chance))
+      touched.add(change(trial, model, random))
       shows(trial, model, `seed ${seed}, round ${round}, turn ${turn}`)
     }
     assert.equal(modelOf(tables), before, 'the tables stay untouched')
@@ -153,18 +153,18 @@ t('cold tables are written and never kept', () => {
 })
 
 /** Looks into nested tentative views while they are written, kept and let go. */
-function nest(outer: View<Rows>, model: Model, chance: Random, depth: number, at: string): void {
+function nest(outer: View<Rows>, model: Model, random: Random, depth: number, at: string): void {
   const { view, keep } = tentative(outer)
   const own = new Map(model)
-  for (let turn = chance.int(6); turn > 0; turn--) {
-    if (depth > 0 && chance.chance(300)) nest(view, own, chance, depth - 1, `${at}.${turn}`)
-    else change(view, own, chance)
+  for (let turn = random.int(6); turn > 0; turn--) {
+    if (depth > 0 && random.bernoulli(300)) nest(view, own, random, depth - 1, `${at}.${turn}`)
+    else change(view, own, random)
     shows(view, own, at)
     shows(outer, model, `${at}, from outside`)
   }
-  if (chance.chance(500)) return
+  if (random.bernoulli(500)) return
   keep()
-  if (chance.chance(200)) keep()
+  if (random.bernoulli(200)) keep()
   shows(view, own, `${at}, kept`)
   model.clear()
   for (const [place, value] of own) model.set(place, value)
@@ -173,14 +173,14 @@ function nest(outer: View<Rows>, model: Model, chance: Random, depth: number, at
 
 t('tentative writes are all kept or none, however deep they are nested', () => {
   for (let round = 0; round < 600; round++) {
-    const chance = random(seed, `tentative ${round}`)
-    const before = filled(chance)
+    const random = seededRandom(seed, `tentative ${round}`)
+    const before = filled(random)
     const tables = tablesOf(before)
     const trial: Draft<Rows> = draft<Rows>(tables)
     const model = new Map(before)
     for (let turn = 0; turn < 4; turn++) {
-      if (chance.chance(300)) change(trial, model, chance)
-      nest(trial, model, chance, 3, `seed ${seed}, round ${round}.${turn}`)
+      if (random.bernoulli(300)) change(trial, model, random)
+      nest(trial, model, random, 3, `seed ${seed}, round ${round}.${turn}`)
     }
     assert.equal(modelOf(tables), before)
     assert.equal(replayed(before, trial.writes()), model)

@@ -19,17 +19,17 @@ import {
   zeroMicrocredits,
 } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
-import { random } from '../../sim/random.ts'
+import { seededRandom } from '../../sim/random.ts'
 
 const t = suite('units')
 
-const chance = random(1, 'units')
+const random = seededRandom(1, 'units')
 const large = Number.MAX_SAFE_INTEGER
 
 /** Of any magnitude, 0 to 2^`bits` - 1. */
 function bigUpTo(bits: number): bigint {
   let value = 0n
-  for (let bit = chance.int(bits + 1); bit > 0; bit--) value = value * 2n + BigInt(chance.int(2))
+  for (let bit = random.int(bits + 1); bit > 0; bit--) value = value * 2n + BigInt(random.int(2))
   return value
 }
 
@@ -202,8 +202,8 @@ t('divUp rounds up over all safe integers', () => {
   }
   for (let round = 0; round < 2_000; round++) {
     check(Number(bigUpTo(53)), Math.max(1, Number(bigUpTo(53))))
-    check(large - chance.int(10), chance.between(1, 1_000))
-    check(large - chance.int(10), large - chance.int(10))
+    check(large - random.int(10), random.between(1, 1_000))
+    check(large - random.int(10), large - random.int(10))
   }
 })
 

@@ -13,7 +13,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   meet,
@@ -34,7 +34,7 @@ function open(fields: Partial<JobDocument> = {}) {
   const [world, ...sites] = federation(3, [{ tellsOwners: true }])
   const [home, host, spare] = sites as [Site, Site, Site]
   const drain = (site: Site, more: { drain: boolean; untilEpochMs?: number }) => {
-    const effects = happen(world, site, {
+    const effects = dispatch(world, site, {
       kind: 'drainRequested',
       request: 'r',
       reason: '',
@@ -56,17 +56,17 @@ function open(fields: Partial<JobDocument> = {}) {
   const route = { home: home.name, via: home.name, at: 0, nonce }
   const change = { notify: ['fail'] } as const
   const alter = { verb: 'alter', job: job.id, user, key, ...route, change } as const
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, alter })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, alter })
   carry(world)
   const submit = (site: Site): TrancheId => {
     const { id } = hostTranches(site).find(({ phase }) => phase === 'staging')!
-    happen(world, site, { kind: 'trancheStaged', tranche: id })
-    happen(world, site, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+    dispatch(world, site, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, site, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
     return id
   }
   const start = (site: Site, tranche: TrancheId, task: number): void => {
     const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-    happen(world, site, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+    dispatch(world, site, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
     carry(world)
   }
   const id = submit(host)
@@ -80,16 +80,16 @@ function open(fields: Partial<JobDocument> = {}) {
       startedEpochMs,
       endedEpochMs: world.nowMs,
     } as const
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
     const result = { tree: sha256Hex(`${task}`), treeBytes: 1, missing: [] }
-    happen(world, host, { kind: 'taskCollected', tranche: id, task, ...result })
+    dispatch(world, host, { kind: 'taskCollected', tranche: id, task, ...result })
   }
   const cut = (): void => {
     for (const [one, other] of [
       [home, host],
       [host, home],
     ] as const) {
-      happen(world, one, { kind: 'peerWentDown', site: other.name })
+      dispatch(world, one, { kind: 'peerWentDown', site: other.name })
       one.out.length = 0
     }
   }
@@ -231,8 +231,8 @@ t('[ADOPT-4] a replacement that is only queued is recalled, and costs nothing', 
     [2, { kind: 'ended', how: 'cancelled', exitCode: -1, ...now }],
   ] as const) {
     assert.equal(task().host, spare.name)
-    happen(world, spare, { kind: 'orderDone', tranche, n, words: '' })
-    happen(world, spare, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
+    dispatch(world, spare, { kind: 'commandDone', tranche, n, words: '' })
+    dispatch(world, spare, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
     carry(world)
   }
   assert.equal([task().host, task().state, task().attempts], [host.name, 'running', 1])
@@ -246,9 +246,9 @@ t('[ADOPT-5] a returning host is not awarded the task before it has reported', (
   const { world, home, host, cut, task } = open()
   cut()
   pass(world, 2 * leaseMs)
-  happen(world, home, { kind: 'peerCameUp', site: host.name })
-  happen(world, host, { kind: 'peerCameUp', site: home.name })
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 7 }) })
+  dispatch(world, home, { kind: 'peerCameUp', site: host.name })
+  dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 7 }) })
   const isReport = ({ kind }: Message): boolean => kind === 'reports'
   pass(world, leaseMs / 2, isReport)
   assert.ok(homeTranches(home)[0]!.adoption?.offeredEpochMs)
@@ -295,7 +295,7 @@ function withOneReplaced(): Outage {
   const job = outage.record().id
   const route = { home: home.name, via: home.name, at: 0, nonce: nonce.replace(/^0/, '1') }
   const asked = { verb: 'hold', job, user, key, ...route, tasks: '2' } as const
-  happen(world, home, { kind: 'verbRequested', request: 'r', job, asked })
+  dispatch(world, home, { kind: 'verbRequested', request: 'r', job, asked })
   openSpare()
   start(spare, submit(spare), 1)
   return outage
@@ -303,8 +303,8 @@ function withOneReplaced(): Outage {
 
 t('[ADOPT-6] the host continues the adopted tasks, and neither runs nor claims the others', () => {
   const { world, home, host, id, end, task, paid, wasCancelled } = withOneReplaced()
-  happen(world, home, { kind: 'peerCameUp', site: host.name })
-  happen(world, host, { kind: 'peerCameUp', site: home.name })
+  dispatch(world, home, { kind: 'peerCameUp', site: host.name })
+  dispatch(world, host, { kind: 'peerCameUp', site: home.name })
   // A heartbeat must not give the host a lease before it knows what was dropped.
   pass(world, 30_000, ({ kind }) => kind === 'acks')
   assert.equal([task(2).state, task(2).host], ['running', host.name])
@@ -348,7 +348,7 @@ t('[ADOPT-6] tasks that a home drops under a valid lease are claimed', () => {
 t('[ADOPT-1] a local task survives a jump of the clock', () => {
   const [world, home] = federation(2)
   const job = jobWith({ place: 'home', inputs: '', inputs_bytes: 0, walltime_seconds: 20_000 })
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world)
   world.nowMs += hour
   pass(world, 3 * leaseMs)

@@ -26,7 +26,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   pass,
   restart,
@@ -115,8 +115,8 @@ t('[ALLOW-5] who has nothing left waits without losing patience, and reads why',
 })
 
 /** The detail of the machine's response, or its kind. */
-function responseTo(world: World, home: Site, event: Parameters<typeof happen>[2]): string {
-  const [response] = happen(world, home, event).flatMap((effect) =>
+function responseTo(world: World, home: Site, event: Parameters<typeof dispatch>[2]): string {
+  const [response] = dispatch(world, home, event).flatMap((effect) =>
     effect.kind === 'answer' ? [effect.answer] : [],
   )
   carry(world)
@@ -179,7 +179,7 @@ t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => 
 t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const job = away({ start_within_seconds: 60 })
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   home!.self = { ...home!.self, ...withPeople(allowance(cap / 2n))[0] }
   carry(world)
   pass(world, 10_000)
@@ -233,7 +233,7 @@ t('[SLICE-4] the slices of a project pay for it however the sites spell it', () 
     ...withPeople(allowance(0n), { projects: new Map([['CLIMATE', sliced]]) }),
   ])
   makeAuthority(world, authority!, host)
-  happen(world, authority!, {
+  dispatch(world, authority!, {
     kind: 'sliceRequested',
     request: 's',
     project: 'Climate',
@@ -293,7 +293,7 @@ t('[ALLOW-4] work at home has its price, and its limit, when a round outlives a 
   const common = { inputs: '', inputs_bytes: 0, walltime_seconds: 60 }
   submitJob(world, home!, jobWith({ ...common, place: 'home' }))
   const job = jobWith({ ...common, tasks: '1-3', array: 1 })
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, (_, from) => from === host)
   const round = [...view(home!).entries('auctions')].find(([, one]) => one.job === job.id)![1]
   assert.equal([round.closedEpochMs, round.entries[home!.name]?.kind], [0, 'bid'])
@@ -398,7 +398,7 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
   submitJob(world, home!, slow)
   assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
   assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allowance`)
-  happen(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
+  dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
   carry(world)
   pass(world, 120_000)
   // [QUEUE-11] The host has not freed its cores, and another user has a job.
@@ -456,7 +456,7 @@ t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () =>
 
 function makeAuthority(world: World, site: Site, witness = site): void {
   pass(world, untilHeardMs)
-  happen(world, site, {
+  dispatch(world, site, {
     kind: 'policyRequested',
     request: 'p',
     policy: { witnesses: [witness.name], quorum: 1, authorities: [site.name] },
@@ -469,7 +469,7 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
   const [world, authority, home, host] = federation(3, [{}, rules])
   makeAuthority(world, authority!, host)
-  happen(world, authority!, {
+  dispatch(world, authority!, {
     kind: 'grantRequested',
     request: 'g',
     grant: {
@@ -483,7 +483,11 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   carry(world)
   const hear = (heard: Partial<CachedProject>): void => {
     const people = ['ada']
-    happen(world, home!, { kind: 'projectHeard', project: 'climate', heard: { people, ...heard } })
+    dispatch(world, home!, {
+      kind: 'projectReceived',
+      project: 'climate',
+      heard: { people, ...heard },
+    })
   }
   const work = (change = {}): SignedJob => away({ project: 'climate', ...change })
   const first = work()
@@ -510,8 +514,8 @@ t('[SLICE-1] a task that costs more than the whole project gets does not wait fo
   const endOf = (most: bigint): string => {
     const [world, , home] = federation(2, [{}, rules])
     pass(world, untilHeardMs)
-    happen(world, home!, {
-      kind: 'projectHeard',
+    dispatch(world, home!, {
+      kind: 'projectReceived',
       project: 'climate',
       heard: { people: [], most: microcredits(most) },
     })
@@ -534,7 +538,7 @@ t('[SLICE-3] a slice leaves what people of the authority hold since it was asked
   )
   makeAuthority(world, authority!)
   const ask = (wanted: bigint): bigint => {
-    happen(world, authority!, {
+    dispatch(world, authority!, {
       kind: 'sliceRequested',
       request: 's',
       project: 'climate',

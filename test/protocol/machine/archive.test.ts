@@ -19,8 +19,8 @@ function scene(self: Partial<Self> = {}) {
   ]
   let number = 0
   const nonce = (): string => (++number).toString(16).padStart(32, '0')
-  const response = (happening: object) => {
-    const effects = pair.happen(world, home, { request: 'r', ...happening } as never)
+  const response = (testEvent: object) => {
+    const effects = pair.dispatch(world, home, { request: 'r', ...testEvent } as never)
     pair.carry(world)
     return effects.find((effect) => effect.kind === 'answer')!.answer as {
       kind: string
@@ -131,7 +131,7 @@ t('[ARCHIVE-3] a change of the retention period applies to existing jobs', () =>
   const { world, home, run, where } = scene({ finishedJobsResident: 1, keepResultsSeconds: 60 })
   const keep = (keepResultsSeconds: number): void => {
     Object.assign(home, { self: { ...home.self, keepResultsSeconds } })
-    pair.happen(world, home, { kind: 'configured' })
+    pair.dispatch(world, home, { kind: 'configured' })
   }
   const ids = [run()]
   pair.pass(world, 2_000)

@@ -13,7 +13,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   restart,
@@ -35,7 +35,7 @@ function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
   const route = { home: home.name, via: home.name, at: 0, nonce }
   const alter = { verb: 'alter', job: job.id, user, key, ...route, change: { checkpoint } } as const
   const response = JSON.stringify(
-    happen(world, home, { kind: 'jobSubmitted', request: 'r', job, alter }).find(
+    dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, alter }).find(
       ({ kind }) => kind === 'answer',
     ),
   )
@@ -51,11 +51,11 @@ function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
   /** Runs the next attempt until the site ends it. Returns whether the host collects files. */
   function interrupt(how: 'stopped' | 'lost', ranMs = 1_000) {
     const ids = { tranche: next().id, task: 0 }
-    happen(world, host, { kind: 'trancheStaged', ...ids })
-    happen(world, host, { kind: 'trancheSubmitted', ...ids, localId: '1' })
+    dispatch(world, host, { kind: 'trancheStaged', ...ids })
+    dispatch(world, host, { kind: 'trancheSubmitted', ...ids, localId: '1' })
     const startedEpochMs = world.nowMs
     const running = { kind: 'running', startedEpochMs } as const
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ ...ids, status: running }] })
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ ...ids, status: running }] })
     carry(world)
     pass(world, ranMs)
     const status = {
@@ -65,11 +65,18 @@ function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
       startedEpochMs,
       endedEpochMs: world.nowMs,
     } as const
-    const effects = happen(world, host, { kind: 'tasksObserved', tasks: [{ ...ids, status }] })
+    const effects = dispatch(world, host, { kind: 'tasksObserved', tasks: [{ ...ids, status }] })
     return { ids, collects: effects.some(({ kind }) => kind === 'collectTask') }
   }
   function save(ids: ReturnType<typeof interrupt>['ids'], more = {}): void {
-    happen(world, host, { kind: 'taskCollected', ...ids, tree, treeBytes: 1, missing: [], ...more })
+    dispatch(world, host, {
+      kind: 'taskCollected',
+      ...ids,
+      tree,
+      treeBytes: 1,
+      missing: [],
+      ...more,
+    })
     carry(world)
   }
   const record = () => view(home).get('jobs', job.id)!
@@ -116,7 +123,7 @@ t('[RUN-14] the credit hold of a lost task ends whether or not its checkpoint ar
     // The acknowledgment is lost.
     if (arrives) takeAll(world, home, () => true)
     for (let tries = 0; !arrives && tries < 12; tries++) {
-      happen(world, home, { kind: 'resultFailed', job: record().id, ...ids, detail: 'EIO' })
+      dispatch(world, home, { kind: 'resultFailed', job: record().id, ...ids, detail: 'EIO' })
     }
     home.out.length = 0
     pass(world, 31_000)
@@ -138,7 +145,7 @@ t('[RUN-15] every attempt without a complete checkpoint is recorded', () => {
   takeAll(world, home)
   assert.equal([lost(), next().restarts], [[2, 'incomplete', 'partial'], 1])
 
-  happen(world, host, { kind: 'taskCollectFailed', ...interrupt('stopped').ids, detail: 'EIO' })
+  dispatch(world, host, { kind: 'taskCollectFailed', ...interrupt('stopped').ids, detail: 'EIO' })
   carry(world)
   assert.equal([lost(), next().restarts], [[3, 'not_returned', 'earlier'], 1])
 

@@ -21,7 +21,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -41,12 +41,12 @@ function open() {
   const [world, ...sites] = federation(3)
   const [home, host, other] = sites as [Site, Site, Site]
   const able = capacity({ more: { ...more, abilities: ['children'] } })
-  happen(world, host, { kind: 'capacityObserved', capacity: able })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: able })
   pass(world, 60_000)
   let count = 0
   const nonce = (): string => String(count++).padStart(32, '0')
-  function send(event: Parameters<typeof happen>[2]) {
-    const effects = happen(world, home, event)
+  function send(event: Parameters<typeof dispatch>[2]) {
+    const effects = dispatch(world, home, event)
     carry(world)
     return effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))[0]!
   }

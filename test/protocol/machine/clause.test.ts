@@ -12,7 +12,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   runAll,
@@ -38,7 +38,7 @@ function four(change: Partial<Self['market']>): [World, Site[]] {
 
 function setPolicy(world: World, sites: readonly Site[]): void {
   pass(world, untilHeardMs)
-  happen(world, sites[0]!, {
+  dispatch(world, sites[0]!, {
     kind: 'policyRequested',
     request: 'r',
     policy: { witnesses: sites.map(({ name }) => name), quorum: 3, authorities: [] },

@@ -12,7 +12,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   pass,
   selfOf,
@@ -50,7 +50,7 @@ const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   })
 
 function submit(world: World, home: Site, job: SignedJob, change: JobChange): MachineResponse {
-  const effects = happen(world, home, {
+  const effects = dispatch(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
     job,
@@ -82,8 +82,8 @@ t('[JOB-13] a held job keeps its wishes until it is released', () => {
   submit(world, home!, job, { sites: [third!.name] })
   assert.equal(homeTranches(home!), [])
   const release = { ...request(job, {}), verb: 'release' as const }
-  happen(world, home!, { kind: 'verbRequested', request: 'r', job: job.id, asked: release })
-  happen(world, home!, { kind: 'woken' })
+  dispatch(world, home!, { kind: 'verbRequested', request: 'r', job: job.id, asked: release })
+  dispatch(world, home!, { kind: 'woken' })
   carry(world)
   assert.equal(
     homeTranches(home!).map(({ host }) => host),
@@ -131,7 +131,7 @@ t('[AWARD-8] a job is at no more sites at a time than its owner allows', () => {
   const [world, home, first, second, third] = federation(4, [{}, slow, {}, {}])
   const small = capacity({ coresTotal: 8, coresFree: 2 })
   for (const site of [first, second, third]) {
-    happen(world, site!, { kind: 'capacityObserved', capacity: small })
+    dispatch(world, site!, { kind: 'capacityObserved', capacity: small })
   }
   carry(world)
   const job = away({ policy: 'soonest', tasks: '1-30' })
@@ -144,7 +144,7 @@ t('[AWARD-8] a job is at no more sites at a time than its owner allows', () => {
   const left = entries[third!.name]
   assert.equal(left?.kind === 'bid' ? left.leftOut?.reason : undefined, 'too_many_sites')
   const alter = request(job, { sites_max: 2 })
-  happen(world, home!, { kind: 'verbRequested', request: 'r', job: job.id, asked: alter })
+  dispatch(world, home!, { kind: 'verbRequested', request: 'r', job: job.id, asked: alter })
   pass(world, 120_000)
   assert.equal(hosts().length, 2)
 })

@@ -14,7 +14,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -46,7 +46,7 @@ const more = {
 function observe(world: World, site: Site, change: Partial<DataCapacity> = {}): void {
   const data = { cacheBytesMax: 500 * gibibyte, images: 'cpu', missingDatasets: [] } as const
   const observed = capacity({ more, data: { ...data, ...change } })
-  happen(world, site, { kind: 'capacityObserved', capacity: observed })
+  dispatch(world, site, { kind: 'capacityObserved', capacity: observed })
 }
 
 function dataFederation(count: number, change: Partial<Self> = {}): [World, Site, Site, ...Site[]] {
@@ -61,7 +61,7 @@ function dataFederation(count: number, change: Partial<Self> = {}): [World, Site
 function shareOffers(world: World): void {
   for (const from of world.sites.values()) {
     const kept = view(from).get('offers', from.name)!
-    for (const to of world.sites.values()) happen(world, to, { kind: 'offerHeard', kept })
+    for (const to of world.sites.values()) dispatch(world, to, { kind: 'offerReceived', kept })
   }
 }
 
@@ -105,7 +105,7 @@ function failSources(world: World, task?: number): string[] {
         const isAffected = task === undefined || [...rangesValues(tasks)].includes(task)
         if (phase !== 'staging' || !isAffected) continue
         const failures = [{ ...(task !== undefined && { task }), detail: 'ref.fa has changed' }]
-        happen(world, site, { kind: 'trancheSourcesFailed', tranche: id, failures })
+        dispatch(world, site, { kind: 'trancheSourcesFailed', tranche: id, failures })
         failedAt.push(site.name)
       }
     }
@@ -174,11 +174,11 @@ t('[IMAGE-6] a site whose nodes pull images is called only for public ones', () 
 
 t('[ANNOUNCE-13] a call with data goes neither to a site without the ability nor by gossip', () => {
   const [world, home, host, older] = dataFederation(3)
-  happen(world, older!, { kind: 'capacityObserved', capacity: capacity() })
+  dispatch(world, older!, { kind: 'capacityObserved', capacity: capacity() })
   pass(world, 2_000)
   shareOffers(world)
   const job = dataJob({})
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
   assert.equal(
     home.out.flatMap(({ to, message }) => (isCall(message) ? [to] : [])),
     [host.name],
@@ -220,7 +220,7 @@ t('[DATA-3] [PRICE-9] a host checks the job itself against its config and the ca
   for (const [alter, expected] of alterations) {
     const [world, home, host] = dataFederation(2)
     const job = dataJob({})
-    happen(world, home, { kind: 'jobSubmitted', request: 'r', job })
+    dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
     carry(world, (message) => {
       if (message.kind === 'answer') alter(host)
       return false

@@ -15,7 +15,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -67,7 +67,7 @@ function answerOf(effects: readonly Effect[]): MachineResponse {
 }
 
 function submit(world: World, home: Site, job: SignedJob, change: JobChange): MachineResponse {
-  const effects = happen(world, home, {
+  const effects = dispatch(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
     job,
@@ -98,7 +98,7 @@ function observe(
   task: number,
   status: { kind: 'running'; startedEpochMs: number } | { kind: 'queued'; held?: true },
 ): void {
-  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   carry(world)
 }
 
@@ -148,8 +148,8 @@ t('[LATE-1] what waits at a host too long is held and taken back; what runs, run
   const job = away({ sites: [fast.name] })
   submit(world, home, job, { deadline_ms: startMs + 15 * minute })
   const { id } = hostTranches(fast)[0]!
-  happen(world, fast, { kind: 'trancheStaged', tranche: id })
-  happen(world, fast, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+  dispatch(world, fast, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, fast, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   observe(world, fast, id, 1, { kind: 'running', startedEpochMs: world.nowMs })
   fast.effects.length = 0
   // Tasks need five minutes there.
@@ -161,7 +161,7 @@ t('[LATE-1] what waits at a host too long is held and taken back; what runs, run
   ])
   // Task 2 has begun before the order came.
   observe(world, fast, id, 2, { kind: 'running', startedEpochMs: world.nowMs })
-  happen(world, fast, { kind: 'orderDone', tranche: id, n: 1, words: '' })
+  dispatch(world, fast, { kind: 'commandDone', tranche: id, n: 1, words: '' })
   carry(world)
   for (const task of [3, 4]) observe(world, fast, id, task, { kind: 'queued', held: true })
   const orders = view(fast).get('hostOrders', id)!.open
@@ -177,8 +177,8 @@ t('[LATE-1] what waits at a host too long is held and taken back; what runs, run
       startedEpochMs: world.nowMs,
       endedEpochMs: world.nowMs,
     } as const
-    happen(world, fast, { kind: 'orderDone', tranche: id, n: task - 1, words: '' })
-    happen(world, fast, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+    dispatch(world, fast, { kind: 'commandDone', tranche: id, n: task - 1, words: '' })
+    dispatch(world, fast, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
     carry(world)
   }
   const { state, cancelled, waiting } = jobOf(home, job)
@@ -190,7 +190,7 @@ t('[LATE-2] waiting tasks end when no site could do them in time, not at the dea
   const [world, home, fast] = sites()
   const full = capacity({ coresFree: 0, memoryMibFree: 0, tasksRunning: 8 })
   for (const site of world.sites.values()) {
-    happen(world, site, { kind: 'capacityObserved', capacity: full })
+    dispatch(world, site, { kind: 'capacityObserved', capacity: full })
   }
   carry(world)
   const job = away({ sites: [fast.name], tasks: '0', array: 0 })
@@ -222,7 +222,7 @@ t('a deadline can be given, moved and taken back later', () => {
   const job = away({ hold: 1 })
   submit(world, home, job, {})
   const alter = (change: JobChange): MachineResponse => {
-    const effects = happen(world, home, {
+    const effects = dispatch(world, home, {
       kind: 'verbRequested',
       request: 'r',
       job: job.id,

@@ -17,7 +17,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   meet,
@@ -72,7 +72,7 @@ const placements = (home: Site, { id }: SignedJob): string[] =>
     .map(({ host, tasks }) => `${host} ${formatRanges(tasks)}`)
 
 function setFree(world: World, host: Site, coresFree: number): void {
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
   pass(world, 1_000)
   const notes = [view(host).get('offers', host.name)!.note]
   for (const site of world.sites.values()) tell(world, host, site, { kind: 'offers', notes })
@@ -86,7 +86,7 @@ function observe(world: World, host: Site, tranche: HostTranche, status: Observe
     task,
     status,
   }))
-  happen(world, host, { kind: 'tasksObserved', tasks })
+  dispatch(world, host, { kind: 'tasksObserved', tasks })
   carry(world)
 }
 
@@ -94,8 +94,8 @@ function observe(world: World, host: Site, tranche: HostTranche, status: Observe
 function submitAll(world: World, host: Site): HostTranche[] {
   const staging = hostTranches(host).filter(({ phase }) => phase === 'staging')
   for (const { id } of staging) {
-    happen(world, host, { kind: 'trancheStaged', tranche: id })
-    happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+    dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   }
   carry(world)
   return staging
@@ -108,7 +108,7 @@ const commandsAt = (host: Site, { id }: HostTranche): string[] =>
 
 function finishCommand(world: World, host: Site, { id }: HostTranche): void {
   const { n } = view(host).get('hostOrders', id)!.open[0]!
-  happen(world, host, { kind: 'orderDone', tranche: id, n, words: '' })
+  dispatch(world, host, { kind: 'commandDone', tranche: id, n, words: '' })
   carry(world)
 }
 
@@ -125,7 +125,7 @@ function obeyRecall(world: World, host: Site, tranche: HostTranche): void {
   observe(world, host, tranche, { kind: 'ended', how: 'cancelled', exitCode: 143, ...times })
   for (const task of rangesValues(tranche.tasks)) {
     const result = { tree: '' as const, treeBytes: 0, missing: [] }
-    happen(world, host, { kind: 'taskCollected', tranche: tranche.id, task, ...result })
+    dispatch(world, host, { kind: 'taskCollected', tranche: tranche.id, task, ...result })
   }
   pass(world, 3_000)
 }
@@ -367,7 +367,7 @@ t('[JOB-7] jobs that wait their turn expire neither by a reload nor by a restart
   const ended = (): number => jobs.filter((job) => jobOf(home!, job).state.kind === 'ended').length
   submitAll(world, host!)
   pass(world, 110_000)
-  happen(world, home!, { kind: 'configured' })
+  dispatch(world, home!, { kind: 'configured' })
   pass(world, 70_000)
   assert.equal(ended(), 0)
   restart(world, home!)
@@ -381,7 +381,7 @@ t('[QUEUE-9] a pending job that is moved leaves its class', () => {
   const jobs = Array.from({ length: 12 }, () => submitted(world, home!, { sites: [full!.name] }))
   const { id } = jobs.at(-1)!
   const asked = { verb: 'move', sites: [idle!.name], nonce: '11'.repeat(16) } as never
-  happen(world, home!, { kind: 'verbRequested', request: 'r', job: id, asked })
+  dispatch(world, home!, { kind: 'verbRequested', request: 'r', job: id, asked })
   carry(world)
   assert.equal(placements(home!, jobs.at(-1)!), [`${idle!.name} 0`])
 })
@@ -402,7 +402,7 @@ t('[JOB-7] an array whose awards always fail backs off, and expires', () => {
   const job = away({ tasks: '1-100', array: 1, start_within_seconds: 300 })
   const losesAwards = ({ kind }: Message, from: Site): boolean =>
     from === home && kind === 'statements'
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, losesAwards)
   pass(world, 420_000, losesAwards)
   const { state, round } = jobOf(home!, job)
@@ -434,7 +434,7 @@ t('[AWARD-11] [RECALL-1] a task avoids, and later leaves, a queue that is much l
   )
   const { world, home, host, request } = withQueues('balanced')
   const drain = (drain: boolean) => {
-    happen(world, host, { kind: 'drainRequested', request: 'd', drain, reason: '' })
+    dispatch(world, host, { kind: 'drainRequested', request: 'd', drain, reason: '' })
     setFree(world, host, 0)
   }
   drain(true)
@@ -457,7 +457,7 @@ t('[JOB-17] a job whose only site is retired ends, and a new one is rejected', (
   assert.equal(state.kind === 'ended' && state.how, 'expired')
   assert.match(note, `only at ${host.name}, which has been retired`)
   const next = away({ sites: [host.name] })
-  const [effect] = happen(world, home, { kind: 'jobSubmitted', request: 'r', job: next })
+  const [effect] = dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: next })
   assert.equal(effect?.kind === 'answer' && effect.answer.kind, 'refused')
 })
 

@@ -19,7 +19,7 @@ import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
 import {
   commit,
   federation,
-  happen,
+  dispatch,
   renewals,
   state,
   tell,
@@ -50,7 +50,7 @@ t('keys that a member changes without end end up in no log', () => {
 /** Whom the answer to a newcomer names. */
 function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site): string[] {
   const secret = '11'.repeat(16)
-  happen(world, a, {
+  dispatch(world, a, {
     kind: 'inviteRequested',
     issuer: undefined,
     request: 'i',
@@ -59,7 +59,7 @@ function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site):
   })
   const genesis = genesisOf(newcomer, openHead(view(a)).federation, world.nowMs)
   const encoded = JSON.stringify({ addresses: newcomer.addresses, genesis, secret })
-  const effects = happen(world, a, { kind: 'joinRequested', request: 'j', encoded })
+  const effects = dispatch(world, a, { kind: 'joinRequested', request: 'j', encoded })
   const [answer] = effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : []))
   if (answer?.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
   return must(readJoinResponse(answer.encoded)).members.map(({ genesis }) => {

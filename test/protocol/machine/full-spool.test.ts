@@ -8,7 +8,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   runOpen,
@@ -32,14 +32,14 @@ function open(fields: Partial<JobDocument> = {}) {
   const { tranche } = task()
   const refuse = (): void => {
     const ids = { job: job.id, task: 0, tranche }
-    happen(world, home, { kind: 'resultFailed', ...ids, here: true, detail: 'the spool is full' })
+    dispatch(world, home, { kind: 'resultFailed', ...ids, here: true, detail: 'the spool is full' })
     carry(world)
   }
   /** Refuses every fetch. Returns how long the results have waited. */
   const stayFull = (milliseconds: number): number => {
     const since = world.nowMs
     while (world.nowMs - since < milliseconds && task().state === 'returning') {
-      if (home.effects.splice(0).some(({ kind }) => kind === 'takeResult')) refuse()
+      if (home.effects.splice(0).some(({ kind }) => kind === 'collectResult')) refuse()
       pass(world, minuteMs)
     }
     return world.nowMs - since
@@ -83,7 +83,7 @@ t('[TRANCHE-4] the wait ends after three days', () => {
 t('[TRANCHE-4] a job whose results wait can be cancelled', () => {
   const { world, home, record, stayFull } = open()
   stayFull(20 * minuteMs)
-  happen(world, home, { kind: 'cancelRequested', request: 'c', job: record().id })
+  dispatch(world, home, { kind: 'cancelRequested', request: 'c', job: record().id })
   stayFull(2 * minuteMs)
   assert.equal([record().state.kind, record().cancelled], ['ended', 1])
 })

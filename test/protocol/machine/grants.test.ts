@@ -9,7 +9,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   meet,
   pass,
@@ -28,13 +28,13 @@ const yearMs = 365 * 86_400_000
 function funded(): [World, Site, Site] {
   const [world, home, host, third] = federation(3)
   pass(world, untilHeardMs)
-  happen(world, home!, {
+  dispatch(world, home!, {
     kind: 'policyRequested',
     request: 'p',
     policy: { witnesses: [third!.name], quorum: 1, authorities: [third!.name] },
   })
   carry(world)
-  happen(world, third!, {
+  dispatch(world, third!, {
     kind: 'grantRequested',
     request: 'g',
     grant: {
@@ -52,7 +52,7 @@ function funded(): [World, Site, Site] {
 t('[DELIVER-8] a site that has just started says nothing to everybody yet', () => {
   const [world, founder, other] = federation(2)
   const ask = (): string => {
-    const effects = happen(world, founder!, {
+    const effects = dispatch(world, founder!, {
       kind: 'policyRequested',
       request: 'p',
       policy: { witnesses: [other!.name], quorum: 1, authorities: [] },
@@ -154,7 +154,7 @@ t('[CONTRACT-6] a hold that waits for its proof keeps its slots, though the home
   const [{ hold, contract }] = homeTranches(home) as [HomeTranche]
   // All tasks are placed, so the home has closed the contract while the hold waits for its proof.
   assert.equal(view(home).get('homeContracts', contract)?.open, false)
-  happen(world, host, { kind: 'payerReplayed', hold: hold as never, holds: true, detail: '' })
+  dispatch(world, host, { kind: 'payerReplayed', hold: hold as never, holds: true, detail: '' })
   carry(world)
   const stateAt = (site: Site): unknown => view(site).get('ledgerHolds', hold)?.state
   assert.equal([stateAt(host), stateAt(home)], ['held', 'held'])

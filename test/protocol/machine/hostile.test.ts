@@ -35,7 +35,7 @@ import {
   carry,
   commit,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -170,8 +170,8 @@ t('a hold for more tasks than one tranche can have is declined', () => {
     memoryMibFree: 2 ** 30,
   }
   const before = view(host!).get('capacity', 'own')!
-  happen(world, host!, { kind: 'capacityObserved', capacity: { ...before, ...large } })
-  happen(world, host!, {
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: { ...before, ...large } })
+  dispatch(world, host!, {
     kind: 'creditRequested',
     request: 'r',
     site: home!.name,
@@ -227,7 +227,7 @@ t('reasons of others name no counters', () => {
   const toHost = (message: Message, from: Site): boolean =>
     message.kind === 'statements' && from === home
   const held: string[] = []
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job: remote() })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: remote() })
   carry(world, (message, from) => {
     if (!toHost(message, from)) return false
     held.push(...(message as MessageOf<'statements'>).notes)
@@ -339,7 +339,7 @@ function ack(
 function wait(world: World, host: Site, seconds: number, say: () => void): void {
   for (let passed = 0; passed < seconds; passed += 10) {
     world.nowMs += 10_000
-    happen(world, host, { kind: 'woken' })
+    dispatch(world, host, { kind: 'woken' })
     host.out.length = 0
     say()
   }
@@ -376,7 +376,7 @@ t('a contract that uses one slot does not keep eight', () => {
   take(world, home!, host!, 8)
   ack(world, home!, host!, { directive: 'go' })
   const [tranche] = hostTranches(host!)
-  happen(world, host!, { kind: 'trancheStaged', tranche: tranche!.id })
+  dispatch(world, host!, { kind: 'trancheStaged', tranche: tranche!.id })
   wait(world, host!, 200, () => ack(world, home!, host!, { directive: 'go' }))
   assert.equal(
     hostTranches(host!).map(({ phase }) => phase),
@@ -406,7 +406,7 @@ t('a home that calls a living lease lapsed pays for what ran all the same', () =
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go' })
-  happen(world, host!, { kind: 'trancheStaged', tranche: hostTranches(host!)[0]!.id })
+  dispatch(world, host!, { kind: 'trancheStaged', tranche: hostTranches(host!)[0]!.id })
   ack(world, home!, host!, { directive: 'lapsed' })
   runAll(world, host!, 1_000, () => true)
   assert.equal(
@@ -443,7 +443,7 @@ t('what could not be cleared up is cleared up later', () => {
   const before = removals()
   wait(world, host!, 600, () => undefined)
   assert.ok(removals() > before, 'it is asked for again')
-  happen(world, host!, { kind: 'trancheRemoved', tranche: hostTranches(host!)[0]!.id })
+  dispatch(world, host!, { kind: 'trancheRemoved', tranche: hostTranches(host!)[0]!.id })
   wait(world, host!, 60, () => undefined)
   assert.equal([...view(host!).entries('hostContracts')].length, 0)
 })
@@ -470,7 +470,7 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
   tell(world, liar!, sponsor!, { kind: 'offers', notes })
   assert.equal(view(sponsor!).get('members', liar!.name)?.addresses, ['/ip4/192.0.2.9/tcp/1'])
   const secret = '00'.repeat(16)
-  happen(world, sponsor!, {
+  dispatch(world, sponsor!, {
     kind: 'inviteRequested',
     issuer: undefined,
     request: 'i',
@@ -483,7 +483,7 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
     genesis: genesisOf(guest, sponsor!.self.federation, world.nowMs),
     addresses: [],
   })
-  const told = happen(world, sponsor!, { kind: 'joinRequested', request: 'j', encoded }).flatMap(
+  const told = dispatch(world, sponsor!, { kind: 'joinRequested', request: 'j', encoded }).flatMap(
     (effect) => (effect.kind === 'answer' ? [effect.answer] : []),
   )
   assert.equal(
@@ -506,7 +506,7 @@ function allIsWell(world: World, host: Site, home: Site, seconds: number): void 
       const reports = [{ tranche, revision: ++revision, phase: 'running' as const, tasks: [] }]
       tell(world, host, home, { kind: 'reports', reports })
     }
-    happen(world, home, { kind: 'woken' })
+    dispatch(world, home, { kind: 'woken' })
     home.out.length = 0
   }
 }
@@ -515,7 +515,7 @@ t('a host that never comes to an end keeps no cancelled job', () => {
   const [world, home, host] = federation(2)
   const job = remote()
   submitJob(world, home!, job)
-  happen(world, home!, { kind: 'cancelRequested', request: 'c', job: job.id })
+  dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: job.id })
   allIsWell(world, host!, home!, 1_200)
   assert.equal(view(home!).get('jobs', job.id)?.state.kind, 'ended')
 })
@@ -558,7 +558,7 @@ t('a peer that takes nothing in is not told everything again and again', () => {
         0,
       )
   for (let limit = 1n; limit <= 1_000n; limit++) {
-    happen(world, site!, {
+    dispatch(world, site!, {
       kind: 'creditRequested',
       request: 'r',
       site: deaf!.name,
@@ -567,12 +567,12 @@ t('a peer that takes nothing in is not told everything again and again', () => {
   }
   statements()
   world.nowMs += 3_000
-  happen(world, site!, { kind: 'woken' })
+  dispatch(world, site!, { kind: 'woken' })
   assert.equal(statements(), 512)
   // Who listens hears it all.
-  happen(world, site!, { kind: 'peerWentDown', site: deaf!.name })
-  happen(world, site!, { kind: 'peerCameUp', site: deaf!.name })
-  happen(world, deaf!, { kind: 'peerCameUp', site: site!.name })
+  dispatch(world, site!, { kind: 'peerWentDown', site: deaf!.name })
+  dispatch(world, site!, { kind: 'peerCameUp', site: deaf!.name })
+  dispatch(world, deaf!, { kind: 'peerCameUp', site: site!.name })
   carry(world)
   assert.equal(view(deaf!).get('ledgerCredits', `${site!.name}>${deaf!.name}`)?.limit, 1_000n)
   assert.equal(view(site!).get('timers', `deliver/${deaf!.name}`), undefined)

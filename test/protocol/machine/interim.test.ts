@@ -17,7 +17,7 @@ import {
   carry,
   commit,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -57,11 +57,11 @@ const hours = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
 function startAll(world: World, host: Site): TrancheId {
   const [tranche] = hostTranches(host)
   const id = tranche!.id
-  happen(world, host, { kind: 'trancheStaged', tranche: id })
-  happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   for (const task of rangesValues(tranche!.tasks)) {
     const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
   }
   carry(world)
   return id
@@ -81,10 +81,10 @@ function end(world: World, host: Site, tranche: TrancheId, task: number, how: Ho
     startedEpochMs,
     endedEpochMs: world.nowMs,
   } as const
-  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   if (how === 'exited') {
     const tree = 'ab'.repeat(32) as Sid
-    happen(world, host, {
+    dispatch(world, host, {
       kind: 'taskCollected',
       tranche,
       task,
@@ -148,8 +148,8 @@ t('[METER-1] nothing is said when nothing has risen', () => {
   const [world, home, host] = two()
   submitJob(world, home, hours())
   const [tranche] = hostTranches(host)
-  happen(world, host, { kind: 'trancheStaged', tranche: tranche!.id })
-  happen(world, host, { kind: 'trancheSubmitted', tranche: tranche!.id, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: tranche!.id })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche: tranche!.id, localId: '1' })
   pass(world, 350_000)
   assert.equal(holdOf(host).claims, [])
 })
@@ -219,7 +219,7 @@ t('[DAY-3] a host that writes a snapshot stops no tranche, and states why it is 
   pass(world, 100_000, statementsOf(home))
   assert.equal([holdOf(host).claimed > 0n, holdOf(host).accepted], [true, 0n])
   commit(host, [{ table: 'archivedTables', key: 'ledgerHolds', value: { records: 1 } }])
-  happen(world, host, { kind: 'snapshotRequested', request: 's' })
+  dispatch(world, host, { kind: 'snapshotRequested', request: 's' })
   pass(world, 201_000)
   assert.equal(
     [hostTranches(host)[0]!.notice, within(world, host, (turn) => whyNoWorkWith(turn, home.name))],
@@ -280,7 +280,7 @@ t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one mor
 
 t('[METER-2] unanswered claims do not go on for ever', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity() })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home, hours())
   const id = startAll(world, host)
   pass(world, 10 * (openInterimMax + 10) * 1_000, statementsOf(home))

@@ -9,7 +9,7 @@ import { assert, suite } from '../../harness.ts'
 import { alterOf } from '../../sim/actors/rentals.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { termsOf } from '../../sim/site/terms.ts'
-import { carry, federation, happen, hostTranches, pass, view } from './pair.ts'
+import { carry, federation, dispatch, hostTranches, pass, view } from './pair.ts'
 import type { Site, World } from './pair.ts'
 
 const t = suite('interruptible jobs at the home')
@@ -18,7 +18,7 @@ const seller = termsOf({ sellsSpare: true })
 function submit(world: World, home: Site, isInterruptible: boolean): SignedJob {
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
   const alter = isInterruptible && { alter: alterOf(home.name, job, { interruptible: 1 }) }
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, ...alter })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, ...alter })
   return job
 }
 
@@ -30,13 +30,13 @@ function stopAlways(world: World, home: Site, host: Site, job: SignedJob): numbe
     if (view(home).get('jobs', job.id)?.state.kind === 'ended') break
     for (const { id: tranche, tasks, phase } of hostTranches(host)) {
       if (phase !== 'staging') continue
-      happen(world, host, { kind: 'trancheStaged', tranche })
-      happen(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+      dispatch(world, host, { kind: 'trancheStaged', tranche })
+      dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
       const at = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs + 1_000 }
       pass(world, 1_000)
       for (const task of rangesValues(tasks)) {
         const status = { kind: 'ended', how: 'stopped', exitCode: 143, ...at } as const
-        happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+        dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
         runs++
       }
     }
@@ -49,7 +49,7 @@ t('[SPARE-1] only a site with the ability gets the key', () => {
   const [world, home, able, other] = federation(3, [{}, seller, {}])
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
   const alter = alterOf(home!.name, job, { interruptible: 1 })
-  const effects = happen(world, home!, { kind: 'jobSubmitted', request: 'r', job, alter })
+  const effects = dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job, alter })
   const hasKey = ({ name }: Site): boolean[] =>
     effects.flatMap((one) =>
       one.kind === 'send' && one.to === name && one.message.kind === 'announce'

@@ -23,7 +23,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -53,7 +53,7 @@ function request(change: Partial<JobRequest> & Pick<JobRequest, 'verb'>): JobReq
 }
 
 function ask(world: World, home: Site, job: SignedJob, wish: JobRequest, keep?: Keep) {
-  const effects = happen(world, home, {
+  const effects = dispatch(world, home, {
     kind: 'verbRequested',
     request: 'r',
     job: job.id,
@@ -84,11 +84,11 @@ const detail = (answer: MachineResponse): string =>
 
 function start(world: World, host: Site, tasks: readonly number[]): TrancheId {
   const { id } = hostTranches(host)[0]!
-  happen(world, host, { kind: 'trancheStaged', tranche: id })
-  happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   for (const task of tasks) {
     const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
   }
   carry(world)
   return id
@@ -104,7 +104,7 @@ function did(
   { tranche, n }: { tranche: TrancheId; n: number },
   words = '',
 ): void {
-  happen(world, host, { kind: 'orderDone', tranche, n, words })
+  dispatch(world, host, { kind: 'commandDone', tranche, n, words })
   carry(world)
 }
 
@@ -138,7 +138,7 @@ t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is
   const tranche = start(world, host!, [1])
   const lost = (message: Message): boolean =>
     message.kind === 'control' || message.kind === 'controlled'
-  happen(world, home!, {
+  dispatch(world, home!, {
     kind: 'verbRequested',
     request: 'r',
     job: job.id,
@@ -150,7 +150,7 @@ t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is
   const [order, ...more] = ordersAt(host!)
   assert.equal([order?.n, more.length], [1, 0])
   assert.equal(view(host!).get('hostOrders', tranche)!.open[0]!.tasks, '2-4')
-  happen(world, host!, { kind: 'orderDone', tranche, n: 1, words: '' })
+  dispatch(world, host!, { kind: 'commandDone', tranche, n: 1, words: '' })
   carry(world, lost)
   assert.equal(view(home!).get('trancheOrders', tranche)!.open.length, 1)
   pass(world, 6_000)
@@ -161,7 +161,7 @@ t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is
     ['done'],
   )
   const status = { kind: 'queued', held: true } as const
-  happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
+  dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
   carry(world)
   assert.equal(view(home!).get('homeTasks', taskKey(job.id, 2))!.report!.halt, 'held')
 })
@@ -172,7 +172,7 @@ t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () =>
   submitJob(world, home, job)
   const tranche = start(world, host, [1])
   const shown = (status: ObservedTask['status']): unknown[] => {
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
     carry(world)
     const { note } = jobSummary(home.tables, view(home).get('jobs', job.id)!)
     const { detail } = taskRow(view(home).get('homeTasks', taskKey(job.id, 2))!)
@@ -194,7 +194,7 @@ t('[FAILOVER-10] a forced takeover stages tasks again under a new id, without an
   submitJob(world, home!, job)
   const { id } = hostTranches(host!)[0]!
   const stagedAtStart = (isForcedTakeover: boolean): boolean =>
-    happen(world, host!, { kind: 'started', addresses: [], isForcedTakeover }).some(
+    dispatch(world, host!, { kind: 'started', addresses: [], isForcedTakeover }).some(
       ({ kind }) => kind === 'stageTranche',
     )
   assert.equal([stagedAtStart(false), stagedAtStart(true)], [true, false])
@@ -220,7 +220,7 @@ t('[CONTROL-6] what is held before the scheduler has it goes back, and is no att
   assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
   assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 0)
   // The inputs arrive too late to change anything.
-  const effects = happen(world, host!, { kind: 'trancheStaged', tranche: id })
+  const effects = dispatch(world, host!, { kind: 'trancheStaged', tranche: id })
   assert.equal(
     effects.some(({ kind }) => kind === 'submitTranche'),
     false,
@@ -234,7 +234,7 @@ t('[CONTROL-5] what a restored host holds unknowingly is cancelled', () => {
   const [world, , host] = federation(2)
   const tranche = 'ab'.repeat(8) as TrancheId
   const seen = (status: { kind: 'queued'; held?: true }): string[] =>
-    happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] }).map(
+    dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] }).map(
       ({ kind }) => kind,
     )
   assert.equal(seen({ kind: 'queued' }).includes('cancelTranche'), false)
@@ -246,7 +246,7 @@ t('[CONTROL-5] a restored host cancels a rented machine that it has no record of
   const tranche = 'ab'.repeat(8) as TrancheId
   for (const status of [{ kind: 'queued' }, { kind: 'running', startedEpochMs: 1 }] as const) {
     const tasks = [{ tranche, task: 0, status, isRental: true as const }]
-    const effects = happen(world, host!, { kind: 'tasksObserved', tasks })
+    const effects = dispatch(world, host!, { kind: 'tasksObserved', tasks })
     assert.equal(effects.filter(({ kind }) => kind === 'cancelTranche').length, 1, status.kind)
   }
 })
@@ -279,18 +279,18 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until the
     [1],
   )
   // The node dies while the first is being done.
-  happen(world, host!, { kind: 'started', addresses: [] })
+  dispatch(world, host!, { kind: 'started', addresses: [] })
   carry(world)
   assert.equal(
     ordersAt(host!).map(({ n }) => n),
     [2],
   )
-  happen(world, host!, { kind: 'started', addresses: [] })
+  dispatch(world, host!, { kind: 'started', addresses: [] })
   assert.equal(
     ordersAt(host!).map(({ n }) => n),
     [2],
   )
-  happen(world, host!, { kind: 'orderFailed', tranche, n: 2, detail: 'no answer' })
+  dispatch(world, host!, { kind: 'commandFailed', tranche, n: 2, detail: 'no answer' })
   assert.equal(ordersAt(host!), [])
   pass(world, 3_000)
   did(world, host!, ordersAt(host!)[0]!)
@@ -314,9 +314,9 @@ function endTask(world: World, host: Site, tranche: TrancheId, task: number): vo
     startedEpochMs,
     endedEpochMs: world.nowMs,
   } as const
-  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   if (view(host).get('hostTasks', key)!.state === 'collecting') {
-    happen(world, host, {
+    dispatch(world, host, {
       kind: 'taskCollected',
       tranche,
       task,
@@ -366,7 +366,7 @@ t('[JOB-10] a job that runs once is not requeued, nor placed again after it has 
       startedEpochMs,
       endedEpochMs: world.nowMs + 5,
     } as const
-    happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+    dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   }
   carry(world)
   const states = [1, 2].map((task) => view(home!).get('homeTasks', taskKey(job.id, task))!)
@@ -494,8 +494,8 @@ t('[INHERIT-5] a job that does not set inherits keeps its signed inputs', () => 
 function runOut(world: World, home: Site, host: Site): void {
   for (const tranche of hostTranches(host)) {
     if (tranche.phase !== 'staging') continue
-    happen(world, host, { kind: 'trancheStaged', tranche: tranche.id })
-    happen(world, host, { kind: 'trancheSubmitted', tranche: tranche.id, localId: '1' })
+    dispatch(world, host, { kind: 'trancheStaged', tranche: tranche.id })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche: tranche.id, localId: '1' })
     for (const task of rangesValues(tranche.tasks)) {
       const status = {
         kind: 'ended',
@@ -504,8 +504,11 @@ function runOut(world: World, home: Site, host: Site): void {
         startedEpochMs: world.nowMs,
         endedEpochMs: world.nowMs + 1_000,
       } as const
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: tranche.id, task, status }] })
-      happen(world, host, {
+      dispatch(world, host, {
+        kind: 'tasksObserved',
+        tasks: [{ tranche: tranche.id, task, status }],
+      })
+      dispatch(world, host, {
         kind: 'taskCollected',
         tranche: tranche.id,
         task,
@@ -524,7 +527,7 @@ t('[JOB-8] [JOB-12] a job begins when its parents, which ran elsewhere, are done
   const parent = away({ name: 'parent' })
   const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 60 }] as const
   const child = away({ name: 'child', after })
-  const orphan = happen(world, home!, { kind: 'jobSubmitted', request: 'r', job: child })
+  const orphan = dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: child })
   assert.match(JSON.stringify(orphan), 'bad_dependency')
   submitJob(world, home!, parent)
   submitJob(world, home!, child)
@@ -554,7 +557,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
   runOut(world, home!, host!)
   home!.effects.splice(0)
   pass(world, 1_000)
-  const asked = home!.effects.filter((effect) => effect.kind === 'layInputs')
+  const asked = home!.effects.filter((effect) => effect.kind === 'mergeInputs')
   assert.equal(
     asked.map(({ job, tasks }) => [job, formatRanges(tasks)]),
     [[child.id, '1-4']],
@@ -576,11 +579,11 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
     past: [],
     from: withParentOutputs([], left),
   } as const
-  happen(world, home!, { ...laid, wish: wish + 1 })
+  dispatch(world, home!, { ...laid, wish: wish + 1 })
   assert.equal(jobOf(home!, child).round, 0, 'what was asked for other parents is void')
   const said: Message[] = []
   const listen = (message: Message): boolean => said.push(message) === 0
-  happen(world, home!, laid)
+  dispatch(world, home!, laid)
   carry(world, listen)
   pass(world, 5_000, listen)
   const call = said.find((message) => message.kind === 'announce')
@@ -604,7 +607,7 @@ t('[INHERIT-4] inputs that can never be made end the job, and others are tried a
   runOut(world, home!, host!)
   pass(world, 1_000)
   const asks = (): number =>
-    home!.effects.splice(0).filter(({ kind }) => kind === 'layInputs').length
+    home!.effects.splice(0).filter(({ kind }) => kind === 'mergeInputs').length
   assert.ok(asks() > 0)
   const failed = {
     kind: 'inputsNotLaid',
@@ -614,11 +617,11 @@ t('[INHERIT-4] inputs that can never be made end the job, and others are tried a
     permanent: false,
     detail: 'full',
   } as const
-  happen(world, home!, failed)
+  dispatch(world, home!, failed)
   assert.equal(asks(), 0)
   pass(world, 5_000)
   assert.ok(asks() > 0)
-  happen(world, home!, { ...failed, permanent: true, detail: 'too many files' })
+  dispatch(world, home!, { ...failed, permanent: true, detail: 'too many files' })
   const { state, note } = jobOf(home!, child)
   assert.equal(state.kind, 'ended')
   assert.match(note, 'cannot merge its inputs: too many files')

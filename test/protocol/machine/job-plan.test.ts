@@ -12,7 +12,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -59,7 +59,7 @@ function submit(
     document: { key },
   } = signed
   const budget = microcredits(BigInt(credits) * 1_000_000n)
-  happen(world, home, {
+  dispatch(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
     job: signed,
@@ -91,8 +91,8 @@ function work(world: World, home: Site, hosts: readonly Site[]): void {
     tranche: { id, tasks },
   } of runs) {
     done.add(id)
-    happen(world, host, { kind: 'trancheStaged', tranche: id })
-    happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+    dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
     const ms = 3_600_000_000 / host.self.tariff.speedPermille
     for (const task of rangesValues(tasks)) {
       const status = {
@@ -102,8 +102,8 @@ function work(world: World, home: Site, hosts: readonly Site[]): void {
         startedEpochMs: world.nowMs,
         endedEpochMs: world.nowMs + ms,
       } as const
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
-      happen(world, host, {
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+      dispatch(world, host, {
         kind: 'taskCollected',
         tranche: id,
         task,
@@ -172,7 +172,7 @@ t('[QUOTE-6] nor does it run where it would take longer, however cheap that is',
 
 t('[QUOTE-5] [QUOTE-6] nor does it wait for a site that does not bid now', () => {
   const [world, home, , other] = federation(3)
-  happen(world, other!, {
+  dispatch(world, other!, {
     kind: 'drainRequested',
     request: 'd',
     drain: true,

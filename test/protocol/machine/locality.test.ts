@@ -23,7 +23,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -53,7 +53,7 @@ const reference = inputs(piece('reference', gigabyte))
 
 function submit(world: World, home: Site, pieces: JobPieces, change: Partial<JobDocument> = {}) {
   const job = jobWith({ place: 'remote', nonce: String(++jobs).padStart(32, '0'), ...change })
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, pieces })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, pieces })
   carry(world)
   return job
 }
@@ -154,7 +154,7 @@ t('[PLACE-1] the home lacks only sources, and a host has what its task produced'
   assert.equal(estimate(world, home!, host!)?.bytes, gigabyte, 'an award alone proves nothing')
   runAll(world, host!)
   const [tranche, pieces] = [homeTranches(home!)[0]!.id, [piece('result', gigabyte)]]
-  happen(world, home!, {
+  dispatch(world, home!, {
     kind: 'resultTaken',
     job: job.id,
     task: 0,
@@ -182,14 +182,14 @@ t('[PLACE-2] progress reaches the job summary, and complete transfers set the ra
   const { id: tranche, contract } = hostTranches(host!)[0]!
   const summary = () => jobSummary(home!.tables, view(home!).get('jobs', job.id)!)
   const report = (staged: Staged): string => {
-    happen(world, host!, { kind: 'trancheStagingProgressed', tranche, staged })
+    dispatch(world, host!, { kind: 'trancheStagingProgressed', tranche, staged })
     carry(world)
     return summary().note
   }
   const seconds = (from: Piece['from']) =>
     estimate(world, home!, host!, inputs(piece('new', gigabyte, from)))?.seconds
   const served = (of: string, ms: number) =>
-    happen(world, home!, { kind: 'inputsServed', contract: of, bytes: gigabyte, ms })
+    dispatch(world, home!, { kind: 'inputsServed', contract: of, bytes: gigabyte, ms })
 
   served(contract, 4_000)
   assert.equal([seconds('home'), seconds('urls')], [4, 50])
@@ -250,7 +250,7 @@ t('[PLACE-3] plans and the shortlist count the transfer', () => {
   const [world, home, other, holder] = afterFirstJob()
   const plans = (pieces: JobPieces) => {
     const { document } = jobWith({ place: 'remote', nonce: String(++jobs).padStart(32, '0') })
-    happen(world, home, { kind: 'quoteRequested', request: `q${jobs}`, document, pieces })
+    dispatch(world, home, { kind: 'quoteRequested', request: `q${jobs}`, document, pieces })
     carry(world)
     const last = home.effects.findLast((effect) => effect.kind === 'answer')
     const all = last?.answer.kind === 'quoted' ? last.answer.plans : []

@@ -16,7 +16,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   restart,
@@ -44,7 +44,7 @@ function submitted(tellsOwners = true, cores = 1, begin_ms = 0): readonly [World
     begin_ms,
   })
   const change = { notify: noticeKinds, notify_to: 'ada@uni.example' }
-  happen(world, home, {
+  dispatch(world, home, {
     kind: 'jobSubmitted',
     request: 'r',
     job,
@@ -70,20 +70,20 @@ function kept(home: Site): string[] {
 t('[JOB-14] the end is noted once, and kept until that very message was taken', () => {
   const [world, home, { id }] = submitted()
   assert.equal(kept(home), [])
-  const effects = happen(world, home, { kind: 'cancelRequested', request: 'r', job: id })
+  const effects = dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: id })
   assert.equal(kept(home), [`end/${id}`])
-  assert.ok(effects.some(({ kind }) => kind === 'giveNotices'))
+  assert.ok(effects.some(({ kind }) => kind === 'deliverNotices'))
   const { epochMs, ...rest } = view(home).get('notices', `end/${id}`)!
   assert.equal(
     [rest.kind, 'to' in rest && rest.to, 'state' in rest && rest.state],
     ['end', 'ada@uni.example', 'cancelled'],
   )
-  const given = { kind: 'noticeGiven', key: `end/${id}`, taken: true } as const
-  happen(world, home, { ...given, epochMs: epochMs - 1 })
+  const given = { kind: 'noticeDelivered', key: `end/${id}`, taken: true } as const
+  dispatch(world, home, { ...given, epochMs: epochMs - 1 })
   assert.equal(kept(home), [`end/${id}`])
-  happen(world, home, { ...given, epochMs })
+  dispatch(world, home, { ...given, epochMs })
   assert.equal(kept(home), [])
-  happen(world, home, { ...given, epochMs })
+  dispatch(world, home, { ...given, epochMs })
 })
 
 t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing else', () => {
@@ -105,8 +105,14 @@ t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing el
         nonce: '0'.repeat(32),
         change,
       } as const)
-    happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual, ...(alter && { alter }) })
-    happen(world, home, { kind: 'cancelRequested', request: 'r', job: job.id })
+    dispatch(world, home, {
+      kind: 'jobSubmitted',
+      request: 'r',
+      job,
+      usual,
+      ...(alter && { alter }),
+    })
+    dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: job.id })
     return [...view(home).entries('notices')].map(([, one]) => 'to' in one && one.to)
   }
   assert.equal(told(), ['ada@uni.example'])
@@ -139,7 +145,7 @@ t('the start is told once, however many tasks start', () => {
   }
   assert.equal(start(), [`start/${id}`])
   const { epochMs } = view(home).get('notices', `start/${id}`)!
-  happen(world, home, { kind: 'noticeGiven', key: `start/${id}`, taken: true, epochMs })
+  dispatch(world, home, { kind: 'noticeDelivered', key: `start/${id}`, taken: true, epochMs })
   assert.equal(start(), [])
 })
 
@@ -149,8 +155,8 @@ t('the start is told of a task too brief to be seen, and not of one that never r
     for (let attempt = 0; attempt < 5; attempt++) {
       pass(world, 120_000)
       const { id: tranche, tasks } = hostTranches(home).at(-1)!
-      happen(world, home, { kind: 'trancheStaged', tranche })
-      happen(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
+      dispatch(world, home, { kind: 'trancheStaged', tranche })
+      dispatch(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
       const status = {
         kind: 'ended',
         how: 'lost',
@@ -158,7 +164,7 @@ t('the start is told of a task too brief to be seen, and not of one that never r
         startedEpochMs,
         endedEpochMs: startedEpochMs && startedEpochMs + 1,
       } as const
-      happen(world, home, {
+      dispatch(world, home, {
         kind: 'tasksObserved',
         tasks: Array.from(rangesValues(tasks), (task) => ({ tranche, task, status })),
       })
@@ -184,8 +190,8 @@ t('a job that finds no place for an hour is told of once, with the reason', () =
   assert.equal(kept(home), [`stuck/${id}`])
   const notice = view(home).get('notices', `stuck/${id}`)!
   assert.equal('detail' in notice && notice.detail, view(home).get('jobs', id)!.note)
-  happen(world, home, {
-    kind: 'noticeGiven',
+  dispatch(world, home, {
+    kind: 'noticeDelivered',
     key: `stuck/${id}`,
     taken: true,
     epochMs: notice.epochMs,
@@ -227,7 +233,7 @@ function notifying(
   change: Partial<JobDocument> = {},
 ): JobId {
   const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 100, ...change })
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual: { notify } })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, usual: { notify } })
   carry(world)
   return job.id
 }
@@ -238,9 +244,9 @@ function observe(world: World, home: Site, status: TaskStatus): void {
     id: tranche,
     tasks: [[task] = [0]],
   } = hostTranches(home).at(-1)!
-  happen(world, home, { kind: 'trancheStaged', tranche })
-  happen(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
-  happen(world, home, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  dispatch(world, home, { kind: 'trancheStaged', tranche })
+  dispatch(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  dispatch(world, home, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   carry(world)
 }
 
@@ -251,7 +257,7 @@ t('[JOB-14] a job that ends without running has failed, unless its owner cancell
   const child = notifying(world, home, ['fail'], {
     after: [{ kind: 'afterok', job: parent, delay_seconds: 0 }],
   })
-  happen(world, home, { kind: 'cancelRequested', request: 'r', job: parent })
+  dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: parent })
   pass(world, 200_000)
   assert.equal(kept(home), [`fail/${expiring}`, `fail/${child}`].toSorted())
   const notice = view(home).get('notices', `fail/${child}`)!
@@ -309,7 +315,7 @@ t('[ALLOW-7] an allowance that is nearly spent is told of once a period, not onc
     until: '2025-06',
   })
   const { epochMs } = notice
-  happen(world, home, { kind: 'noticeGiven', key, taken: true, epochMs })
+  dispatch(world, home, { kind: 'noticeDelivered', key, taken: true, epochMs })
   restart(world, home)
   assert.equal(spend(5n), [])
   world.nowMs += 31 * 86_400_000

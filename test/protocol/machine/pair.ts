@@ -42,7 +42,7 @@ import { entriesRead, placesTaken } from '../../sim/site/show-head.ts'
 
 export const startMs = 1_750_000_000_000
 
-type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
+type TestEvent = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 /** A statement without what its place gives it. */
 type Said = StatementInput extends infer S
   ? S extends StatementInput
@@ -80,20 +80,20 @@ export function commit(site: Site, writes: Parameters<typeof applyWrites>[1]): v
   }
 }
 
-export function happen(world: World, site: Site, happening: Happening): Effect[] {
-  const event = { ...happening, at: world.nowMs } as Event
+export function dispatch(world: World, site: Site, testEvent: TestEvent): Effect[] {
+  const event = { ...testEvent, at: world.nowMs } as Event
   const { writes, effects } = step(site.self, site.tables, event)
   commit(site, writes)
   for (const effect of effects) {
     if (effect.kind === 'send') site.out.push(effect)
-    else if (effect.kind === 'tellHistory') {
+    else if (effect.kind === 'sendHistory') {
       const message = readNow(historyFor(view(site), effect), ({ table, key }) =>
         site.cold.get(`${table}/${key}`),
       )
       site.out.push({ to: effect.to, message })
     } else if (effect.kind === 'readEntries') {
       const read = entriesRead((table, key) => site.cold.get(`${table}/${key}`), effect)
-      if (read) happen(world, site, read)
+      if (read) dispatch(world, site, read)
     } else if (effect.kind === 'readPlaces') {
       const prefix = 'receiptPlaces/'
       const keys = [...site.cold.keys()]
@@ -101,7 +101,7 @@ export function happen(world: World, site: Site, happening: Happening): Effect[]
         .map((key) => key.slice(prefix.length))
       const read = (table: string, key: string): unknown => site.cold.get(`${table}/${key}`)
       for (const taken of placesTaken(read, keys, site.name, effect.places)) {
-        happen(world, site, taken)
+        dispatch(world, site, taken)
       }
     } else site.effects.push(effect)
   }
@@ -161,7 +161,7 @@ export function renewals(of: Site, count: number): string[] {
 /** `from` says this to `to`, whatever it is. */
 export function tell(world: World, from: Site, to: Site, message: Message): Effect[] {
   const encoded = encodeMessage(message)
-  return happen(world, to, { kind: 'messageReceived', from: from.name, encoded })
+  return dispatch(world, to, { kind: 'messageReceived', from: from.name, encoded })
 }
 
 /** A statement that the site's own machine would not make; it is logged and told. */
@@ -187,7 +187,7 @@ export function carry(
       moved = true
       const to = world.sites.get(next.to)
       if (!to || keep(next.message, site)) continue
-      if (to === site) happen(world, site, { kind: 'messageDelivered', message: next.message })
+      if (to === site) dispatch(world, site, { kind: 'messageDelivered', message: next.message })
       else tell(world, site, to, next.message)
     }
     if (!moved) return
@@ -203,7 +203,7 @@ export function pass(world: World, milliseconds: number, keep?: Parameters<typeo
   const until = world.nowMs + milliseconds
   while (world.nowMs < until) {
     world.nowMs = Math.min(until, world.nowMs + 1_000)
-    for (const site of world.sites.values()) happen(world, site, { kind: 'woken' })
+    for (const site of world.sites.values()) dispatch(world, site, { kind: 'woken' })
     carry(world, keep)
   }
 }
@@ -285,8 +285,8 @@ export function federation(
   }
   const sites = [...world.sites.values()]
   for (const site of sites) {
-    happen(world, site, { kind: 'started', addresses: site.identity.addresses })
-    happen(world, site, { kind: 'capacityObserved', capacity: capacity() })
+    dispatch(world, site, { kind: 'started', addresses: site.identity.addresses })
+    dispatch(world, site, { kind: 'capacityObserved', capacity: capacity() })
   }
   // Twice: who joined early hears of who joined later from the others.
   for (const turn of [1, 2]) {
@@ -294,7 +294,7 @@ export function federation(
       for (const other of sites) {
         const linked = turn === 2 && view(site).get('links', other.name)
         if (other === site || linked) continue
-        happen(world, site, { kind: 'peerCameUp', site: other.name })
+        dispatch(world, site, { kind: 'peerCameUp', site: other.name })
       }
     }
     carry(world)
@@ -309,19 +309,19 @@ export function federation(
 export function restart(world: World, site: Site): void {
   for (const other of world.sites.values()) {
     if (other === site) continue
-    happen(world, other, { kind: 'peerWentDown', site: site.name })
+    dispatch(world, other, { kind: 'peerWentDown', site: site.name })
     const left = other.out.filter(({ to }) => to !== site.name)
     other.out.splice(0, other.out.length, ...left)
   }
   for (const name of volatileTables) site.tables.delete(name)
   site.out.length = 0
-  happen(world, site, { kind: 'started', addresses: site.identity.addresses })
-  happen(world, site, { kind: 'capacityObserved', capacity: capacity() })
+  dispatch(world, site, { kind: 'started', addresses: site.identity.addresses })
+  dispatch(world, site, { kind: 'capacityObserved', capacity: capacity() })
 }
 
 export function meet(world: World, left: Site, right: Site): void {
-  happen(world, left, { kind: 'peerCameUp', site: right.name })
-  happen(world, right, { kind: 'peerCameUp', site: left.name })
+  dispatch(world, left, { kind: 'peerCameUp', site: right.name })
+  dispatch(world, right, { kind: 'peerCameUp', site: left.name })
   carry(world)
 }
 
@@ -378,7 +378,7 @@ function admit(world: World, sponsor: Site, identity: Identity, change?: Partial
 }
 
 export function submitJob(world: World, home: Site, job: SignedJob): void {
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
   carry(world)
 }
 
@@ -406,8 +406,8 @@ export function runAll(
   tranche = hostTranches(host)[0]!,
 ): void {
   const { id } = tranche
-  happen(world, host, { kind: 'trancheStaged', tranche: id })
-  happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   for (const task of rangesValues(tranche.tasks)) {
     const startedEpochMs = world.nowMs
     const status = {
@@ -417,8 +417,8 @@ export function runAll(
       startedEpochMs,
       endedEpochMs: world.nowMs + ranMs,
     } as const
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
-    happen(world, host, {
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+    dispatch(world, host, {
       kind: 'taskCollected',
       tranche: id,
       task,
@@ -433,9 +433,9 @@ export function runAll(
 /** The home gets every result that it has asked for. */
 export function takeAll(world: World, home: Site, keep?: Parameters<typeof carry>[1]): void {
   for (const effect of home.effects.splice(0)) {
-    if (effect.kind !== 'takeResult') continue
+    if (effect.kind !== 'collectResult') continue
     const { job, task, tranche } = effect
-    happen(world, home, { kind: 'resultTaken', job, task, tranche })
+    dispatch(world, home, { kind: 'resultTaken', job, task, tranche })
   }
   carry(world, keep)
 }

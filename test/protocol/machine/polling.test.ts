@@ -5,7 +5,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import { federation, happen, hostTranches, pass, submitJob, view } from './pair.ts'
+import { federation, dispatch, hostTranches, pass, submitJob, view } from './pair.ts'
 
 const t = suite('what a step looks at')
 
@@ -39,8 +39,8 @@ t('the life of a job looks through no table of jobs or contracts', () => {
     assert.ok(tranche)
     seen.clear()
     for (const [key, stack] of before) seen.set(key, stack)
-    happen(world, host!, { kind: 'trancheStaged', tranche })
-    happen(world, host!, { kind: 'trancheSubmitted', tranche, localId: nonce })
+    dispatch(world, host!, { kind: 'trancheStaged', tranche })
+    dispatch(world, host!, { kind: 'trancheSubmitted', tranche, localId: nonce })
     const [startedEpochMs, endedEpochMs] = [world.nowMs, world.nowMs + 1_000]
     const status = {
       kind: 'ended',
@@ -49,10 +49,10 @@ t('the life of a job looks through no table of jobs or contracts', () => {
       startedEpochMs,
       endedEpochMs,
     } as const
-    happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
+    dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
     const tree = sha256Hex(nonce)
     const left = { tree, treeBytes: 1, missing: [] }
-    happen(world, host!, { kind: 'taskCollected', tranche, task: 0, ...left })
+    dispatch(world, host!, { kind: 'taskCollected', tranche, task: 0, ...left })
     pass(world, 2_000)
   }
   live('01')

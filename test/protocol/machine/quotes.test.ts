@@ -16,7 +16,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   runAll,
   submitJob,
@@ -55,7 +55,7 @@ function work(change: Partial<ConstrainedJob> = {}): ConstrainedJob {
 }
 
 function ask(world: World, home: Site, document: ConstrainedJob): void {
-  happen(world, home, { kind: 'quoteRequested', request: `q${++asked}`, document })
+  dispatch(world, home, { kind: 'quoteRequested', request: `q${++asked}`, document })
 }
 
 function answersOf(home: Site): MachineResponse[] {
@@ -170,7 +170,7 @@ t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a
 t('an estimate comes at once from the offers, and no site is asked', () => {
   const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
   const estimate = (change: Partial<ConstrainedJob>): Estimated => {
-    happen(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
+    dispatch(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
     assert.equal(home!.out, [])
     return answersOf(home!)[0] as Estimated
   }
@@ -279,7 +279,7 @@ t('a price list that is a quarter cheaper later in the day is named', () => {
   assert.equal(quote(other, near!, work()).later, undefined)
   // Tomorrow's price is that of now, without the load.
   const [third, buyer, full] = federation(2, [{}, night(1, '15:00-07:00', 4_000)])
-  happen(third, full!, { kind: 'capacityObserved', capacity: capacity({ coresFree: 1 }) })
+  dispatch(third, full!, { kind: 'capacityObserved', capacity: capacity({ coresFree: 1 }) })
   const { plans, later } = quote(third, buyer!, work())
   assert.equal([plans[0]!.cost > amount(60), later], [true, undefined])
 })
@@ -296,7 +296,7 @@ t('[QUOTE-2] a site gets no task that could not end while guests may be there', 
 
 t('a site that sells nothing is no part of a plan, and one without a link is asked later', () => {
   const [world, home, host] = federation(2)
-  happen(world, host!, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   const { entries } = quote(world, home!, work())
   const entry = entries[host!.name]!
   assert.equal(entry.kind === 'refused' ? entry.reason : entry.kind, 'scheduler_unknown')

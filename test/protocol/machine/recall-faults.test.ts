@@ -7,7 +7,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   submitJob,
@@ -20,7 +20,7 @@ import {
 const t = suite('recalls')
 
 function setFree(world: World, host: Site, coresFree: number): void {
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
   pass(world, 1_000)
   const notes = [view(host).get('offers', host.name)!.note]
   for (const site of world.sites.values()) tell(world, host, site, { kind: 'offers', notes })
@@ -42,10 +42,10 @@ function recallEarly(reason: { words: string; isDelayed?: true }): (string | und
   submitJob(world, home, job)
   const stuck = hosts.find((host) => hostTranches(host).length > 0)!
   const tranche = hostTranches(stuck)[0]!.id
-  happen(world, stuck, { kind: 'trancheStaged', tranche })
-  happen(world, stuck, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  dispatch(world, stuck, { kind: 'trancheStaged', tranche })
+  dispatch(world, stuck, { kind: 'trancheSubmitted', tranche, localId: '1' })
   const status = { kind: 'queued', ...reason } as const
-  happen(world, stuck, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
+  dispatch(world, stuck, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
   carry(world)
   setFree(
     world,

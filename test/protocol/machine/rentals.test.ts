@@ -13,7 +13,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   meet,
@@ -54,8 +54,8 @@ function open(ofHome: Partial<Self> = {}) {
       rerun: 0,
       ...fields,
     })
-  function send(event: Parameters<typeof happen>[2]) {
-    happen(world, home, event)
+  function send(event: Parameters<typeof dispatch>[2]) {
+    dispatch(world, home, event)
     carry(world)
     return home.effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : [])).at(-1)!
   }
@@ -82,20 +82,20 @@ function open(ofHome: Partial<Self> = {}) {
   /** The host's scheduler accepts its machines, or refuses them with this message. */
   function schedule(host: Site, refusal?: string): void {
     for (const { id: tranche } of hostTranches(host)) {
-      happen(world, host, { kind: 'trancheStaged', tranche })
+      dispatch(world, host, { kind: 'trancheStaged', tranche })
       if (refusal === undefined) {
-        happen(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
-      } else happen(world, host, { kind: 'trancheSubmitRefused', tranche, detail: refusal })
+        dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+      } else dispatch(world, host, { kind: 'trancheSubmitRefused', tranche, detail: refusal })
     }
     carry(world)
   }
   function observe(host: Site, status: ObservedTask['status']): void {
     for (const { id: tranche, tasks } of hostTranches(host)) {
       const task = tasks[0]![0]
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
       if (view(host).get('hostTasks', taskKey(tranche, task))?.state !== 'collecting') continue
       const results = { tree: sha256Hex(tranche), treeBytes: 1, missing: [] }
-      happen(world, host, { kind: 'taskCollected', tranche, task, ...results })
+      dispatch(world, host, { kind: 'taskCollected', tranche, task, ...results })
     }
     carry(world)
     takeAll(world, home)
@@ -310,7 +310,7 @@ t('[RENT-10] a site whose clock differs by more than 5 s is not called', () => {
   const present = world.nowMs + 100_000
   for (const [site, aheadMs] of [[b, 6_000] as const, [c, -6_000] as const]) {
     world.nowMs = present + aheadMs
-    happen(world, site, { kind: 'woken' })
+    dispatch(world, site, { kind: 'woken' })
     world.nowMs = present
     const note = view(site).get('offers', site.name)!.note
     site.out.push({ to: home.name, message: { kind: 'offers', notes: [note] } })
@@ -321,8 +321,8 @@ t('[RENT-10] a site whose clock differs by more than 5 s is not called', () => {
     return [b, c].map(({ name }) => entries[name]!).map((e) => (e.kind === 'unfit' ? e.reason : ''))
   }
   assert.equal(reasons(), ['unreachable', ''])
-  happen(world, home, { kind: 'peerCameUp', site: c.name, clockAheadMs: -6_000 })
-  happen(world, c, { kind: 'peerCameUp', site: home.name })
+  dispatch(world, home, { kind: 'peerCameUp', site: c.name, clockAheadMs: -6_000 })
+  dispatch(world, c, { kind: 'peerCameUp', site: home.name })
   carry(world)
   assert.equal(reasons(), ['unreachable', 'unreachable'])
 })

@@ -4,7 +4,7 @@ import { applyWrites, draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { setTimer, type Turn } from '../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../harness.ts'
-import { federation, happen, view, type Site, type World } from './pair.ts'
+import { federation, dispatch, view, type Site, type World } from './pair.ts'
 
 const t = suite('timers')
 
@@ -15,7 +15,7 @@ t('a misspelled timer does not compile, and a stored one is counted and removed'
   // @ts-expect-error: `laese` is not a kind of timer
   setTimer(turn, 'laese/unknown', 0)
   applyWrites(site.tables, turn.view.writes(), new Set())
-  happen(world, site, { kind: 'woken' })
+  dispatch(world, site, { kind: 'woken' })
   assert.equal(view(site).get('counters', 'timer_unknown'), 1)
   assert.equal(view(site).get('timers', 'laese/unknown'), undefined)
   assert.equal(view(site).get('timers', 'lease/unknown'), undefined)

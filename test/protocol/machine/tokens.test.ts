@@ -19,7 +19,7 @@ import { keyFor } from '../../sim/site/identity.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   pass,
   restart,
@@ -40,8 +40,8 @@ const own = keyOf(user)
 function open() {
   const [world, site, host] = federation(2)
   const home = site!
-  const send = (event: Parameters<typeof happen>[2]): string => {
-    const effects = happen(world, home, event)
+  const send = (event: Parameters<typeof dispatch>[2]): string => {
+    const effects = dispatch(world, home, event)
     carry(world)
     return JSON.stringify(effects.filter(({ kind }) => kind === 'answer'))
   }
@@ -79,7 +79,7 @@ function open() {
     revoke: (key: string) => send({ kind: 'keyRemoved', request: 'r', user, key }),
     wait(days: number): void {
       world.nowMs += days * dayMs
-      happen(world, home, { kind: 'woken' })
+      dispatch(world, home, { kind: 'woken' })
     },
   }
 }
@@ -298,7 +298,7 @@ t('[TOKEN-4] an ended token never returns, and stays on record while it has jobs
 t('[NAME-9] removing a user ends the tokens, and erasure deletes their names', () => {
   const { home, add, submit, send } = open()
   add(portal, { name: 'secret-project' })
-  send({ kind: 'personForgotten', request: 'r', user })
+  send({ kind: 'userRemoved', request: 'r', user })
   assert.match(submit(portal).response, 'token_ended')
   send({ kind: 'userErased', request: 'r', user, pseudonym: 'erased-1' })
   assert.ok(!/secret-project|"ada"/.test(JSON.stringify([...view(home).entries('keys')])))

@@ -2,7 +2,7 @@
 
 import { isKeyOf, speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import { assert, suite } from '../../harness.ts'
-import { federation, happen, view } from './pair.ts'
+import { federation, dispatch, view } from './pair.ts'
 
 const t = suite('keys of people')
 const [own, browser] = ['a'.repeat(64), 'b'.repeat(64)]
@@ -13,7 +13,7 @@ t('a browser speaks for its person until its time is over', () => {
   const person = { user: 'ada', account: -1, about: '' }
   const prove = (key: string, hours: number): void => {
     const untilEpochMs = world.nowMs + hours * hourMs
-    happen(world, site!, {
+    dispatch(world, site!, {
       kind: 'keyProven',
       approvedBy: undefined,
       request: 'r',
@@ -24,7 +24,7 @@ t('a browser speaks for its person until its time is over', () => {
   }
   const wait = (hours: number): void => {
     world.nowMs += hours * hourMs
-    happen(world, site!, { kind: 'woken' })
+    dispatch(world, site!, { kind: 'woken' })
   }
   prove(own, 0)
   prove(browser, 12)
@@ -43,7 +43,7 @@ t('[NAME-5] an account with another number is somebody else until the name is fo
   const [world, site] = federation(1)
   const prove = (key: string, account: number): string =>
     JSON.stringify(
-      happen(world, site!, {
+      dispatch(world, site!, {
         kind: 'keyProven',
         approvedBy: undefined,
         request: 'r',
@@ -56,7 +56,7 @@ t('[NAME-5] an account with another number is somebody else until the name is fo
     prove(browser, 2_311),
     'the uid of ada changed from 1004 to 2311; an administrator can run gridnode users remove ada',
   )
-  happen(world, site!, { kind: 'personForgotten', request: 'f', user: 'ada' })
+  dispatch(world, site!, { kind: 'userRemoved', request: 'f', user: 'ada' })
   assert.match(prove(browser, 2_311), 'done')
   assert.match(prove(own, 2_311), 'was revoked')
   assert.equal(speaksFor(view(site!), browser, own), false, 'jobs of the old ada stay theirs')
@@ -66,7 +66,7 @@ t('a browser that another person used keeps its jobs with that person [NAME-4]',
   const [world, site] = federation(1)
   const prove = (user: string): string => {
     const untilEpochMs = world.nowMs + hourMs
-    const answers = happen(world, site!, {
+    const answers = dispatch(world, site!, {
       kind: 'keyProven',
       approvedBy: undefined,
       request: 'r',

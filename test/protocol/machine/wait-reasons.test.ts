@@ -12,7 +12,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   startMs,
   view,
@@ -36,7 +36,7 @@ function submit(
 } {
   const nonce = String(++submissions).padStart(32, '0')
   const signed = jobWith({ inputs: '', inputs_bytes: 0, nonce, ...change })
-  const effects = happen(world, home, { kind: 'jobSubmitted', request: 'r', job: signed })
+  const effects = dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: signed })
   const [answer] = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))
   assert.ok(answer?.kind === 'submitted', 'the job is accepted')
   carry(world)
@@ -74,9 +74,9 @@ function resize(
   change: Parameters<typeof capacity>[0],
 ): void {
   const observed = capacity({ observedEpochMs: world.nowMs, ...change })
-  happen(world, other, { kind: 'capacityObserved', capacity: observed })
+  dispatch(world, other, { kind: 'capacityObserved', capacity: observed })
   pass(world, 15_000)
-  happen(world, home, { kind: 'offerHeard', kept: view(other).get('offers', other.name)! })
+  dispatch(world, home, { kind: 'offerReceived', kept: view(other).get('offers', other.name)! })
 }
 
 const nodes = (count: number): Change => ({
@@ -134,7 +134,7 @@ t('[JOB-16] nothing is reported if a site could run the job later', () => {
   assert.equal([load.obstacle, load.reason()], [undefined, 'requirements'])
   const model = submit(world, home, { gpus: 1, requirements: withGpuModel(undefined, 'A100') })
   assert.equal(model.obstacle, undefined)
-  happen(world, home, { kind: 'peerWentDown', site: other.name })
+  dispatch(world, home, { kind: 'peerWentDown', site: other.name })
   const down = submit(world, home, { cores: 12 })
   assert.equal([down.obstacle, down.reason()], [undefined, 'site_unavailable'])
   assert.match(down.job().note, '1 site has too few cores, 1 site is unreachable')
@@ -169,7 +169,7 @@ t('a summary marks a note that only repeats the task counts', () => {
   const repeats = ({ job }: typeof plain) => jobSummary(home!.tables, job()).noteRepeatsCounts
   assert.equal(repeats(plain), undefined)
   for (const { job } of [plain, parent]) {
-    happen(world, home!, { kind: 'cancelRequested', request: 'c', job: job().id })
+    dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: job().id })
   }
   pass(world, 1_000)
   assert.equal([child.job().state.kind, repeats(child), repeats(plain)], ['ended', undefined, true])

@@ -1,6 +1,6 @@
 // A map and a reduce over two sites, by the batch commands: task directories as Nextflow lays them
 // out, and clients as they are released, where `run` in this folder has installed them.
-// whole check only
+// full suite only
 // time limit: 1500 s
 // takes 20 s
 

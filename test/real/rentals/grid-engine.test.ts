@@ -1,5 +1,5 @@
 // Rentals on a real Grid Engine cluster.
-// whole check only
+// full suite only
 // takes 60 s
 
 import { writeFileSync } from 'node:fs'

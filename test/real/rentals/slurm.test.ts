@@ -1,5 +1,5 @@
 // Rentals on a real Slurm cluster.
-// whole check only
+// full suite only
 // takes 55 s
 
 import { slurmDriver } from '../../../node/scheduler/slurm/driver.ts'

@@ -4,7 +4,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Allowance, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 
 export const project = 'physics'
 const plenty = 10n ** 15n
@@ -12,8 +12,8 @@ const plenty = 10n ** 15n
 /** Whose job it is and which project it names, where people have allowances. */
 export function drawnOwner(profile: Profile, index: number): Partial<JobDocument> {
   if (!profile.allowances) return {}
-  const chance = random(profile.seed, `owner ${index}`)
-  return { user: chance.pick(['ada', 'bob']), ...(chance.chance(400) && { project }) }
+  const random = seededRandom(profile.seed, `owner ${index}`)
+  return { user: random.pick(['ada', 'bob']), ...(random.bernoulli(400) && { project }) }
 }
 
 /** The config of a site; `isOpen`: everybody gets plenty, so that every job can end. */
@@ -23,20 +23,20 @@ export function peopleOf(
   { isOpen }: { readonly isOpen: boolean },
 ): UsersRules | undefined {
   if (!profile.allowances) return undefined
-  const chance = random(profile.seed, `people ${at}`)
+  const random = seededRandom(profile.seed, `people ${at}`)
   const drawn = (): Allowance => {
-    const gets = microcredits(chance.pick([0n, 30_000n, 200_000n, 2_000_000n]))
-    const beyond = chance.pick(['stop', 'stop', 'slow', 'warn'] as const)
+    const gets = microcredits(random.pick([0n, 30_000n, 200_000n, 2_000_000n]))
+    const beyond = random.pick(['stop', 'stop', 'slow', 'warn'] as const)
     return {
       gets: isOpen ? microcredits(plenty) : gets,
-      period: chance.pick(['month', 'year']),
+      period: random.pick(['month', 'year']),
       beyond,
       over: microcredits(gets / 2n),
     }
   }
-  const each = microcredits(isOpen ? plenty : chance.pick([50_000n, 500_000n]))
+  const each = microcredits(isOpen ? plenty : random.pick([50_000n, 500_000n]))
   return {
-    ownWorkPermille: chance.pick([0, 500, 1_000]),
+    ownWorkPermille: random.pick([0, 500, 1_000]),
     everybody: drawn(),
     people: new Map([['bob', drawn()]]),
     projects: new Map([[project, { people: ['ada', 'bob'], allowance: drawn(), each }]]),

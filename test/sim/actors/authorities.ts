@@ -7,7 +7,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { GrantFields } from '../../../protocol/rules/ledger/statement.ts'
 import type { Profile } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
@@ -19,7 +19,7 @@ const yearMs = 365 * 86_400_000
 /** What a job asks to be paid from; nothing where nobody grants anything. */
 export function paidFrom(profile: Profile, index: number): Partial<JobDocument> {
   if (profile.faults.grantEveryMs === 0) return {}
-  return random(profile.seed, `paid from ${index}`).chance(600) ? { allocation } : {}
+  return seededRandom(profile.seed, `paid from ${index}`).bernoulli(600) ? { allocation } : {}
 }
 
 export function startAuthorities(world: World): void {
@@ -27,7 +27,7 @@ export function startAuthorities(world: World): void {
   const { grantEveryMs } = profile.faults
   const [founder] = machines
   if (grantEveryMs === 0 || !founder) return
-  const chance = random(profile.seed, 'authorities')
+  const random = seededRandom(profile.seed, 'authorities')
   const founders = machines.slice(0, profile.late ? -1 : undefined)
   const sites = founders.map(({ identity }) => identity.site)
   // A home is no witness of its own: of three others all would have to be there.
@@ -35,8 +35,8 @@ export function startAuthorities(world: World): void {
   const quorum = Math.floor((witnesses.length * 2) / 3) + 1
   const grantees = sites.filter((site) => witnesses.length > 1 || !witnesses.includes(site))
   if (grantees.length === 0) return
-  const authorities = machines.slice(0, chance.between(1, sites.length))
-  time.after(chance.int(policyWithinMs), () => {
+  const authorities = machines.slice(0, random.between(1, sites.length))
+  time.after(random.int(policyWithinMs), () => {
     world.log(`the founder sets a policy: ${quorum} of ${witnesses.length} witnesses`)
     say(world, founder, {
       times: 1_000,
@@ -54,10 +54,10 @@ export function startAuthorities(world: World): void {
   })
   let left = grantsMax
   const next = (): void => {
-    const inMs = chance.between(Math.floor(grantEveryMs / 4), Math.floor((grantEveryMs * 7) / 4))
-    time.after(left === grantsMax ? policyWithinMs + chance.int(5_000) : inMs, () => {
+    const inMs = random.between(Math.floor(grantEveryMs / 4), Math.floor((grantEveryMs * 7) / 4))
+    time.after(left === grantsMax ? policyWithinMs + random.int(5_000) : inMs, () => {
       if (world.healed || left-- === 0) return
-      grant(world, chance.pick(authorities), drawn(world, chance, chance.pick(grantees)))
+      grant(world, random.pick(authorities), drawn(world, random, random.pick(grantees)))
       next()
     })
   }
@@ -76,16 +76,16 @@ function say(world: World, machine: Machine, asking: Parameters<World['ask']>[1]
   })
 }
 
-function drawn({ time }: World, chance: Random, grantee: SiteName): GrantFields {
+function drawn({ time }: World, random: Random, grantee: SiteName): GrantFields {
   const now = time.now()
-  const isShort = chance.chance(300)
+  const isShort = random.bernoulli(300)
   return {
     grantee,
     name: allocation,
-    amount: microcredits(BigInt(chance.pick([5_000, 100_000, 2_000_000, 1_000_000_000]))),
+    amount: microcredits(BigInt(random.pick([5_000, 100_000, 2_000_000, 1_000_000_000]))),
     // A restored home can spend at once what starts after its new epoch.
     starts: now % 2 === 0 ? now : now - yearMs,
-    until: isShort ? now + chance.between(20_000, 120_000) : now + yearMs,
+    until: isShort ? now + random.between(20_000, 120_000) : now + yearMs,
   }
 }
 

@@ -6,8 +6,8 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { demand } from '../checks/oracle.ts'
-import { random } from '../random.ts'
+import { requireThat } from '../checks/oracle.ts'
+import { seededRandom } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
@@ -23,9 +23,9 @@ export function deadlineFor(
 ): JobRequest | undefined {
   const { profile, time } = world
   if (!profile.deadlines) return undefined
-  const chance = random(profile.seed, `deadline ${index}`)
+  const random = seededRandom(profile.seed, `deadline ${index}`)
   const { walltime_seconds: walltime, user, key } = job.document
-  const deadline_ms = time.now() + chance.between(400, 5_000) * walltime
+  const deadline_ms = time.now() + random.between(400, 5_000) * walltime
   const { site } = machine.identity
   // Where no site fits, one of the reference speed may still come.
   const fastest = Math.max(1_000, ...profile.sites.map(({ speedPermille }) => speedPermille))
@@ -58,7 +58,7 @@ function nothingWaits(machine: Machine, job: SignedJob): void {
   const queued = rows(tables, 'homeTasks').filter(
     ([key, { state }]) => key.startsWith(job.id) && state === 'queued',
   )
-  demand(
+  requireThat(
     waits === 0 && queued.length === 0,
     'LATE-2',
     () =>
@@ -79,7 +79,7 @@ export function checkDeadlines(world: World): void {
       const walltime = world.jobs.get(job)!.signed.document.walltime_seconds
       const longest = Math.ceil((walltime * 1_000_000) / at.speedPermille)
       const isLonger = report.ended_ms - report.started_ms > longest
-      demand(
+      requireThat(
         report.ended_ms <= deadline || isLonger || report.how === 'lost',
         'AWARD-6',
         () => `task ${key} at ${host} ended ${report.ended_ms - deadline} ms late`,

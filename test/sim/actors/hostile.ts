@@ -10,8 +10,8 @@ import {
   type Message,
 } from '../../../protocol/machine/model/messages.ts'
 import { step } from '../../../protocol/machine/step.ts'
-import { demand } from '../checks/oracle.ts'
-import { random, type Random } from '../random.ts'
+import { requireThat } from '../checks/oracle.ts'
+import { seededRandom, type Random } from '../random.ts'
 import { selfOf, type Machine } from '../site/machine.ts'
 import type { Overheard, World } from '../world-state.ts'
 
@@ -50,27 +50,27 @@ const passedOn: ReadonlySet<Message['kind']> = new Set([
 export function startHostility(world: World): void {
   const { garbageEveryMs } = world.profile.faults
   if (garbageEveryMs === 0) return
-  const chance = random(world.profile.seed, 'hostile')
+  const random = seededRandom(world.profile.seed, 'hostile')
   const next = (): void => {
-    world.time.after(chance.between(1, 2 * garbageEveryMs), () => {
+    world.time.after(random.between(1, 2 * garbageEveryMs), () => {
       if (world.healed) return
-      misbehave(world, chance)
+      misbehave(world, random)
       next()
     })
   }
   next()
 }
 
-export function misbehave(world: World, chance: Random): void {
-  const victim = chance.pick(world.machines)
-  const from = chance.pick(world.machines).identity.site
-  const heard = world.overheard.length > 0 ? chance.pick(world.overheard) : undefined
+export function misbehave(world: World, random: Random): void {
+  const victim = random.pick(world.machines)
+  const from = random.pick(world.machines).identity.site
+  const heard = world.overheard.length > 0 ? random.pick(world.overheard) : undefined
   if (!victim.process || from === victim.identity.site || !heard) return
-  switch (chance.int(4)) {
+  switch (random.int(4)) {
     case 0:
-      return garbage(victim, from, noise(chance))
+      return garbage(victim, from, noise(random))
     case 1:
-      return garbage(victim, from, changed(chance, heard.encoded))
+      return garbage(victim, from, changed(random, heard.encoded))
     case 2:
       return borrowed(victim, from, heard)
     default:
@@ -78,16 +78,16 @@ export function misbehave(world: World, chance: Random): void {
   }
 }
 
-function noise(chance: Random): string {
-  const length = chance.int(200)
-  return Array.from({ length }, () => String.fromCharCode(chance.int(256))).join('')
+function noise(random: Random): string {
+  const length = random.int(200)
+  return Array.from({ length }, () => String.fromCharCode(random.int(256))).join('')
 }
 
 /** Cut short, or one character is another one. */
-function changed(chance: Random, encoded: string): string {
-  const at = chance.int(encoded.length)
-  if (chance.chance(300)) return encoded.slice(0, at)
-  const other = chance.pick(['0', '1', '9', 'a', '"', '{', '-'])
+function changed(random: Random, encoded: string): string {
+  const at = random.int(encoded.length)
+  if (random.bernoulli(300)) return encoded.slice(0, at)
+  const other = random.pick(['0', '1', '9', 'a', '"', '{', '-'])
   return encoded.slice(0, at) + other + encoded.slice(at + 1)
 }
 
@@ -97,7 +97,7 @@ function notTaken(victim: Machine, from: SiteName, notes: readonly string[]): vo
   const entries = stepped(victim, from, encodeMessage(message)).filter(
     ({ table, value }) => table === 'ledgerEntries' && notes.includes(value as string),
   )
-  demand(
+  requireThat(
     entries.length === 0,
     'law 7',
     () =>
@@ -117,7 +117,7 @@ function garbage(victim: Machine, from: SiteName, encoded: string): void {
   const decoded = decodeMessage(encoded)
   if (decoded.ok && isSelfHarm(decoded.value)) return
   if (!decoded.ok) {
-    demand(
+    requireThat(
       tables.every((table) => table === 'counters'),
       'law 7',
       () =>
@@ -136,7 +136,7 @@ function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   if (decoded.value.kind === 'statements') return notTaken(victim, from, decoded.value.notes)
   const tables = stepped(victim, from, heard.encoded).map(({ table }) => table)
   if (tables.some((table) => ofItself[kind] === table)) return
-  demand(
+  requireThat(
     tables.every((table) => harmless.has(table)),
     'law 7',
     () =>

@@ -7,7 +7,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { formatRanges, parseRanges, takeRanges } from '../../../protocol/base/ranges.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobAction, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { jobWith } from './users.ts'
@@ -33,13 +33,13 @@ const lettingGoMs = [30_000, 120_000, 600_000, 1_800_000]
 export function startVerbs(world: World): void {
   const { profile, time } = world
   for (let index = 0; index < (profile.verbs ?? 0); index++) {
-    const chance = random(profile.seed, `verb ${index}`)
-    time.after(chance.int(profile.minutes * 60_000), () => {
+    const random = seededRandom(profile.seed, `verb ${index}`)
+    time.after(random.int(profile.minutes * 60_000), () => {
       const known = [...world.jobs.values()].filter(({ answered }) => answered)
       if (known.length === 0) return
-      const job = chance.pick(known)
+      const job = random.pick(known)
       const machine = world.machines.find(({ identity }) => identity.site === job.site)
-      if (machine) askFor(world, machine, job.signed, wishFor(world, machine, job.signed, chance))
+      if (machine) askFor(world, machine, job.signed, wishFor(world, machine, job.signed, random))
     })
   }
 }
@@ -83,15 +83,15 @@ function askFor(world: World, machine: Machine, job: SignedJob, wish: Wish): voi
   })
 }
 
-function wishFor(world: World, machine: Machine, job: SignedJob, chance: Random): Wish {
-  const verb = chance.pick(drawn)
+function wishFor(world: World, machine: Machine, job: SignedJob, random: Random): Wish {
+  const verb = random.pick(drawn)
   const all = parseRanges(job.document.tasks, { last: 1_000_000 }) ?? []
-  const some = formatRanges(takeRanges(all, chance.between(1, 5)).taken)
-  const tasks = chance.chance(500) || verb === 'cancel' ? { tasks: some } : {}
+  const some = formatRanges(takeRanges(all, random.between(1, 5)).taken)
+  const tasks = random.bernoulli(500) || verb === 'cancel' ? { tasks: some } : {}
   if (verb === 'signal') return { verb, signal: 'USR1', ...tasks }
   if (verb === 'alter') {
-    const change = chance.pick<NonNullable<JobRequest['change']>>([
-      { walltime_seconds: chance.between(20, 600) },
+    const change = random.pick<NonNullable<JobRequest['change']>>([
+      { walltime_seconds: random.between(20, 600) },
       { name: 'another' },
       { tasks_at_once: 2 },
       { requirements: '' },
@@ -103,30 +103,30 @@ function wishFor(world: World, machine: Machine, job: SignedJob, chance: Random)
   const others = world.machines
     .map(({ identity }) => identity.site)
     .filter((site) => site !== machine.identity.site)
-  return { verb, sites: chance.chance(500) ? [] : [chance.pick(others)], ...tasks }
+  return { verb, sites: random.bernoulli(500) ? [] : [random.pick(others)], ...tasks }
 }
 
 /** The job as its user hands it in now: it may wait for one that was handed in before. */
 export function withWait(world: World, machine: Machine, job: SignedJob, index: number): SignedJob {
-  const chance = random(world.profile.seed, `wait ${index}`)
-  if (!chance.chance(world.profile.waitsPermille ?? 0)) return job
+  const random = seededRandom(world.profile.seed, `wait ${index}`)
+  if (!random.bernoulli(world.profile.waitsPermille ?? 0)) return job
   const tables = machine.process?.loop.tables
   const parents = [...(tables?.get('jobs') ?? new Map<string, unknown>()).keys()]
     .filter((id) => world.jobs.get(id as JobId)?.answered)
     .toSorted((a, b) => (a < b ? -1 : 1))
-  const wait = waitOf(job, parents as JobId[], chance, world)
+  const wait = waitOf(job, parents as JobId[], random, world)
   // Without jobs to wait for, it still inherits from its own earlier runs.
-  const inherits = chance.chance(700) ? { inherits: 1 } : {}
+  const inherits = random.bernoulli(700) ? { inherits: 1 } : {}
   return jobWith({ ...job.document, ...wait, ...inherits })
 }
 
 function waitOf(
   job: SignedJob,
   parents: readonly JobId[],
-  chance: Random,
+  random: Random,
   world: World,
 ): Partial<JobDocument> {
-  const kind = chance.pick([
+  const kind = random.pick([
     'afterok',
     'afternotok',
     'afterany',
@@ -137,14 +137,14 @@ function waitOf(
     'hold',
   ])
   if (kind === 'hold') return { hold: 1 }
-  if (kind === 'begin') return { begin_ms: world.time.now() + chance.between(0, 120_000) }
+  if (kind === 'begin') return { begin_ms: world.time.now() + random.between(0, 120_000) }
   if (kind === 'singleton') return { name: 'line', after: [{ kind, job: '', delay_seconds: 0 }] }
   const same = parents.filter(
     (id) =>
       kind !== 'aftercorr' || world.jobs.get(id)!.signed.document.tasks === job.document.tasks,
   )
   if (same.length === 0) return {}
-  const of = chance.pick(same)
-  const delay_seconds = chance.pick([0, 0, 30])
+  const of = random.pick(same)
+  const delay_seconds = random.pick([0, 0, 30])
   return { after: [{ kind: kind as 'after', job: of, delay_seconds }] }
 }

@@ -4,7 +4,7 @@
 // had open may stay open in their books; no job of theirs may wait for it.
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import { crash, type Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
@@ -17,13 +17,13 @@ export function startLeaving(world: World): void {
   // Who is left must still be two, and one that joins late may not be there yet.
   const most = profile.late ? machines.length - 1 : machines.length
   if (leaveAfterMs === 0 || most < 3) return
-  const chance = random(profile.seed, 'leaving')
-  const drawn = chance.int(most)
+  const random = seededRandom(profile.seed, 'leaving')
+  const drawn = random.int(most)
   // Who joins late is invited by the second: an invitation of a site that is gone admits nobody.
   const machine = machines[profile.late && drawn === 1 ? 0 : drawn]!
-  const withNotice = chance.chance(600)
+  const withNotice = random.bernoulli(600)
   time.after(
-    chance.between(Math.floor(leaveAfterMs / 4), Math.floor((leaveAfterMs * 7) / 4)),
+    random.between(Math.floor(leaveAfterMs / 4), Math.floor((leaveAfterMs * 7) / 4)),
     () => {
       if (world.healed) return
       if (!withNotice) return leave(world, machine)
@@ -53,7 +53,7 @@ function leave(world: World, machine: Machine): void {
   world.log(`${site} is gone for good`)
   machine.isGone = true
   if (machine.process) crash(machine, 'it is switched off')
-  const chance = random(world.profile.seed, 'closing')
+  const random = seededRandom(world.profile.seed, 'closing')
   for (const other of world.machines) {
     if (other === machine) continue
     const verb = world.machines.indexOf(other) % 2 === 0 ? 'retire' : 'close'
@@ -72,6 +72,6 @@ function leave(world: World, machine: Machine): void {
           if (answer.kind === 'refused' && isMember) world.time.after(10_000, say)
         },
       })
-    world.time.after(chance.between(5_000, 200_000), say)
+    world.time.after(random.between(5_000, 200_000), say)
   }
 }

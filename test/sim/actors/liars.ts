@@ -13,7 +13,7 @@ import {
   type Statement,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { lieNames } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
@@ -25,31 +25,31 @@ export type Lie = (effect: Effect) => readonly Effect[]
 
 interface Liar {
   readonly machine: Machine
-  readonly chance: Random
+  readonly random: Random
 }
 
 const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) => Lie } = {
   /** Two statements under one number, to the same or to different ears. */
-  equivocates: ({ machine, chance }) =>
+  equivocates: ({ machine, random }) =>
     statementsBy((note) => {
-      if (!chance.chance(150)) return [note]
+      if (!random.bernoulli(150)) return [note]
       const second = signedAgain(machine, note, ({ at }) => ({ at: at + 1 }))
-      return chance.pick([[second], [note, second], [second, note]])
+      return random.pick([[second], [note, second], [second, note]])
     }),
   /** Old words of its own, again and again. */
-  replays: ({ chance }) => {
+  replays: ({ random }) => {
     const old: Send[] = []
     return (effect) => {
       if (effect.kind !== 'send') return [effect]
       old.push(effect)
       if (old.length > 200) old.shift()
-      return chance.chance(300) ? [effect, chance.pick(old)] : [effect]
+      return random.bernoulli(300) ? [effect, random.pick(old)] : [effect]
     }
   },
   /** Says only how far it has read, to whom it likes less, from some day on. */
-  withholds: ({ machine, chance }) => {
-    const victim = chance.pick(othersOf(machine))
-    let left = chance.int(40)
+  withholds: ({ machine, random }) => {
+    const victim = random.pick(othersOf(machine))
+    let left = random.int(40)
     return statementsBy((note, to) => (to === victim && left-- <= 0 ? [] : [note]))
   },
   /** Claims as much as every hold has. */
@@ -71,16 +71,16 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
   },
   /** Loses the results of what it ran. */
   'loses-results':
-    ({ machine, chance }) =>
+    ({ machine, random }) =>
     (effect) => {
-      if (chance.chance(100)) machine.spool.results.clear()
+      if (random.bernoulli(100)) machine.spool.results.clear()
       return [effect]
     },
   /** Every word twenty times, and questions nobody can answer. */
   floods:
-    ({ machine, chance }) =>
+    ({ machine, random }) =>
     (effect) => {
-      if (effect.kind !== 'send' || !chance.chance(200)) return [effect]
+      if (effect.kind !== 'send' || !random.bernoulli(200)) return [effect]
       const { to } = effect
       const tranche = 'f'.repeat(16) as CoreTables['hostTranches']['id']
       const nonsense: Message = { kind: 'documents_wanted', tranche }
@@ -98,7 +98,7 @@ export function startLying({ machines, profile, log }: World): void {
   if (!machine || !name) return
   const strategy = strategies[name]
   log(`${machine.identity.site} ${profile.liar}`)
-  machine.lie = strategy({ machine, chance: random(profile.seed, 'liar') })
+  machine.lie = strategy({ machine, random: seededRandom(profile.seed, 'liar') })
 }
 
 /** Those that the laws protect. */

@@ -7,7 +7,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { isFaultless } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
@@ -18,10 +18,10 @@ export function startOperators(world: World): void {
   const { profile, time, machines } = world
   if (profile.faults.grantEveryMs > 0) startRelations(world)
   for (let index = 0; index < wordsPerRun; index++) {
-    const chance = random(profile.seed, `operator ${index}`)
-    const machine = chance.pick(machines)
-    time.after(chance.int(profile.minutes * 60_000), () => {
-      const word = wordAt(machine, chance)
+    const random = seededRandom(profile.seed, `operator ${index}`)
+    const machine = random.pick(machines)
+    time.after(random.int(profile.minutes * 60_000), () => {
+      const word = wordAt(machine, random)
       if (!word) return
       world.log(`operator of ${machine.identity.site}: ${word.verb}`)
       world.ask(machine, {
@@ -35,10 +35,10 @@ export function startOperators(world: World): void {
 
 /** Where there are allocations: a host records a payment, and blocks a site for some seconds. */
 function startRelations(world: World): void {
-  const chance = random(world.profile.seed, 'relations')
+  const random = seededRandom(world.profile.seed, 'relations')
   for (const machine of world.machines) {
-    const { site } = chance.pick(world.machines).identity
-    const amount = microcredits(BigInt(chance.between(1, 2_000)))
+    const { site } = random.pick(world.machines).identity
+    const amount = microcredits(BigInt(random.between(1, 2_000)))
     const say = (asked: OperatorRequest, then?: () => void): void =>
       world.ask(machine, {
         times: 1_000,
@@ -48,7 +48,7 @@ function startRelations(world: World): void {
           then?.()
         },
       })
-    world.time.after(chance.int(world.profile.minutes * 60_000), () => {
+    world.time.after(random.int(world.profile.minutes * 60_000), () => {
       say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
       // A block ends running tasks, and a calm run promises one attempt for each.
       if (isFaultless(world.profile)) return
@@ -59,7 +59,7 @@ function startRelations(world: World): void {
   }
 }
 
-function wordAt(machine: Machine, chance: Random): OperatorRequest | undefined {
+function wordAt(machine: Machine, random: Random): OperatorRequest | undefined {
   const tables = machine.process?.loop.tables
   if (!tables) return undefined
   const view = draft<CoreTables>(tables)
@@ -68,7 +68,7 @@ function wordAt(machine: Machine, chance: Random): OperatorRequest | undefined {
     .map(([, member]) => member.site)
     .filter((other) => other !== site)
   if (others.length === 0) return undefined
-  const amount = microcredits(BigInt(chance.between(1, 50_000)))
+  const amount = microcredits(BigInt(random.between(1, 50_000)))
   const [payment] = [...view.entries('ledgerProposals')].flatMap(([sid, proposal]) =>
     proposal.kind === 'settle' && proposal.to === site ? [sid] : [],
   )
@@ -76,12 +76,12 @@ function wordAt(machine: Machine, chance: Random): OperatorRequest | undefined {
   const hold = [...view.entries('ledgerHolds')].find(([, one]) => one.endedIndex === 0)?.[0]
   const pay: OperatorRequest = {
     verb: 'settle',
-    site: chance.pick(others),
+    site: random.pick(others),
     amount,
-    payer: chance.pick(['us', 'them']),
-    reference: `payment ${chance.int(1_000)}`,
+    payer: random.pick(['us', 'them']),
+    reference: `payment ${random.int(1_000)}`,
   }
-  return hold === undefined ? pay : chance.pick([pay, ...aboutHold(hold as Sid, amount)])
+  return hold === undefined ? pay : random.pick([pay, ...aboutHold(hold as Sid, amount)])
 }
 
 function aboutHold(hold: Sid, amount: ReturnType<typeof microcredits>): OperatorRequest[] {

@@ -4,12 +4,12 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { moduleListOf } from '../../../protocol/rules/jobs/platform/module-list.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 
 const names = ['gcc/9.3', 'gcc/13.1', 'apps/solver/1.0', 'base2019']
 
 function modulesAt({ seed }: Profile, site: string): string[] {
-  return names.filter((name) => random(seed, `module ${name} at ${site}`).chance(600))
+  return names.filter((name) => seededRandom(seed, `module ${name} at ${site}`).bernoulli(600))
 }
 
 export function platformAt(profile: Profile, site: string): OwnPlatform {
@@ -19,7 +19,9 @@ export function platformAt(profile: Profile, site: string): OwnPlatform {
 
 export function drawnPlatform({ platforms, seed }: Profile, index: number): Partial<JobDocument> {
   if (!platforms) return {}
-  return { requirements: `"platform: module=${random(seed, `loads ${index}`).pick(names)}" != ""` }
+  return {
+    requirements: `"platform: module=${seededRandom(seed, `loads ${index}`).pick(names)}" != ""`,
+  }
 }
 
 export function hasModules(profile: Profile, { requirements }: JobDocument, site: string): boolean {

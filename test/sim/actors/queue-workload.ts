@@ -3,20 +3,20 @@
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 
 /** Every site that is large enough can run these jobs, so that the checks know what fits. */
 export function drawnQueueJob({ queues, seed }: Profile, index: number): Partial<JobDocument> {
   if (!queues) return {}
-  const chance = random(seed, `queue job ${index}`)
-  const tasks = chance.chance(750) ? 1 : chance.between(3, 12)
+  const random = seededRandom(seed, `queue job ${index}`)
+  const tasks = random.bernoulli(750) ? 1 : random.between(3, 12)
   return {
-    user: chance.pick(['ada', 'ada', 'bob', 'cat']),
+    user: random.pick(['ada', 'ada', 'bob', 'cat']),
     tasks: tasks > 1 ? `1-${tasks}` : '0',
     array: Number(tasks > 1),
     tasks_at_once: 0,
-    cores: tasks > 1 ? 1 : chance.pick([1, 1, 2, 4]),
-    walltime_seconds: chance.pick([60, 600]),
+    cores: tasks > 1 ? 1 : random.pick([1, 1, 2, 4]),
+    walltime_seconds: random.pick([60, 600]),
     policy: 'cheapest',
     requirements: '',
     place: 'anywhere',

@@ -7,7 +7,7 @@ import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import type { Profile } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { jobWith } from './users.ts'
@@ -19,7 +19,9 @@ export function interruptibleFor(
   job: SignedJob,
   index: number,
 ): JobRequest | undefined {
-  const isInterruptible = random(seed, `interruptible ${index}`).chance(interruptiblePermille)
+  const isInterruptible = seededRandom(seed, `interruptible ${index}`).bernoulli(
+    interruptiblePermille,
+  )
   const saves = rentals === undefined && job.document.inherits === 1
   const change = { interruptible: 1, ...(saves && { checkpoint: ['state/'] }) }
   return isInterruptible ? alterOf(machine.identity.site, job, change) : undefined
@@ -37,44 +39,44 @@ export function alterOf(
 export function startRenters(world: World): void {
   const { profile, time, machines } = world
   for (let index = 0; index < (profile.rentals ?? 0); index++) {
-    const chance = random(profile.seed, `renter ${index}`)
-    const home = chance.pick(machines)
-    time.after(chance.int(profile.minutes * 45_000), () => rent(world, home, index, chance))
+    const random = seededRandom(profile.seed, `renter ${index}`)
+    const home = random.pick(machines)
+    time.after(random.int(profile.minutes * 45_000), () => rent(world, home, index, random))
   }
   if (profile.interruptiblePermille === undefined) return
-  const chance = random(profile.seed, 'preemptions')
+  const random = seededRandom(profile.seed, 'preemptions')
   const preempt = (): void => {
     if (world.healed) return
-    for (const { scheduler } of machines) if (chance.chance(400)) scheduler.preempt?.()
-    time.after(chance.between(500, 6_000), preempt)
+    for (const { scheduler } of machines) if (random.bernoulli(400)) scheduler.preempt?.()
+    time.after(random.between(500, 6_000), preempt)
   }
   preempt()
 }
 
-function rent(world: World, home: Machine, index: number, chance: Random): void {
+function rent(world: World, home: Machine, index: number, random: Random): void {
   const { time } = world
   // Few distinct starts make rentals compete. The last one is well after the faults have ended.
-  const minutes = chance.pick([1, 1, 1, 2, 2, 2, 9])
+  const minutes = random.pick([1, 1, 1, 2, 2, 2, 9])
   const start_ms =
     Math.ceil((time.now() + home.skewMs + 15_000) / 60_000) * 60_000 + 60_000 * (minutes - 1)
-  const named = namedSites(world, chance)
+  const named = namedSites(world, random)
   const count = named.reduce((sum, one) => sum + one.count, 0)
   const job = jobWith({
     name: `rental-${index}`,
     nonce: sha256Hex(`rental ${world.profile.seed} ${index}`).slice(0, 32),
     tasks: count > 1 ? `0-${count - 1}` : '0',
     array: count > 1 ? 1 : 0,
-    cores: chance.pick([1, 1, 2]),
-    walltime_seconds: chance.pick([30, 90, 90, 1_200]),
+    cores: random.pick([1, 1, 2]),
+    walltime_seconds: random.pick([30, 90, 90, 1_200]),
     rerun: 0,
   })
   const book = (machines: Rental['machines']): void => {
     world.submit(home, job, alterOf(home.identity.site, job, { rental: { start_ms, machines } }))
-    if (!chance.chance(350)) return
-    const afterMs = chance.pick([3_000, 60_000, minutes * 60_000])
-    time.after(chance.between(50, afterMs), () => world.cancel(home, job.id))
+    if (!random.bernoulli(350)) return
+    const afterMs = random.pick([3_000, 60_000, minutes * 60_000])
+    time.after(random.between(50, afterMs), () => world.cancel(home, job.id))
   }
-  if (chance.chance(400)) return book(named)
+  if (random.bernoulli(400)) return book(named)
   const document = { ...job.document, rental: { start_ms, machines: [] } }
   world.ask(home, {
     times: 3,
@@ -82,18 +84,18 @@ function rent(world: World, home: Machine, index: number, chance: Random): void 
     answered(answer) {
       if (answer.kind !== 'quoted' || answer.plans.length === 0 || world.healed) return
       book(
-        chance.pick(answer.plans).shares.map(({ host, tasks }) => ({ site: host, count: tasks })),
+        random.pick(answer.plans).shares.map(({ host, tasks }) => ({ site: host, count: tasks })),
       )
     },
   })
 }
 
 /** Selects from one site to all of them, as with `--at`. */
-function namedSites({ machines }: World, chance: Random): Rental['machines'] {
-  const first = chance.int(machines.length)
-  const size = Math.min(machines.length, chance.pick([1, 2, 2, 3, 8]))
+function namedSites({ machines }: World, random: Random): Rental['machines'] {
+  const first = random.int(machines.length)
+  const size = Math.min(machines.length, random.pick([1, 2, 2, 3, 8]))
   return Array.from({ length: size }, (_, at) => ({
     site: machines[(first + at) % machines.length]!.identity.site,
-    count: chance.pick([1, 1, 2]),
+    count: random.pick([1, 1, 2]),
   }))
 }

@@ -7,9 +7,9 @@ import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
-import { demand } from '../checks/oracle.ts'
+import { requireThat } from '../checks/oracle.ts'
 import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 
 export const dataCapacity: DataCapacity = {
   cacheBytesMax: 2 ** 40,
@@ -18,12 +18,12 @@ export const dataCapacity: DataCapacity = {
 }
 
 export function drawnData({ sources, seed }: Profile, index: number): Partial<JobDocument> {
-  const chance = random(seed, `data ${index}`)
-  if (!sources || chance.chance(150)) return {}
+  const random = seededRandom(seed, `data ${index}`)
+  if (!sources || random.bernoulli(150)) return {}
   const data = {
     list: 'cd'.repeat(32) as NonNullable<JobDocument['data']>['list'],
     common_bytes: 1_000,
-    task_bytes_max: chance.pick([1_000, 2 ** 31, 2 ** 33]),
+    task_bytes_max: random.pick([1_000, 2 ** 31, 2 ** 33]),
     source_bytes: 2 ** 20,
     origins: ['https://data.example'],
     datasets: [],
@@ -40,7 +40,7 @@ export function sourceFailures(
 ): EventOf<'trancheSourcesFailed'>['failures'] {
   if (!data) return []
   const drawn = (what: string, permille: number): boolean =>
-    random(seed, `source ${name} ${what}`).chance(permille)
+    seededRandom(seed, `source ${name} ${what}`).bernoulli(permille)
   if (drawn('common', 150) || drawn(`at ${host}`, 150)) return [{ detail: 'ref.fa: 404 Not Found' }]
   return [...rangesValues(tasks)]
     .filter((task) => drawn(`task ${task}`, 120))
@@ -60,7 +60,15 @@ export function checkSources(
     const failing = hosts.filter(
       (host) => sourceFailures(profile, document, host, [[task, task]]).length > 0,
     )
-    demand(reason !== 'source_failed' || failing.length > 0, 'DATA-6', () => `${key} lacks nothing`)
-    demand(state !== 'done' || failing.length < hosts.length, 'DATA-6', () => `${key} had no input`)
+    requireThat(
+      reason !== 'source_failed' || failing.length > 0,
+      'DATA-6',
+      () => `${key} lacks nothing`,
+    )
+    requireThat(
+      state !== 'done' || failing.length < hosts.length,
+      'DATA-6',
+      () => `${key} had no input`,
+    )
   }
 }

@@ -5,7 +5,7 @@ import { toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import { keyFor } from '../site/identity.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
@@ -27,7 +27,7 @@ export const tokens: readonly SimulatedToken[] = ['portal', 'first', 'second'].m
 
 export function budgetOf({ seed }: Profile, { name, isShared }: SimulatedToken): Microcredits {
   const budgets = [0n, 20_000n, 60_000n, 150_000n, 400_000n, 1_500_000n]
-  return microcredits(random(seed, `budget ${isShared ? 'shared' : name}`).pick(budgets))
+  return microcredits(seededRandom(seed, `budget ${isShared ? 'shared' : name}`).pick(budgets))
 }
 
 /** Selects the token, if any, that signs the job with this index. */
@@ -36,10 +36,10 @@ export function drawnToken(
   index: number,
   job: Partial<JobDocument>,
 ): Partial<JobDocument> {
-  const chance = random(profile.seed, `token ${index}`)
+  const random = seededRandom(profile.seed, `token ${index}`)
   // A child must have the project and the allocation of its parent, which has none.
   const usable = tokens.filter(({ isShared }) => !isShared || !(job.project ?? job.allocation))
-  return profile.tokens && chance.chance(850) ? { user, key: chance.pick(usable).key } : {}
+  return profile.tokens && random.bernoulli(850) ? { user, key: random.pick(usable).key } : {}
 }
 
 /** Calls `then` once the site knows the token that signs the job, or at once if none does. */
@@ -52,8 +52,8 @@ export function withToken(
   const token = tokens.find((one) => one.key === key)
   if (!token) return then()
   const { profile, time } = world
-  const chance = random(profile.seed, `token ${token.name} at ${machine.identity.site}`)
-  const untilEpochMs = time.now() + (chance.chance(200) ? chance.int(180_000) : 86_400_000)
+  const random = seededRandom(profile.seed, `token ${token.name} at ${machine.identity.site}`)
+  const untilEpochMs = time.now() + (random.bernoulli(200) ? random.int(180_000) : 86_400_000)
   const { name } = token
   const job = token.isShared ? parent() : undefined
   if (job && !world.jobs.has(job.id)) world.submit(machine, job)
@@ -70,8 +70,8 @@ export function withToken(
     // A repeated request is refused, because the key is already registered.
     answered: then,
   })
-  if (!chance.chance(200)) return
-  time.after(chance.between(1_000, 60_000), () =>
+  if (!random.bernoulli(200)) return
+  time.after(random.between(1_000, 60_000), () =>
     world.ask(machine, {
       times: 1_000,
       ask: (request) => ({ kind: 'keyRemoved', request, user, key }),

@@ -11,7 +11,7 @@ import {
   type SignedJob,
 } from '../../../protocol/rules/jobs/job.ts'
 import type { Profile } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import { keyFor, must } from '../site/identity.ts'
 import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
@@ -55,22 +55,22 @@ export function jobWith(change: Partial<JobDocument>): SignedJob {
 
 /** The job number `index` of a seed. */
 export function drawJob(profile: Profile, index: number): SignedJob {
-  const chance = random(profile.seed, `job ${index}`)
-  const nonce = Array.from({ length: 32 }, () => '0123456789abcdef'[chance.int(16)]).join('')
-  const count = chance.chance(400) ? 1 : chance.between(2, Math.max(2, profile.tasksMax))
+  const random = seededRandom(profile.seed, `job ${index}`)
+  const nonce = Array.from({ length: 32 }, () => '0123456789abcdef'[random.int(16)]).join('')
+  const count = random.bernoulli(400) ? 1 : random.between(2, Math.max(2, profile.tasksMax))
   const array = count > 1 ? 1 : 0
   return jobWith({
     name: `job-${index}`,
     nonce,
     tasks: count > 1 ? `1-${count}` : '0',
     array,
-    tasks_at_once: array === 1 && chance.chance(200) ? chance.between(1, count) : 0,
-    cores: chance.pick([1, 1, 1, 2, 4]),
-    memory_mib: chance.pick([64, 256, 1_024]),
-    walltime_seconds: chance.pick([20, 60, 60, 600]),
-    policy: chance.pick(['cheapest', 'soonest', 'soonest', 'balanced']),
-    start_within_seconds: chance.pick([60, 300, 900]),
-    ...oddity(chance),
+    tasks_at_once: array === 1 && random.bernoulli(200) ? random.between(1, count) : 0,
+    cores: random.pick([1, 1, 1, 2, 4]),
+    memory_mib: random.pick([64, 256, 1_024]),
+    walltime_seconds: random.pick([20, 60, 60, 600]),
+    policy: random.pick(['cheapest', 'soonest', 'soonest', 'balanced']),
+    start_within_seconds: random.pick([60, 300, 900]),
+    ...oddity(random),
     // [RUN-14] If it is interruptible, such a job names checkpoint files.
     ...(profile.interruptiblePermille && !profile.rentals && index % 2 === 1 && { inherits: 1 }),
     ...paidFrom(profile, index),
@@ -88,16 +88,16 @@ export function parentJob(site: string): SignedJob {
 }
 
 /** Jobs that nobody can run, that are poor, that stay at home or must leave it. */
-function oddity(chance: Random): Partial<JobDocument> {
-  switch (chance.int(10)) {
+function oddity(random: Random): Partial<JobDocument> {
+  switch (random.int(10)) {
     case 0:
       return { cores: 1_000 }
     case 1:
       return { requirements: 'cores_total > 100000' }
     case 2:
-      return { budget: microcredits(BigInt(chance.int(3)) * 1_000n) }
+      return { budget: microcredits(BigInt(random.int(3)) * 1_000n) }
     case 3:
-      return { budget: microcredits(BigInt(chance.between(10_000, 200_000))) }
+      return { budget: microcredits(BigInt(random.between(10_000, 200_000))) }
     case 4:
       return { place: 'home' }
     case 5:

@@ -1,7 +1,7 @@
 // The workload of a center and its ideal scheduler, at a small size.
 
 import { assert, suite } from '../../harness.ts'
-import { atRest, demandConserved } from '../swf/federation.ts'
+import { atRest, requireConserved } from '../swf/federation.ts'
 import type { TraceJob } from '../swf/workload.ts'
 import { runCenter } from './center.ts'
 import { runFairShare } from './fair-share.ts'
@@ -48,7 +48,7 @@ t.slow('all tasks of a small workload run once, and the report agrees with them'
   const tasks = jobs.reduce((sum, one) => sum + (one.tasks ?? 1), 0)
   assert.ok(sites.run(() => sites.ran.length === tasks && atRest(sites.machines), 24 * hourMs))
   sites.runTo(sites.nowMs() + 60_000)
-  demandConserved(sites.machines)
+  requireConserved(sites.machines)
   assert.equal(sites.started.length, tasks)
   const value = (name: string): number => measures.find((one) => one.name === name)!.value
   assert.equal(value('tasks started'), tasks)

@@ -2,7 +2,7 @@
 // host is idle, and could run the task again.
 
 import { crash } from '../site/machine.ts'
-import { atRest, creditsOf, demandConserved, outage } from '../swf/federation.ts'
+import { atRest, creditsOf, requireConserved, outage } from '../swf/federation.ts'
 import { goal, type Measure } from './measure.ts'
 import { hourMs, minuteMs, openNewSites, type RunOptions } from './new-sites.ts'
 
@@ -34,7 +34,7 @@ export function silenceDuringTask(options: RunOptions, silence: Silence): Measur
     sites.runTo(0.75 * runMs + silenceMs + 1) &&
     sites.run(() => ran.length > 0 && atRest(machines), 3 * runMs + silenceMs + hourMs) &&
     sites.runTo(sites.nowMs() + 10 * minuteMs)
-  if (isSettled) demandConserved(machines)
+  if (isSettled) requireConserved(machines)
   const isLowerBound = !isSettled
   const price = (options.size * Number(settings.tariff.coreHour)) / 1e6
   const paid = (site: number): number => creditsOf(machines[site]!).earned / price

@@ -2,7 +2,7 @@
 // light, and submit a few jobs of any width and length. A few are heavy, and submit floods of equal
 // tasks, as one array or as separate jobs.
 
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { TraceJob } from '../swf/workload.ts'
 import { hourMs, minuteMs } from './new-sites.ts'
 
@@ -30,18 +30,18 @@ export function isHeavy({ user }: TraceJob): boolean {
 
 /** Returns the jobs that are submitted during this many hours, in order of submission. */
 export function centerJobs(seed: number, hours: number): TraceJob[] {
-  const chance = random(seed, 'center')
+  const random = seededRandom(seed, 'center')
   const spanMs = hours * hourMs
   const homes = siteCores.flatMap((cores, site) => Array.from({ length: cores }, () => site))
   const all = Array.from({ length: users }, (_, at) => ({
     user: `${at < heavyUsers ? 'heavy' : 'light'}${at}`,
-    site: chance.pick(homes),
+    site: random.pick(homes),
   }))
   const jobs: TraceJob[] = []
   // Every light user submits once before any submits twice.
   for (let at = 0, left = load.light * coresTotal * spanMs; left > 0; at++) {
     const user = all[heavyUsers + (at % (users - heavyUsers))]!
-    const job = lightJob(chance, user, {
+    const job = lightJob(random, user, {
       spanMs,
       spans: at % longEvery === 0 ? longSpans[(at / longEvery) % longSpans.length] : undefined,
     })
@@ -51,37 +51,37 @@ export function centerJobs(seed: number, hours: number): TraceJob[] {
   const floods = Math.max(2, Math.round(hours / 2))
   for (let at = 0; at < floods; at++) {
     const coreMs = (load.heavy * coresTotal * spanMs) / floods
-    const submitMs = Math.floor((at * spanMs + chance.int(spanMs)) / floods)
+    const submitMs = Math.floor((at * spanMs + random.int(spanMs)) / floods)
     const isArray = at % 2 === 0
-    jobs.push(...flood(chance, all[at % heavyUsers]!, { submitMs, coreMs, isArray, spanMs }))
+    jobs.push(...flood(random, all[at % heavyUsers]!, { submitMs, coreMs, isArray, spanMs }))
   }
   return jobs.sort((a, b) => a.submitMs - b.submitMs)
 }
 
 function lightJob(
-  chance: Random,
+  random: Random,
   user: User,
   { spanMs, spans }: { spanMs: number; spans: number | undefined },
 ): TraceJob {
   const isLong = spans !== undefined
-  const isArray = !isLong && chance.chance(80)
+  const isArray = !isLong && random.bernoulli(80)
   const runMs = isLong
-    ? logUniform(chance, 0.75 * spans * spanMs, spans * spanMs)
-    : logUniform(chance, 2 * minuteMs, Math.min(4 * hourMs, spanMs))
-  const cores = isLong || isArray ? chance.pick([1, 1, 2]) : chance.pick(widths)
+    ? logUniform(random, 0.75 * spans * spanMs, spans * spanMs)
+    : logUniform(random, 2 * minuteMs, Math.min(4 * hourMs, spanMs))
+  const cores = isLong || isArray ? random.pick([1, 1, 2]) : random.pick(widths)
   return {
     ...user,
-    submitMs: chance.int(spanMs),
+    submitMs: random.int(spanMs),
     cores,
-    memoryMib: cores * chance.pick([256, 512, 1_024]),
+    memoryMib: cores * random.pick([256, 512, 1_024]),
     runMs,
-    walltimeSeconds: estimateSeconds(chance, runMs),
-    ...(isArray && { tasks: chance.between(2, 12) }),
+    walltimeSeconds: estimateSeconds(random, runMs),
+    ...(isArray && { tasks: random.between(2, 12) }),
   }
 }
 
 function flood(
-  chance: Random,
+  random: Random,
   user: User,
   {
     submitMs,
@@ -91,20 +91,20 @@ function flood(
   }: { submitMs: number; coreMs: number; isArray: boolean; spanMs: number },
 ): TraceJob[] {
   const longestMs = Math.min(2 * hourMs, spanMs)
-  const runMs = logUniform(chance, longestMs / 4, longestMs)
-  const cores = chance.pick([1, 1, 2])
+  const runMs = logUniform(random, longestMs / 4, longestMs)
+  const cores = random.pick([1, 1, 2])
   const tasks = Math.ceil(coreMs / (cores * runMs))
-  const job = { ...user, submitMs, cores, runMs, walltimeSeconds: estimateSeconds(chance, runMs) }
+  const job = { ...user, submitMs, cores, runMs, walltimeSeconds: estimateSeconds(random, runMs) }
   if (isArray) return [{ ...job, tasks }]
   return Array.from({ length: tasks }, (_, at) => ({ ...job, submitMs: submitMs + at * 100 }))
 }
 
 /** Users overestimate, and choose round values. */
-function estimateSeconds(chance: Random, runMs: number): number {
-  const minutes = ((runMs / minuteMs) * chance.between(110, 300)) / 100
+function estimateSeconds(random: Random, runMs: number): number {
+  const minutes = ((runMs / minuteMs) * random.between(110, 300)) / 100
   return 60 * (walltimesMinutes.find((round) => round >= minutes) ?? Math.ceil(minutes))
 }
 
-function logUniform(chance: Random, low: number, high: number): number {
-  return Math.round(low * (high / low) ** (chance.int(1_000_000) / 1_000_000))
+function logUniform(random: Random, low: number, high: number): number {
+  return Math.round(low * (high / low) ** (random.int(1_000_000) / 1_000_000))
 }

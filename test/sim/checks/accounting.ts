@@ -13,7 +13,7 @@ import { remaining } from '../actors/liars.ts'
 import { outcomeOf } from '../site/batch-scheduler.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 import { holdSums } from './sums.ts'
 import { wholeView } from './whole-view.ts'
 
@@ -32,7 +32,7 @@ export function checkBooks(world: World): void {
   const findings = crossCheck(logs, ({ site, direction, n }) => {
     throw new Error(`law 3: after the healing, ${site} lacks statement ${n} of ${direction}`)
   })
-  demand(
+  requireThat(
     findings.length === 0 && lookupsFor(logs).length === 0,
     'law 3',
     () =>
@@ -53,7 +53,7 @@ function checkPosted(machine: Machine): void {
   }
   const view = wholeView(machine)
   for (const [key, { posted }] of view.entries('ledgerAccounts')) {
-    demand(
+    requireThat(
       posted === (sums.get(key) ?? 0n),
       'law 3',
       () =>
@@ -74,7 +74,7 @@ export function leavesOf({ disk, mirror }: Machine): string[] {
 /** Law 2: no task of a tranche was started twice. */
 function checkStarts({ scheduler, identity }: Machine): void {
   for (const [key, starts] of scheduler.starts) {
-    demand(starts === 1, 'law 2', () => `${identity.site} started ${key} ${starts} times`)
+    requireThat(starts === 1, 'law 2', () => `${identity.site} started ${key} ${starts} times`)
   }
 }
 
@@ -84,21 +84,25 @@ function checkStory(world: World, home: Machine, id: string): void {
   const job = view.get('jobs', id)
   // What a disk has lost that was put back is lost; what it kept has ended.
   if (!job && home.restores > 0) return
-  demand(job?.state.kind === 'ended', 'law 1', () => `job ${id} is lost`)
+  requireThat(job?.state.kind === 'ended', 'law 1', () => `job ${id} is lost`)
   for (const [, task] of view.entries('homeTasks')) {
     if (task.job !== id || task.state !== 'done') continue
     const name = `${task.tranche}/${task.task}`
     const host = world.machines.find(({ identity }) => identity.site === task.host)
-    demand(host?.scheduler.starts.get(name) === 1, 'law 2', () => `${name} is done and never ran`)
+    requireThat(
+      host?.scheduler.starts.get(name) === 1,
+      'law 2',
+      () => `${name} is done and never ran`,
+    )
     const { exitCode, missing } = outcomeOf(world.profile, { tag: task.tranche, task: task.task })
     // [RENT-13] The walltime is the regular end of a rental.
     const isRentalEnd = job!.rental !== undefined && task.report?.how === 'walltime'
-    demand(
+    requireThat(
       isRentalEnd || (exitCode === 0 && missing.length === 0),
       'law 1',
       () => `${name} is done, and failed`,
     )
-    demand(
+    requireThat(
       home.spool.taken.has(`${id}/${task.task}`),
       'law 1',
       () => `${name} has no results at home`,
@@ -125,21 +129,25 @@ function checkCharges(world: World, { view, sums }: Books, id: string): void {
     const started = [...host.scheduler.starts.keys()].filter((key) =>
       key.startsWith(`${tranche.id}/`),
     ).length
-    demand(
+    requireThat(
       accepted === 0n || tasks <= started,
       'law 2',
       () => `${tranche.id}: ${tasks} tasks charged, ${started} ran`,
     )
-    demand(tasks <= rangesSize(tranche.tasks), 'law 3', () => `${tranche.id}: too many`)
+    requireThat(tasks <= rangesSize(tranche.tasks), 'law 3', () => `${tranche.id}: too many`)
   }
   // [ALLOW-4] Work at home is in no ledger.
   for (const [, { job, sid, accepted, committed, taskCap }] of view.entries('homeContracts')) {
     if (job !== id || sid !== '') continue
     paid += accepted
-    demand(accepted <= taskCap * BigInt(committed), 'ALLOW-4', () => `${id}: too dear at home`)
+    requireThat(accepted <= taskCap * BigInt(committed), 'ALLOW-4', () => `${id}: too dear at home`)
   }
   const { spent } = view.get('jobs', id)!
-  demand(spent === paid, 'law 3', () => `job ${id}: spent is ${spent}, the ledger says ${paid}`)
+  requireThat(
+    spent === paid,
+    'law 3',
+    () => `job ${id}: spent is ${spent}, the ledger says ${paid}`,
+  )
 }
 
 const unheardOf = ['leases_lapsed', 'awards_unanswered', 'message_malformed', 'result_failed']
@@ -149,7 +157,7 @@ function checkCalm(world: World): void {
   for (const machine of remaining(world.machines)) {
     const [{ identity }, view] = [machine, wholeView(machine)]
     for (const name of unheardOf) {
-      demand(
+      requireThat(
         view.get('counters', name) === undefined,
         'calm',
         () => `${identity.site} counts ${name}: ${view.get('counters', name)}`,
@@ -157,7 +165,7 @@ function checkCalm(world: World): void {
     }
     for (const [key, task] of view.entries('homeTasks')) {
       const once = task.attempts === 1 || (task.attempts === 0 && task.state === 'cancelled')
-      demand(once, 'calm', () => `${key} took ${task.attempts} attempts`)
+      requireThat(once, 'calm', () => `${key} took ${task.attempts} attempts`)
     }
   }
 }
@@ -168,7 +176,7 @@ function replayed(machine: Machine): LogSummary {
   const replay = openReplay(identity.site, checkNow)
   for (const note of leavesOf(machine)) {
     const findings = replay.leaf(Buffer.from(note))
-    demand(
+    requireThat(
       findings.length === 0,
       'law 3',
       () =>
@@ -178,6 +186,6 @@ function replayed(machine: Machine): LogSummary {
   }
   const summary = replay.summary()
   const head = disk.get('ledgerHead', 'head') as CoreTables['ledgerHead']
-  demand(summary?.size === head.frontier.size, 'law 4', () => `${identity.site} lacks entries`)
+  requireThat(summary?.size === head.frontier.size, 'law 4', () => `${identity.site} lacks entries`)
   return summary!
 }

@@ -10,7 +10,7 @@ import type { Ack, Message } from '../../../protocol/machine/model/messages.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
 import type { Machine } from '../site/machine.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 const law = 'adoption after a lapse'
 
@@ -46,7 +46,7 @@ export function checkAdoptionSent(home: Machine, to: SiteName, message: Message)
     const tranche = stored(home, 'homeTranches', ack.tranche)
     if (!tranche || tranche.state.kind === 'settled' || !isCovered(home, tranche)) continue
     for (const task of endedBy(ack, tranche)) {
-      demand(
+      requireThat(
         !isOnlyRun(home, tranche, task),
         law,
         () => `${home.identity.site} tells ${to} to discard ${tranche.id}/${task}, its only run`,
@@ -76,7 +76,7 @@ function checkClaim(host: Machine, hold: HoldRecord): void {
     const { how } = stored(host, 'hostTasks', taskKey(tranche.id, task)) ?? {}
     return !isReplaced || how === 'stopped' || how === 'requeued'
   })
-  demand(
+  requireThat(
     hold.used.tasks <= Math.max(before.used.tasks, payable.length),
     law,
     () =>

@@ -6,7 +6,7 @@ import { draft, type View } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { peakOf, type Claim } from '../site/reservations.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 interface Booking extends Claim {
   readonly home: string
@@ -23,7 +23,7 @@ export function checkBookings(machine: Machine): void {
   // Cancellations are free, so timers that outlast them by days would accumulate without bound.
   for (const [name] of view.entries('timers')) {
     const isStale = name.startsWith('peers/') && !view.get('hostContracts', name.slice(6))
-    demand(!isStale, 'law 5', () => `${site} keeps the timer ${name} of a deleted contract`)
+    requireThat(!isStale, 'law 5', () => `${site} keeps the timer ${name} of a deleted contract`)
   }
   const { cores = 0, bookedCoreHoursMax = 0 } = profile.rentals ?? {}
   // A booking that has expired by this clock may return when the clock is set back.
@@ -31,13 +31,13 @@ export function checkBookings(machine: Machine): void {
   const nowMs = world.time.now() + machine.skewMs
   const bookings = bookingsOf(view, nowMs)
   const peak = peakOf(bookings, 'cores', { fromMs: nowMs, untilMs: Infinity })
-  demand(peak <= cores, 'RENT-2', () => `${site} has promised ${peak} of ${cores} cores`)
+  requireThat(peak <= cores, 'RENT-2', () => `${site} has promised ${peak} of ${cores} cores`)
   for (const home of new Set(bookings.map((one) => one.home))) {
     if (home === site || bookedCoreHoursMax === 0) continue
     const coreMs = bookings
       .filter((one) => one.home === home && one.fromMs > nowMs)
       .reduce((sum, one) => sum + one.cores * (one.untilMs - one.fromMs), 0)
-    demand(
+    requireThat(
       coreMs <= bookedCoreHoursMax * 3_600_000,
       'RENT-12',
       () => `${home} has booked ${coreMs / 1_000} core-seconds at ${site}`,
@@ -71,7 +71,7 @@ function checkAllStopped({ identity: { site } }: Machine, view: View<CoreTables>
   for (const [id, { job, state, stop, open }] of view.entries('homeTranches')) {
     const isActive = (state.kind === 'awarded' || state.kind === 'live') && open.length > 0
     const { rental, state: jobState } = view.get('jobs', job) ?? {}
-    demand(
+    requireThat(
       !rental || !isActive || stop || jobState?.kind === 'open',
       'RENT-9',
       () => `${site} keeps ${id} booked, although ${job} is ${jobState?.kind}`,
@@ -86,13 +86,13 @@ function checkSparePrice({ identity: { site }, world }: Machine, view: View<Core
     const tariff = terms && view.get('ledgerTariffs', terms.tariff)
     if (!tariff) continue
     const isSparePrice = tariff.gib_hour === 0n
-    demand(
+    requireThat(
       isSparePrice === (noticeSeconds !== undefined),
       'SPARE-2',
       () => `${site}, contract ${id}: the price does not match the notice of ${noticeSeconds} s`,
     )
     const job = view.get('hostJobs', id)?.job
-    demand(
+    requireThat(
       !isSparePrice || job === undefined || world.isInterruptible?.(job) === true,
       'SPARE-2',
       () => `${site} runs ${job} at the interruptible price`,

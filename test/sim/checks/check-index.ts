@@ -14,7 +14,7 @@ import type { HomeTask, Job } from '../../../protocol/machine/model/home-records
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { checkJobArchive } from './job-archive.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 export function checkIndex(machine: Machine): void {
   const {
@@ -27,7 +27,11 @@ export function checkIndex(machine: Machine): void {
   const jobs = [...view.entries('jobs')].map(([, job]) => job)
   const tasks = [...view.entries('homeTasks')].map(([, task]) => task)
   const wrong = whatDiffers(process.overview, jobs, tasks, site)
-  demand(wrong === undefined, 'index', () => `${site} counts otherwise than its records: ${wrong}`)
+  requireThat(
+    wrong === undefined,
+    'index',
+    () => `${site} counts otherwise than its records: ${wrong}`,
+  )
 }
 
 function whatDiffers(

@@ -11,7 +11,7 @@ import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import type { Machine } from '../site/machine.ts'
 import { startEpochMs } from '../world.ts'
 import { leavesOf } from './accounting.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 import { wholeView } from './whole-view.ts'
 
 export function checkReports(machine: Machine, others: readonly SiteName[]): void {
@@ -40,7 +40,7 @@ export function checkReports(machine: Machine, others: readonly SiteName[]): voi
         { site: them, home: us, ...owedByUs },
       ]) {
         const found = counted.get(`${month} ${site} ran for ${home}`) ?? 0n
-        demand(
+        requireThat(
           found === amount,
           'reports',
           () =>
@@ -67,7 +67,7 @@ function checkJobs({ identity: { site: us }, disk }: Machine, view: Draft<CoreTa
   for (const [key, { user, tasks, amount }] of view.entries('usageMonths')) {
     if (user === '') continue
     const [ran, paid] = sums.get(key) ?? [0, 0n]
-    demand(
+    requireThat(
       ran === tasks && paid === amount,
       'reports',
       () =>

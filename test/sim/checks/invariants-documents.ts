@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { unpack } from '../../../protocol/base/record.ts'
 import { canonical } from './canonical.ts'
 import type { Json, Log } from './log-bytes.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 interface Report {
   readonly state: string
@@ -27,14 +27,14 @@ export function checkDocuments({ machine, site, leaves }: Log): void {
         const { tasks } = tranche
         const doc = hashOf('gridnode/v1/tranche\n', tranche)
         const hold = leaves.find((leaf) => leaf.kind === 'hold' && leaf.body['doc'] === doc)
-        demand(hold !== undefined, 'I13', told('opens no hold'))
+        requireThat(hold !== undefined, 'I13', told('opens no hold'))
         const count = sizeOf(String(tasks))
-        demand(hold!.body['tasks'] === count, 'I13', told(`lists ${count} tasks`))
+        requireThat(hold!.body['tasks'] === count, 'I13', told(`lists ${count} tasks`))
       } else {
         const reports = document['reports'] as readonly Report[]
         const meter = hashOf('gridnode/v1/meter\n', [document['salt'], reports])
         const usage = leaves.find((leaf) => leaf.kind === 'usage' && leaf.body['meter'] === meter)
-        demand(usage !== undefined, 'I13', told('opens no claim'))
+        requireThat(usage !== undefined, 'I13', told('opens no claim'))
         const ran = reports.filter(
           (one) =>
             one.state === 'ended' &&
@@ -51,7 +51,7 @@ export function checkDocuments({ machine, site, leaves }: Log): void {
         const most = (field: string, now: number): number =>
           Math.max(now, ...before.map(({ body }) => Number(body[field])))
         const { core_s: claimed, tasks } = usage!.body as { core_s: number; tasks: number }
-        demand(
+        requireThat(
           claimed <= most('core_s', coreSeconds) && tasks <= most('tasks', ran.length),
           'I13',
           told(`is ${ran.length} tasks and ${coreSeconds} s, claimed ${tasks} and ${claimed}`),

@@ -3,7 +3,7 @@
 // over the epochs of a grantee that has lost its disk.
 
 import type { Leaf, Log } from './log-bytes.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 interface Spending {
   readonly grant: string
@@ -42,7 +42,7 @@ export function checkGrants(logs: readonly Log[]): void {
   }
   for (const [grant, amount] of granted) {
     const sum = total(spent.values(), grant, ({ accepted }) => accepted)
-    demand(sum <= amount, 'I7', () => `of allocation ${grant} of ${amount} ${sum} are spent`)
+    requireThat(sum <= amount, 'I7', () => `of allocation ${grant} of ${amount} ${sum} are spent`)
   }
 }
 
@@ -66,7 +66,7 @@ function checkHold(
   if (grant === '') return
   const amount = granted.get(grant) ?? 0n
   const sum = total(book.holds.values(), grant, (one) => (one.ended ? one.accepted : one.amount))
-  demand(
+  requireThat(
     sum <= amount,
     'I7',
     () => `${site} has asked for and spent ${sum} of allocation ${grant}, which has ${amount}`,

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { treeHash, type Leaf, type Log } from './log-bytes.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 import { holdSums } from './sums.ts'
 
 type Row = { readonly [field: string]: unknown }
@@ -17,7 +17,7 @@ export function checkSnapshots(log: Log): void {
   for (const [index, { kind, body }] of leaves.entries()) {
     if (kind !== 'snapshot' || body['from'] !== site) continue
     const text = machine.snapshots.get(body['size'] as number)
-    demand(
+    requireThat(
       body['size'] === index,
       'I10',
       () => `${site}: snapshot ${index} is of ${String(body['size'])} entries`,
@@ -43,7 +43,11 @@ function checkSnapshot(
   const lines = text.slice(0, -1).split('\n')
   const told = (what: string) => () => `${site}: snapshot ${index}: ${what}`
   const found = treeHash(lines).toString('hex')
-  demand(found === state, 'I10', told(`its text makes ${found}, the log names ${String(state)}`))
+  requireThat(
+    found === state,
+    'I10',
+    told(`its text makes ${found}, the log names ${String(state)}`),
+  )
   const tables = tablesOf(lines)
   const before = leaves.slice(0, index)
   const head = tables.get('head')?.get('head')?.['frontier'] as {
@@ -51,7 +55,11 @@ function checkSnapshot(
     readonly peaks: readonly string[]
   }
   const root = treeHash(before.map(({ note }) => note)).toString('hex')
-  demand(head.size === index && rootOf(head.peaks) === root, 'I10', told('its head is another'))
+  requireThat(
+    head.size === index && rootOf(head.peaks) === root,
+    'I10',
+    told('its head is another'),
+  )
   for (const [name, expected] of [
     ['directions', directionsOf(site, before)],
     ['credits', creditsOf(before)],
@@ -61,7 +69,7 @@ function checkSnapshot(
     for (const [key, fields] of expected) {
       const row = tables.get(name)?.get(key)
       for (const [field, value] of Object.entries(fields)) {
-        demand(
+        requireThat(
           row?.[field] === value,
           'I10',
           told(

@@ -10,7 +10,7 @@ import { checkDocuments } from './invariants-documents.ts'
 import { checkGrants } from './invariants-grants.ts'
 import { checkSnapshots } from './invariants-snapshots.ts'
 import { logOf, treeHash, type Json, type Log } from './log-bytes.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 export function checkInvariants(machines: readonly Machine[]): void {
   const logs = machines.map(logOf)
@@ -33,7 +33,7 @@ export function checkInvariants(machines: readonly Machine[]): void {
 function checkRoot({ machine, site, leaves }: Log): void {
   const head = machine.disk.get('ledgerHead', 'head') as CoreTables['ledgerHead']
   const found = treeHash(leaves.map(({ note }) => note)).toString('hex')
-  demand(
+  requireThat(
     found === toHex(root(head.frontier)),
     'I1',
     () => `${site}: its ${leaves.length} leaves do not make the root of its head`,
@@ -55,7 +55,11 @@ function checkSequences({ site, leaves }: Log): void {
       at: number
     }
     const place = `${from}>${to}#${e}/${n}`
-    demand((numbers.get(place) ?? sid) === sid, 'I2', () => `${site}: two statements at ${place}`)
+    requireThat(
+      (numbers.get(place) ?? sid) === sid,
+      'I2',
+      () => `${site}: two statements at ${place}`,
+    )
     numbers.set(place, sid)
     if (to === '*' && from !== site) continue
     const key = `${from}>${to}`
@@ -63,9 +67,9 @@ function checkSequences({ site, leaves }: Log): void {
     // What a restored site gets back of an earlier epoch comes late.
     if (before && e < before.e) continue
     const opens = !before || e > before.e
-    demand(n === (opens ? 1 : before.n + 1), 'I2', () => `${site}: ${place} leaves a gap`)
-    demand(prev === (opens ? '' : before.sid), 'I2', () => `${site}: ${place} follows another`)
-    demand(
+    requireThat(n === (opens ? 1 : before.n + 1), 'I2', () => `${site}: ${place} leaves a gap`)
+    requireThat(prev === (opens ? '' : before.sid), 'I2', () => `${site}: ${place} follows another`)
+    requireThat(
       !before || at >= before.at,
       'I8',
       () => `${site}: ${place} is of ${at}, the one before of ${before?.at}`,
@@ -77,7 +81,7 @@ function checkSequences({ site, leaves }: Log): void {
 /** I11: one encoding. */
 export function checkBytes({ site, leaves }: Log): void {
   for (const { kind, body, note } of leaves) {
-    demand(
+    requireThat(
       note.startsWith(`gridnode/v1/${kind}\n${canonical(body)}\n\n— `),
       'I11',
       () => `${site} has a leaf that is not canonical:\n${note}`,
@@ -145,12 +149,12 @@ export function checkMoney({ site, leaves, machine }: Log): void {
     }
     if (kind === 'declined' || kind === 'void') of.held = false
     if (kind === 'usage') {
-      demand(
+      requireThat(
         amount === worth(of, body),
         'I12',
         () => `${site}: usage ${sid} says ${amount}, the tariff ${worth(of, body)}`,
       )
-      demand(
+      requireThat(
         amount >= of.claimed && amount <= of.amount,
         'I5',
         () => `${site}: usage ${sid} claims ${amount} after ${of.claimed} of ${of.amount}`,
@@ -160,7 +164,7 @@ export function checkMoney({ site, leaves, machine }: Log): void {
       if (body['final'] === 1 && of.accepted >= amount) of.held = false
     }
     if (kind === 'accept') {
-      demand(
+      requireThat(
         amount <= of.claimed,
         'I5',
         () => `${site}: ${sid} accepts ${amount} of ${of.claimed} claimed`,
@@ -200,7 +204,7 @@ function checkExposure(
     if (isBack) left += one.accepted
   }
   const limit = limits.get(`${site}>${home}`) ?? 0n
-  demand(
+  requireThat(
     held - left <= limit,
     'I6',
     () => `${site} holds ${held} for ${home}, which may owe ${limit} and is owed ${left}`,
@@ -219,7 +223,7 @@ export function checkMirror(left: Log, right: Log): void {
       .map(({ sid }) => sid)
       .toSorted()
   const [one, two] = [between(left), between(right)]
-  demand(
+  requireThat(
     one.join(' ') === two.join(' '),
     'I3',
     () => `${left.site} has ${one.length} statements of the pair, ${right.site} has ${two.length}`,
@@ -235,6 +239,6 @@ function checkHeads({ machine, site, leaves }: Log, other: Log): void {
   for (const { site: of, size, root: kept } of heads?.values() ?? []) {
     if (of !== site) continue
     const found = treeHash(leaves.slice(0, size).map(({ note }) => note)).toString('hex')
-    demand(found === kept, 'I9', () => `${other.site} keeps another head ${size} of ${site}`)
+    requireThat(found === kept, 'I9', () => `${other.site} keeps another head ${size} of ${site}`)
   }
 }

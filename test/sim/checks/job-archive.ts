@@ -5,7 +5,7 @@ import { draft } from '../../../protocol/base/tables.ts'
 import { recordKeysOf } from '../../../protocol/machine/home/archive/job-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 import { wholeView } from './whole-view.ts'
 
 export function checkJobArchive(machine: Machine): void {
@@ -13,7 +13,7 @@ export function checkJobArchive(machine: Machine): void {
   if (!tables?.get('archivedTables')?.size) return
   const [view, whole] = [draft<CoreTables>(tables), wholeView(machine)]
   const holds = (isTrue: boolean, what: string): void =>
-    demand(isTrue, 'ARCHIVE-1', () => `${machine.identity.site}: ${what}`)
+    requireThat(isTrue, 'ARCHIVE-1', () => `${machine.identity.site}: ${what}`)
   const archived = [...whole.entries('jobs')].filter(([id]) => !tables.get('jobs')?.has(id))
   const records = new Map<string, number>()
   for (const [id, job] of archived) {

@@ -8,7 +8,7 @@ import type { Write } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
 import type { Machine } from '../site/machine.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 type Law = (before: unknown, after: unknown) => string | undefined
 
@@ -84,7 +84,7 @@ export function checkWrites(machine: Machine, writes: readonly Write[]): void {
     }
     if (!disk.has(table, key)) continue
     const wrong = rule.check(disk.get(table, key), value)
-    demand(wrong === undefined, rule.law, () => `${identity.site}, ${table} ${key}: ${wrong}`)
+    requireThat(wrong === undefined, rule.law, () => `${identity.site}, ${table} ${key}: ${wrong}`)
   }
 }
 
@@ -101,7 +101,7 @@ function checkLapsed({ disk, identity }: Machine, hold: HoldRecord): void {
   if (!isClaimed || !tranche || hold.host !== identity.site || tranche.hold !== hold.sid) return
   if (tranche.directive !== 'lapsed') return
   const most = Math.max(before.used.tasks, rangesSize(tranche.taken))
-  demand(
+  requireThat(
     hold.used.tasks <= most,
     'law 2',
     () =>
@@ -112,7 +112,7 @@ function checkLapsed({ disk, identity }: Machine, hold: HoldRecord): void {
 
 /** I5: 0 ≤ accepted ≤ claimed ≤ the hold. */
 function checkSums(site: string, { sid, accepted, claimed, amount }: HoldRecord): void {
-  demand(
+  requireThat(
     accepted >= 0n && accepted <= claimed && claimed <= amount,
     'law 3',
     () => `${site}, hold ${sid}: ${accepted} accepted of ${claimed} claimed of ${amount}`,
@@ -145,7 +145,7 @@ export function checkLeases(machine: Machine): void {
     const known = other.disk.get('homeTranches', id) as CoreTables['homeTranches'] | undefined
     if (!known) continue
     const { state } = known
-    demand(
+    requireThat(
       state.kind !== 'lapsed',
       'law 2',
       () => `${site} works on ${id} for ${left} ms more, ${home} has placed it again`,
@@ -155,7 +155,7 @@ export function checkLeases(machine: Machine): void {
       state.kind === 'live'
         ? Math.max(state.leaseUntilEpochMs, heard) - (nowMs + other.skewMs)
         : left
-    demand(
+    requireThat(
       trust >= left,
       'law 2',
       () => `${site} works on ${id} for ${left} ms more, ${home} counts on ${trust}`,

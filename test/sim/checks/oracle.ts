@@ -21,7 +21,7 @@ import type { Machine } from '../site/machine.ts'
 import { orderFaults } from './order.ts'
 import { wholeView } from './whole-view.ts'
 
-export function demand(condition: boolean, law: string, detail: () => string): void {
+export function requireThat(condition: boolean, law: string, detail: () => string): void {
   if (!condition) throw new Error(`${law}: ${detail()}`)
 }
 
@@ -34,7 +34,7 @@ export function checkSent(machine: Machine, message: Message): void {
       parsed.ok && parsed.value.statement.kind !== 'federation' ? parsed.value.statement : undefined
     const isOnDisk =
       said !== undefined && machine.disk.has('ledgerNumbers', numberKey(said.from, said.to, said))
-    demand(
+    requireThat(
       isOnDisk,
       'law 4',
       () => `${machine.identity.site} sent a statement that is not on its disk:\n${note}`,
@@ -53,7 +53,7 @@ export function checkHeard(said: Map<string, string>, encoded: string): void {
     const { statement, sid } = parsed.value
     const key = numberKey(statement.from, statement.to, statement)
     const known = said.get(key) ?? sid
-    demand(
+    requireThat(
       known === sid,
       'law 4',
       () => `${statement.from} has said two things under ${key}:\n${JSON.parse(note)}`,
@@ -83,7 +83,7 @@ export function checkRecords(owner: Owner, view: View<CoreTables>): void {
   checkGrants(owner, view)
   checkJobs(owner, view)
   const [fault] = orderFaults(view)
-  demand(fault === undefined, 'JOB-8', () => `${owner.identity.site}, ${fault}`)
+  requireThat(fault === undefined, 'JOB-8', () => `${owner.identity.site}, ${fault}`)
   checkHosting(owner, view)
 }
 
@@ -91,7 +91,7 @@ export function checkRecords(owner: Owner, view: View<CoreTables>): void {
 function checkHonest(machine: Machine, view: View<CoreTables>): void {
   for (const [, { accused, what }] of view.entries('evidence')) {
     if (machine.world.machine(accused)?.lie) continue
-    demand(
+    requireThat(
       false,
       'law 4',
       () => `${machine.identity.site} has proof against ${accused}, which is honest: it ${what}`,
@@ -114,7 +114,7 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
       // What was posted for holds that both have forgotten is summed up at the end, from the logs.
       const forgotten = field === 'posted' && (isReconciled(view, books) || hasArchivedHolds(view))
       const isSum = forgotten ? books[field] >= sum[field] : books[field] === sum[field]
-      demand(
+      requireThat(
         isSum,
         'law 3',
         () => `${site}, account ${key}: ${field} is ${books[field]}, its holds make ${sum[field]}`,
@@ -148,7 +148,7 @@ function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): voi
     }
     const isPaid = forgotten ? grant.spent >= spent : grant.spent === spent
     const isSum = grant.held === held && isPaid
-    demand(
+    requireThat(
       isSum,
       'law 3',
       () =>
@@ -156,7 +156,7 @@ function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): voi
         `${grant.spent} spent, its holds make ${held} and ${spent}`,
     )
     if (grant.grantee !== site || isReading) continue
-    demand(
+    requireThat(
       held + grant.spent <= grant.amount,
       'law 3',
       () =>
@@ -187,7 +187,7 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   const { exposed: all, limit } = exposureOf(view, books)
   // Whoever pays more than it owes has lent it by its own will, whatever the limit.
   const exposed = all - (back && back.settled > back.posted ? back.settled - back.posted : 0n)
-  demand(
+  requireThat(
     exposed <= limit || exposed <= 0n,
     'law 3',
     () => `${site} lets ${books.debtor} owe ${exposed}, its limit is ${limit}`,
@@ -207,7 +207,7 @@ function checkNewHolds({ identity: { site }, process }: Machine, view: View<Core
     const known = before?.get(key) ?? 0n
     if (!before || books.held <= known || isRecovering(view, books.debtor)) continue
     const { exposed, limit } = exposureOf(view, books)
-    demand(
+    requireThat(
       exposed <= limit,
       'law 3',
       () =>
@@ -240,12 +240,12 @@ function checkJobs({ identity: { site } }: Owner, view: View<CoreTables>): void 
   for (const [id, job] of view.entries('jobs')) {
     const budget = documentNow(view, id)!.budget
     const sum = reserved.get(id) ?? 0n
-    demand(
+    requireThat(
       job.reserved === sum,
       'law 3',
       () => `${site}, job ${id}: reserved is ${job.reserved}, its tranches make ${sum}`,
     )
-    demand(
+    requireThat(
       job.spent + job.reserved <= budget,
       'law 3',
       () => `${site}, job ${id}: ${job.spent} spent and ${job.reserved} reserved of ${budget}`,
@@ -256,7 +256,7 @@ function checkJobs({ identity: { site } }: Owner, view: View<CoreTables>): void 
     const open = [...view.entries('homeTranches')]
       .filter(([, tranche]) => tranche.contract === id)
       .reduce((size, [, tranche]) => size + rangesSize(tranche.open), 0)
-    demand(
+    requireThat(
       contract.outstanding === open,
       'law 1',
       () =>
@@ -271,7 +271,7 @@ function checkTasks(site: string, job: Job, tasks: readonly HomeTask[]): void {
     tasks.filter((task) => task.state === state).length
   const told = (what: string): string => `${site}, job ${job.id} (${job.note}): ${what}`
   for (const state of ['done', 'failed'] as const) {
-    demand(count(state) === job[state], 'law 1', () =>
+    requireThat(count(state) === job[state], 'law 1', () =>
       told(`${job[state]} ${state}, its tasks make ${count(state)}`),
     )
   }
@@ -280,27 +280,27 @@ function checkTasks(site: string, job: Job, tasks: readonly HomeTask[]): void {
   const isBoth = job.parked.some(([first, last]) =>
     [...rangesValues([[first, last]])].some((task) => rangesHave(job.waiting, task)),
   )
-  demand(!isBoth, 'law 1', () => told('a task may be placed, and may not'))
+  requireThat(!isBoth, 'law 1', () => told('a task may be placed, and may not'))
   const placedWaiting = count('waiting')
   for (const task of tasks) {
     const listed = rangesHave(job.waiting, task.task) || rangesHave(job.parked, task.task)
-    demand(listed === (task.state === 'waiting'), 'law 1', () =>
+    requireThat(listed === (task.state === 'waiting'), 'law 1', () =>
       told(`task ${task.task} is ${task.state}${listed ? ', and waits' : ''}`),
     )
   }
   const busy = count('queued') + count('running') + count('returning')
   const all = job.done + job.failed + job.cancelled + waiting + busy
-  demand(all === job.total, 'law 1', () =>
+  requireThat(all === job.total, 'law 1', () =>
     told(
       `${job.total} tasks, but ${job.done} done, ${job.failed} failed, ` +
         `${job.cancelled} cancelled, ${waiting} waiting, ${busy} placed`,
     ),
   )
   const ended = job.state.kind === 'ended'
-  demand(!ended || (busy === 0 && waiting === 0 && placedWaiting === 0), 'law 1', () =>
+  requireThat(!ended || (busy === 0 && waiting === 0 && placedWaiting === 0), 'law 1', () =>
     told(`it has ended with ${busy} tasks placed and ${waiting} waiting`),
   )
-  demand(neverPlaced >= 0, 'law 1', () => told(`${tasks.length} tasks of ${job.total}`))
+  requireThat(neverPlaced >= 0, 'law 1', () => told(`${tasks.length} tasks of ${job.total}`))
 }
 
 function checkHosting({ identity: { site } }: Owner, view: View<CoreTables>): void {
@@ -319,7 +319,7 @@ function checkHosting({ identity: { site } }: Owner, view: View<CoreTables>): vo
     for (const [, check] of view.entries('holdChecks')) if (check.contract === id) tranches++
     const counted = { outstanding, running, tranches }
     for (const field of ['outstanding', 'running', 'tranches'] as const) {
-      demand(
+      requireThat(
         contract[field] === counted[field],
         'law 1',
         () =>

@@ -8,7 +8,7 @@ import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { remaining } from '../actors/liars.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000
@@ -48,7 +48,7 @@ function watchRecalls({ scheduler, identity }: Machine): void {
   scheduler.control = (tag, command) => {
     const tasks = command.verb === 'requeue' ? parseRanges(command.tasks, { last: 1e9 })! : []
     for (const { tranche, task, status } of scheduler.observe()) {
-      demand(
+      requireThat(
         tranche !== tag || status.kind !== 'running' || !rangesHave(tasks, task),
         'recall',
         () => `${identity.site} is told to requeue ${tag}/${task}, which is running`,
@@ -135,12 +135,12 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
       wanted.cores <= slot.cores &&
       wanted.memory_mib <= slot.memory_mib &&
       wanted.walltime_seconds <= slot.walltime_seconds
-    demand(!fits || now - since < roundMs, 'order', () => `${what} and fits the same slot`)
+    requireThat(!fits || now - since < roundMs, 'order', () => `${what} and fits the same slot`)
     if (queuedMs !== undefined) continue
     const key = `${id} ${award.host}`
     const cores = (state.overtaken.get(key) ?? 0) + rangesSize(award.tasks) * slot.cores
     state.overtaken.set(key, cores)
-    demand(
+    requireThat(
       cores <= 3 * host.profile.size.cores,
       'no starvation',
       () => `${what}; later jobs have taken ${cores} cores there, and it has no place in the queue`,
@@ -191,7 +191,11 @@ function watchIdleSites(world: World): void {
           if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > coresFree) continue
           const ms = (before.get(`${id} ${site}`) ?? 0) + sampleMs
           idleMs.set(`${id} ${site}`, ms)
-          demand(ms <= idleMsMax, 'no idle site', () => `${id} waits while ${site} could start it`)
+          requireThat(
+            ms <= idleMsMax,
+            'no idle site',
+            () => `${id} waits while ${site} could start it`,
+          )
         }
       }
     }

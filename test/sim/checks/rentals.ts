@@ -10,7 +10,7 @@ import type { Started } from '../site/batch-scheduler.ts'
 import type { Machine } from '../site/machine.ts'
 import { peakOf } from '../site/reservations.ts'
 import type { World } from '../world-state.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 
 export type Outcomes = Record<
   'rentals' | 'confirmed' | 'ran' | 'coallocated' | 'fellThrough' | 'interruptible' | 'preempted',
@@ -79,7 +79,7 @@ function checkReservations(world: World, host: Machine, faultsEndedMs: number): 
     const job = host.jobOfTranche.get(tag)!
     const { overMs = Infinity } = histories.get(world)!.get(job) ?? {}
     const sinceMs = Math.max(overMs, faultsEndedMs)
-    demand(
+    requireThat(
       untilMs <= nowMs || nowMs - sinceMs <= world.profile.leaseSeconds * 1_000 + promptMs,
       'RENT-7',
       () => `${host.identity.site} still has a reservation for ${tag} of ${job}, which is over`,
@@ -99,7 +99,7 @@ function checkStops(host: Machine, stoppedSince: Map<TrancheId, number>): void {
     }
     // A clock that is set back delays the retry.
     const isSteady = host.skewMs === host.profile.skewMs
-    demand(
+    requireThat(
       !isSteady || nowMs - stoppedSince.get(tag)! <= 60_000 + promptMs,
       'RENT-9',
       () => `${host.identity.site} keeps ${tag} queued after '${directive}'`,
@@ -116,7 +116,7 @@ function checkPeers(world: World, host: Machine): void {
     const { contract } = view.get('hostTranches', submission.tag)!
     const known = view.get('hostContracts', contract)!.peers?.map(({ address }) => address)
     const all = sitesOf(constraints.rental).map((site, task) => `n${task}.${site}`)
-    demand(
+    requireThat(
       String(known) === String(all),
       'PEERS-2',
       () => `${id} runs with the peers ${String(known)}`,
@@ -151,7 +151,7 @@ export function checkRentals(world: World): Outcomes | undefined {
   for (const host of world.machines) checkRunningCores(host)
   for (const [id, { constraints, site }] of world.jobs) {
     const own = runs.filter(({ host, submission }) => host.jobOfTranche.get(submission.tag) === id)
-    demand(
+    requireThat(
       constraints?.interruptible === 1 ||
         own.every(({ submission }) => submission.noticeSeconds === undefined),
       'SPARE-2',
@@ -180,7 +180,7 @@ function checkRunningCores({ scheduler, profile, identity, restores }: Machine):
     return { fromMs: run.startedEpochMs, untilMs, cores, memoryMib: 0 }
   })
   const peak = peakOf(claims, 'cores', { fromMs: 0, untilMs: Infinity })
-  demand(
+  requireThat(
     restores > 0 || peak <= (profile.rentals?.cores ?? 0),
     'RENT-2',
     () => `${identity.site} ran rentals on ${peak} cores`,
@@ -194,21 +194,25 @@ function checkMachines(id: JobId, rental: Rental, runs: readonly Run[]): void {
   for (const { task, host, startedEpochMs } of runs) {
     const name = `machine ${task} of ${id}`
     const { site } = host.identity
-    demand(site === sites[task], 'RENT-6', () => `${name} ran at ${site}, not ${sites[task]}`)
-    demand(
+    requireThat(site === sites[task], 'RENT-6', () => `${name} ran at ${site}, not ${sites[task]}`)
+    requireThat(
       startedEpochMs >= start_ms,
       'RENT-10',
       () => `${name} started ${start_ms - startedEpochMs} ms early`,
     )
     const times = runs.filter((other) => other.task === task).length
-    demand(times === 1, 'RENT-9', () => `${name} ran ${times} times`)
+    requireThat(times === 1, 'RENT-9', () => `${name} ran ${times} times`)
   }
 }
 
 /** [RENT-12] A rental of which no machine has started costs nothing. */
 function checkCost(home: Machine, id: JobId, runs: readonly Run[]): void {
   const spent = viewOf(home)?.get('jobs', id)?.spent ?? 0n
-  demand(runs.length > 0 || spent === 0n, 'RENT-12', () => `${id} never ran, and cost ${spent}`)
+  requireThat(
+    runs.length > 0 || spent === 0n,
+    'RENT-12',
+    () => `${id} never ran, and cost ${spent}`,
+  )
 }
 
 /** Without faults, all machines start on time or none does. */
@@ -219,13 +223,13 @@ function checkPromise(world: World, id: JobId, history: History, runs: readonly 
   const startMs = start_ms - siteOf(world, site).skewMs
   const count = machines.reduce((sum, one) => sum + one.count, 0)
   const punctual = runs.filter(({ startedEpochMs }) => startedEpochMs - start_ms < 1_000).length
-  demand(
+  requireThat(
     runs.length === 0 || overMs > startMs - promptMs,
     'RENT-12',
     () => `${id} was over ${startMs - overMs} ms before its start, but ran`,
   )
   const isControlled = cancelled || world.profile.verbs !== 0
-  demand(
+  requireThat(
     isControlled || (confirmedMs === undefined ? runs.length === 0 : punctual === count),
     'RENT-8',
     () => `${id}, confirmed at ${confirmedMs}: ${punctual} of ${count} machines started on time`,

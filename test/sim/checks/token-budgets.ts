@@ -8,7 +8,7 @@ import { budgetOf, tokens, type SimulatedToken } from '../actors/tokens.ts'
 import type { Profile } from '../profile.ts'
 import type { Machine } from '../site/machine.ts'
 import { leavesOf } from './accounting.ts'
-import { demand } from './oracle.ts'
+import { requireThat } from './oracle.ts'
 import { holdSums } from './sums.ts'
 import { wholeView } from './whole-view.ts'
 
@@ -28,7 +28,7 @@ export function checkTokenBudgets(profile: Profile, machine: Machine): void {
     if (!known) continue
     const kept = view.get('tokenUse', known.parent ?? token.key) ?? { spent: 0n, held: 0n }
     const budget = budgetOf(profile, token)
-    demand(
+    requireThat(
       kept.spent === spent && kept.held === held && spent + held <= budget,
       'TOKEN-3',
       () =>
@@ -50,7 +50,7 @@ export function checkTokenPayments(profile: Profile, machine: Machine): void {
       if (jobs.has(view.get('homeTranches', trancheIdOf(sid))?.job ?? '')) paid += accepted
     }
     const budget = budgetOf(profile, token)
-    demand(
+    requireThat(
       paid <= budget,
       'TOKEN-3',
       () => `${machine.identity.site}, token ${token.name}: the ledger paid ${paid} of ${budget}`,

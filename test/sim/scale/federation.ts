@@ -17,7 +17,7 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import { jobWith } from '../actors/users.ts'
 import { noFaults, type Profile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import type { BatchScheduler } from '../site/batch-scheduler.ts'
 import { identityOf } from '../site/identity.ts'
 import { openMachine, selfOf, type Machine, type Surroundings } from '../site/machine.ts'
@@ -89,7 +89,7 @@ export function openFederation(
   const journeys = new Map<JobId, Journey>()
   const network = meshNetwork({
     time,
-    chance: random(seed, 'network'),
+    random: seededRandom(seed, 'network'),
     names,
     heard: hearing(machines, time),
   })
@@ -120,10 +120,10 @@ export function openFederation(
     const machine: Machine = { ...opened, disk, scheduler, federation: members.federation }
     machines.push(machine)
   }
-  const chance = random(seed, 'starts')
-  for (const machine of machines) time.after(chance.int(startWithinMs), () => startMachine(machine))
+  const random = seededRandom(seed, 'starts')
+  for (const machine of machines) time.after(random.int(startWithinMs), () => startMachine(machine))
   time.runUntil(startEpochMs + startWithinMs + firstLookMs)
-  settleDirectory(machines, random(seed, 'ages'), time.now())
+  settleDirectory(machines, seededRandom(seed, 'ages'), time.now())
   network.startGossip()
   return {
     time,
@@ -232,7 +232,7 @@ function profileFor(sites: number, seed: number, setup: Setup): Profile {
     name: 'scale',
     sites: Array.from({ length: sites }, (_, at) => ({
       size: { cores: coresEach, memoryMib: coresEach * 2_048, walltimeSecondsMax: 86_400 },
-      coreHour: microcredits(BigInt(random(seed, `price ${at}`).between(5, 20)) * 100_000n),
+      coreHour: microcredits(BigInt(seededRandom(seed, `price ${at}`).between(5, 20)) * 100_000n),
       task: microcredits(0n),
       speedPermille: 1_000,
       creditLimit: microcredits(1_000_000_000n),
@@ -281,7 +281,7 @@ function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
       const self = selfOf(machine, federation)
       const judgement = judgeGossip(draft<CoreTables>(process.loop.tables), self, heard)
       if (judgement.verdict !== 'accept') return
-      if (judgement.event.kind === 'offerHeard') remember(recent, judgement.event.kept)
+      if (judgement.event.kind === 'offerReceived') remember(recent, judgement.event.kept)
       return process.loop.push(judgement.event)
     }
     const kept = process.loop.tables.get('offers')?.get(from) as StoredOffer | undefined
@@ -289,7 +289,7 @@ function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
     const { offer } = known
     const expiresEpochMs = time.now() + offer.valid_seconds * 1_000
     const own: StoredOffer = { offer, note, receivedEpochMs: time.now(), expiresEpochMs }
-    process.loop.push({ kind: 'offerHeard', kept: own })
+    process.loop.push({ kind: 'offerReceived', kept: own })
   }
 }
 

@@ -4,7 +4,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import { openFederation, type ScaleFederation } from './federation.ts'
 import type { Sum } from './mesh-network.ts'
 
@@ -106,10 +106,10 @@ interface Point {
 export function measureScale(sites: number, options: ScaleOptions): Measured {
   const wanted = Math.max(options.jobs, Math.ceil((options.busyMs * sites) / jobEveryMs))
   const spanMs = (wanted * jobEveryMs) / sites
-  const chance = random(options.seed, 'jobs')
+  const random = seededRandom(options.seed, 'jobs')
   const plan = Array.from({ length: wanted }, () => ({
-    afterMs: chance.int(spanMs),
-    home: chance.int(sites),
+    afterMs: random.int(spanMs),
+    home: random.int(sites),
   }))
   const homes = new Set(plan.map(({ home }) => home))
   const federation = openFederation(sites, options.seed, homes)

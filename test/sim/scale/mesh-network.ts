@@ -47,7 +47,7 @@ export interface MeshNetwork extends Network {
 
 export interface MeshOptions {
   readonly time: VirtualTime
-  readonly chance: Random
+  readonly random: Random
   readonly names: readonly string[]
   /** A note that has come to a site for the first time. */
   readonly heard: (at: number, from: string, topic: GossipTopic, note: string) => void
@@ -56,10 +56,10 @@ export interface MeshOptions {
 }
 
 export function meshNetwork(options: MeshOptions): MeshNetwork {
-  const { time, chance, names } = options
+  const { time, random, names } = options
   const endpoints = new Map<string, Endpoint>()
   const indexOf = new Map(names.map((name, at) => [name, at]))
-  const neighbours = meshOf(names.length, chance)
+  const neighbours = meshOf(names.length, random)
   const sums = new Map<string, Sum>()
   const published = new Map<GossipTopic, number>()
   let gossips = false
@@ -100,7 +100,7 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
     reach(from, to) {
       if (used.has(pairOf(from, to))) return
       used.set(pairOf(from, to), time.now())
-      time.after(linkDelays * chance.between(...delayMs), () => {
+      time.after(linkDelays * random.between(...delayMs), () => {
         const other = endpoints.get(to)
         if (!other) {
           used.delete(pairOf(from, to))
@@ -118,7 +118,7 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
       if (used.has(pairOf(from, to))) used.set(pairOf(from, to), time.now())
       options.sent?.(from, to, kind)
       const key = `${from} ${to}`
-      const at = Math.max(time.now() + chance.between(...delayMs), arrives.get(key) ?? 0)
+      const at = Math.max(time.now() + random.between(...delayMs), arrives.get(key) ?? 0)
       arrives.set(key, at)
       time.after(at - time.now(), () => endpoints.get(to)?.received(from, encoded))
     },
@@ -132,7 +132,7 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
         for (const at of names.keys()) {
           if (at === author) continue
           count(kind, bytes)
-          time.after(chance.between(...delayMs), () => options.heard(at, from, topic, note))
+          time.after(random.between(...delayMs), () => options.heard(at, from, topic, note))
         }
         return
       }
@@ -144,7 +144,7 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
           if (next === before || next === author) continue
           count(kind, bytes)
           if (seen[next] === 1) continue
-          time.after(chance.between(...delayMs), () => {
+          time.after(random.between(...delayMs), () => {
             if (seen[next] === 0) pass(next, at)
           })
         }
@@ -162,12 +162,12 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
 }
 
 /** Rings in random order laid over one another: connected, and nearly regular. */
-function meshOf(size: number, chance: Random): readonly (readonly number[])[] {
+function meshOf(size: number, random: Random): readonly (readonly number[])[] {
   const sets = Array.from({ length: size }, () => new Set<number>())
   for (let ring = 0; ring < meshDegree / 2; ring++) {
     const order = Array.from({ length: size }, (_, at) => at)
     for (let at = size - 1; at > 0; at--) {
-      const other = chance.int(at + 1)
+      const other = random.int(at + 1)
       ;[order[at], order[other]] = [order[other]!, order[at]!]
     }
     for (const [at, site] of order.entries()) {

@@ -16,7 +16,7 @@ import { Layered } from './layered.ts'
 /** Machines that have started, and have made their first offers, which nobody has heard. */
 export function settleDirectory(
   machines: readonly Machine[],
-  chance: Random,
+  random: Random,
   nowEpochMs: number,
 ): void {
   const directory = new Map<SiteName, StoredOffer>()
@@ -24,7 +24,7 @@ export function settleDirectory(
     const { tables } = process!.loop
     const view = draft<CoreTables>(tables)
     const state = view.get('offerState', 'own')!
-    const at = nowEpochMs - chance.int(state.pace.heartbeatMs)
+    const at = nowEpochMs - random.int(state.pace.heartbeatMs)
     const offer = { ...view.get('offers', identity.site)!.offer, at, sequence: at }
     const note = sealOffer(offer, identity.signer.statement)
     const expiresEpochMs = at + offer.valid_seconds * 1_000

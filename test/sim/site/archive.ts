@@ -12,7 +12,7 @@ import { stateOf } from '../../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { bookLines } from '../checks/book-lines.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { World } from '../world-state.ts'
 import type { Machine, Process } from './machine.ts'
 
@@ -22,13 +22,13 @@ export function startArchivists(world: World): void {
   const { profile, time, machines } = world
   const { snapshotEveryMs, restoreEveryMs } = profile.faults
   if (snapshotEveryMs === 0) return
-  const chance = random(profile.seed, 'archivists')
+  const random = seededRandom(profile.seed, 'archivists')
   const next = (): void => {
     const least = Math.floor(snapshotEveryMs / 4)
-    time.after(chance.between(least, Math.floor((snapshotEveryMs * 7) / 4)), () => {
+    time.after(random.between(least, Math.floor((snapshotEveryMs * 7) / 4)), () => {
       if (world.healed) return
       // What a restored site needs of a peer must be there: people bring it from mirrors.
-      act(world, chance.pick(machines), restoreEveryMs > 0 ? undefined : chance)
+      act(world, random.pick(machines), restoreEveryMs > 0 ? undefined : random)
       next()
     })
   }
@@ -36,12 +36,12 @@ export function startArchivists(world: World): void {
 }
 
 /** One of its snapshots is as good as another to drop something below. */
-function act(world: World, machine: Machine, chance: Random | undefined): void {
+function act(world: World, machine: Machine, random: Random | undefined): void {
   const { site } = machine.identity
   const sizes = [...machine.snapshots.keys()]
-  if (chance?.chance(500) && sizes.length > 0) {
-    const snapshot = chance.pick(sizes)
-    const below = chance.between(1, snapshot)
+  if (random?.bernoulli(500) && sizes.length > 0) {
+    const snapshot = random.pick(sizes)
+    const below = random.between(1, snapshot)
     world.ask(machine, {
       times: 3,
       ask: (request) => ({
@@ -93,7 +93,7 @@ export function performKept(machine: Machine, process: Process, effect: Kept): v
 /** Takes up to five seconds, during which messages arrive and timers expire. */
 function writeSnapshot(machine: Machine, process: Process, size: number): void {
   const { world } = machine
-  world.time.after(random(world.profile.seed, `snapshot ${size}`).between(0, 5_000), () => {
+  world.time.after(seededRandom(world.profile.seed, `snapshot ${size}`).between(0, 5_000), () => {
     if (machine.process !== process) return
     const view = draft<CoreTables>(process.loop.tables)
     if (openHead(view).frontier.size !== size) {

@@ -11,7 +11,7 @@ import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ran
 import type { ControlCommand } from '../../../protocol/machine/model/control-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import { fitsBeside, type Claim } from './reservations.ts'
 
@@ -110,12 +110,12 @@ export function outcomeOf(
   lostPermille = 0,
 ): Outcome {
   if (fates.outcome) return fates.outcome
-  const chance = random(fates.seed, `task ${name.tag}/${name.task}`)
-  const durationMs = chance.chance(100) ? chance.between(0, 900) : chance.between(1_000, 45_000)
-  const exitCode = chance.chance(60) ? chance.between(1, 255) : 0
-  const missing = chance.chance(40) ? ['out.txt'] : []
-  const lost = chance.chance(lostPermille)
-  const lostAfterMs = lost ? chance.between(1, durationMs + 1) : undefined
+  const random = seededRandom(fates.seed, `task ${name.tag}/${name.task}`)
+  const durationMs = random.bernoulli(100) ? random.between(0, 900) : random.between(1_000, 45_000)
+  const exitCode = random.bernoulli(60) ? random.between(1, 255) : 0
+  const missing = random.bernoulli(40) ? ['out.txt'] : []
+  const lost = random.bernoulli(lostPermille)
+  const lostAfterMs = lost ? random.between(1, durationMs + 1) : undefined
   return { durationMs, exitCode, missing, lostAfterMs }
 }
 
@@ -208,11 +208,11 @@ export function batchScheduler(options: {
 
   /** An administrator deletes a waiting machine, or its node is down at the start. */
   const sabotage = (task: Task, startsEpochMs: number): void => {
-    const chance = random(fates.seed, `machine ${task.submission.tag}/${task.task}`)
-    if (!chance.chance(mischief.lost)) return
+    const random = seededRandom(fates.seed, `machine ${task.submission.tag}/${task.task}`)
+    if (!random.bernoulli(mischief.lost)) return
     task.isStuck = true
-    if (chance.chance(500)) return
-    const afterMs = chance.int(Math.max(1, startsEpochMs - clock()))
+    if (random.bernoulli(500)) return
+    const afterMs = random.int(Math.max(1, startsEpochMs - clock()))
     task.callOff = time.after(afterMs, () => end(task, 'lost', -1))
   }
 
@@ -335,7 +335,7 @@ export function batchScheduler(options: {
         throw new Error(`law 2: ${tag} is submitted again after it was forgotten`)
       }
       const refused =
-        refusals.get(tag) ?? random(fates.seed, `refuse ${tag}`).chance(mischief.refused)
+        refusals.get(tag) ?? seededRandom(fates.seed, `refuse ${tag}`).bernoulli(mischief.refused)
       refusals.set(tag, refused)
       if (refused || submission.walltimeSeconds > size.walltimeSecondsMax) return 'refused'
       if (startsEpochMs !== undefined && !reserve(submission, startsEpochMs)) return 'busy'

@@ -58,7 +58,7 @@ interface Tail {
 
 export interface DiskOptions {
   readonly time: VirtualTime
-  readonly chance: Random
+  readonly random: Random
   readonly commitMsMax: number
   /** Whether a batch that is on its way at a crash is torn, and where. */
   readonly tearing: Random
@@ -66,7 +66,7 @@ export interface DiskOptions {
   readonly torn: () => number
 }
 
-export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptions): Disk {
+export function openDisk({ time, random, commitMsMax, tearing, torn }: DiskOptions): Disk {
   let tail: Tail | undefined
   let [sequence, counted] = [0, 0]
   const tables = new Map<string, Map<string, string>>()
@@ -103,12 +103,12 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
   return {
     commit(writes, done) {
       if (underWay) throw new Error('one commit at a time')
-      const callOff = time.after(chance.between(0, commitMsMax), () => {
+      const callOff = time.after(random.between(0, commitMsMax), () => {
         const batch = underWay!
         underWay = undefined
         const failed = failing
         failing = false
-        if (!failed || chance.chance(500)) {
+        if (!failed || random.bernoulli(500)) {
           apply(batch.writes)
           sequence++
         }
@@ -120,8 +120,8 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
     crash() {
       if (underWay) {
         const { writes, callOff } = underWay
-        const arrives = chance.chance(500)
-        const cut = tearing.chance(torn()) ? tearing.int(writes.length) : undefined
+        const arrives = random.bernoulli(500)
+        const cut = tearing.bernoulli(torn()) ? tearing.int(writes.length) : undefined
         const there = cut !== undefined ? writes.slice(0, cut) : arrives ? writes : []
         tail = { sequence: sequence + 1, length: writes.length, writes: there }
         callOff()
@@ -158,10 +158,10 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
     rot() {
       const full = [...tables].filter(([, records]) => records.size > 0)
       if (full.length === 0) return
-      const [table, records] = chance.pick(full)
-      const key = chance.pick([...records.keys()])
+      const [table, records] = random.pick(full)
+      const key = random.pick([...records.keys()])
       const text = records.get(key)!
-      records.set(key, text.slice(0, chance.int(text.length)))
+      records.set(key, text.slice(0, random.int(text.length)))
       damaged = `${table} ${key} is not what was written`
     },
     damage() {

@@ -22,7 +22,7 @@ import { isSameHolder } from '../../../protocol/rules/jobs/users/account-pool.ts
 import { simulatedStaging } from '../actors/pieces.ts'
 import { hasModules } from '../actors/platforms.ts'
 import { sourceFailures } from '../actors/sources.ts'
-import { demand } from '../checks/oracle.ts'
+import { requireThat } from '../checks/oracle.ts'
 import { outcomeOf } from './batch-scheduler.ts'
 import { result, type Machine, type Process } from './machine.ts'
 import { hasResult, keepResult, removeTranche, treeOf } from './spool.ts'
@@ -37,8 +37,8 @@ type Work = Extract<
       | 'controlTranche'
       | 'collectTask'
       | 'removeTranche'
-      | 'takeResult'
-      | 'layInputs'
+      | 'collectResult'
+      | 'mergeInputs'
       | 'releaseInputs'
   }
 >
@@ -63,9 +63,9 @@ export function performWork(machine: Machine, process: Process, effect: Work): v
       return collect(machine, process, { ...effect, over })
     case 'removeTranche':
       return remove(machine, process, { id: effect.tranche, over })
-    case 'takeResult':
+    case 'collectResult':
       return take(machine, process, { ...effect, over })
-    case 'layInputs':
+    case 'mergeInputs':
       return lay(machine, process, { ...effect, over })
     case 'releaseInputs':
       machine.spool.inputs.delete(effect.job)
@@ -81,7 +81,7 @@ export function askBidder(
 ): void {
   const {
     world,
-    chance,
+    random,
     profile: { strategy },
   } = machine
   if (strategy?.bid) {
@@ -89,14 +89,14 @@ export function askBidder(
     const answered = { kind: 'bidderAnswered', question, answer } as const
     return void world.time.after(5, () => result(machine, process, answered))
   }
-  if (chance.chance(100)) return
-  const answer = chance.pick<BidderResponse>([
-    { kind: 'price', factorPermille: chance.between(1, 2_200) },
+  if (random.bernoulli(100)) return
+  const answer = random.pick<BidderResponse>([
+    { kind: 'price', factorPermille: random.between(1, 2_200) },
     { kind: 'price' },
     { kind: 'refuse', words: 'not this week' },
     { kind: 'nothing', why: 'it ended with 1' },
   ])
-  world.time.after(chance.int(1_200), () =>
+  world.time.after(random.int(1_200), () =>
     result(machine, process, { kind: 'bidderAnswered', question, answer }),
   )
 }
@@ -112,9 +112,9 @@ function workName(effect: Work): string {
       return `${effect.kind} ${effect.tranche}/${effect.task}`
     case 'controlTranche':
       return `${effect.kind} ${effect.tranche} ${effect.n}`
-    case 'takeResult':
+    case 'collectResult':
       return `${effect.kind} ${effect.job}/${effect.task}`
-    case 'layInputs':
+    case 'mergeInputs':
     case 'releaseInputs':
       return `${effect.kind} ${effect.job}`
     default:
@@ -145,36 +145,36 @@ function reaches(machine: Machine, other: SiteName): boolean {
 }
 
 function stage(machine: Machine, process: Process, { id, over }: Named): void {
-  const { world, chance, spool } = machine
+  const { world, random, spool } = machine
   const tranche = read(process, 'hostTranches', id)
   const job = tranche && read(process, 'hostJobs', tranche.contract)
   if (!tranche || !job) return over()
-  world.time.after(chance.between(5, 3_000), () => {
+  world.time.after(random.between(5, 3_000), () => {
     over()
     if (!process.alive) return
     const home = world.machine(tranche.home)
     const failed = (permanent: boolean, detail: string): void =>
       result(machine, process, { kind: 'trancheStagingFailed', tranche: id, permanent, detail })
     if (!reaches(machine, tranche.home)) return failed(false, 'the home cannot be reached')
-    if (chance.chance(world.faults().stagingFails)) {
-      return failed(chance.chance(150), 'the spool is full')
+    if (random.bernoulli(world.faults().stagingFails)) {
+      return failed(random.bernoulli(150), 'the spool is full')
     }
     if (home?.spool.inputs.has(job.job) !== true) return failed(true, 'the inputs are gone')
     if (tranche.inputs && home.spool.laid.has(tranche.inputs.tree) !== true) {
       return failed(true, 'such inputs were never laid')
     }
-    demand(
+    requireThat(
       !mustInherit(job.document) || tranche.inputs !== undefined,
       'INHERIT-4',
       () => `${id} of ${job.job} runs without what its parents left`,
     )
-    demand(
+    requireThat(
       !tranche.restarts || (rangesSize(tranche.tasks) === 1 && tranche.inputs !== undefined),
       'RUN-12',
       () => `${id} of ${job.job} runs again without a checkpoint of its own`,
     )
     const bytes = rangesSize(tranche.tasks) * (job.document.data?.task_bytes_max ?? 0)
-    demand(
+    requireThat(
       bytes <= 2 ** 32 || rangesSize(tranche.tasks) === 1,
       'DATA-4',
       () => `${id} is too large`,
@@ -182,7 +182,7 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
     const { site } = machine.identity
     // An owner who clears the requirements allows every site.
     const isCleared = read(home.process!, 'jobOrders', job.job)?.changed.requirements === ''
-    demand(
+    requireThat(
       tranche.home === site || isCleared || hasModules(world.profile, job.document, site),
       'PLATFORM-5',
       () => `${id} runs at a site without its module`,
@@ -210,7 +210,7 @@ function cleanAccount(machine: Machine, process: Process, id: TrancheId): void {
   const account = tranche && read(process, 'hostContracts', tranche.contract)?.account
   if (!account) return
   const assignment = read(process, 'poolAccounts', account.name)
-  demand(
+  requireThat(
     isSameHolder(account.owner, assignment?.holder),
     'ACCOUNT-3',
     () => `${id} is staged under ${account.name}, which another user holds`,
@@ -218,7 +218,7 @@ function cleanAccount(machine: Machine, process: Process, id: TrancheId): void {
   if (!assignment || assignment.isClean) return
   for (const [, other] of draft<CoreTables>(process.loop.tables).entries('hostTranches')) {
     const name = read(process, 'hostContracts', other.contract)?.account?.name
-    demand(
+    requireThat(
       name !== account.name || (other.phase !== 'submitting' && other.phase !== 'running'),
       'ACCOUNT-5',
       () => `the cleanup of ${name} ends ${other.id}`,
@@ -229,7 +229,7 @@ function cleanAccount(machine: Machine, process: Process, id: TrancheId): void {
 }
 
 function submit(machine: Machine, process: Process, { id, over }: Named): void {
-  const { world, chance, scheduler } = machine
+  const { world, random, scheduler } = machine
   const tranche = read(process, 'hostTranches', id)
   const contract = tranche && read(process, 'hostContracts', tranche.contract)
   if (!tranche || !contract) return over()
@@ -238,7 +238,7 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
     over()
     result(machine, process, { kind: 'trancheSubmitFailed', tranche: id, detail })
   }
-  world.time.after(chance.int(400), () => {
+  world.time.after(random.int(400), () => {
     if (!scheduler.reachable) return failed('the scheduler does not answer')
     const answer = scheduler.submit({
       tag: id,
@@ -250,7 +250,7 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       ...(contract.startEpochMs !== undefined && { startsEpochMs: contract.startEpochMs }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     })
-    world.time.after(chance.int(400), () => {
+    world.time.after(random.int(400), () => {
       process.look()
       if (!scheduler.reachable) return failed('no answer: unknown whether it was submitted')
       over()
@@ -271,8 +271,8 @@ function cancel(
   process: Process,
   { tranche, tasks, over }: { tranche: TrancheId; tasks?: Ranges; over: () => void },
 ): void {
-  const { world, chance, scheduler } = machine
-  world.time.after(chance.int(300), () => {
+  const { world, random, scheduler } = machine
+  world.time.after(random.int(300), () => {
     over()
     if (scheduler.reachable) scheduler.cancel(tranche, tasks)
     process.look()
@@ -284,28 +284,28 @@ function control(
   process: Process,
   { tranche, n, over }: { tranche: TrancheId; n: number; over: () => void },
 ): void {
-  const { world, chance, scheduler } = machine
+  const { world, random, scheduler } = machine
   const order = read(process, 'hostOrders', tranche)?.open[0]
   if (order?.n !== n) return over()
   const through =
     (machine.disk.get('hostOrders', tranche) as HostCommands | undefined)?.through ?? 0
-  demand(
+  requireThat(
     n > through,
     'CONTROL-1',
     () => `${machine.identity.site} does order ${n} of ${tranche} again, ${through} are done`,
   )
   const failed = (detail: string): void => {
     over()
-    result(machine, process, { kind: 'orderFailed', tranche, n, detail })
+    result(machine, process, { kind: 'commandFailed', tranche, n, detail })
   }
-  world.time.after(chance.int(300), () => {
+  world.time.after(random.int(300), () => {
     if (!scheduler.reachable) return failed('the scheduler does not answer')
     const words = scheduler.control?.(tranche, order) ?? 'unable: it controls no tasks'
-    world.time.after(chance.int(300), () => {
+    world.time.after(random.int(300), () => {
       process.look()
       if (!scheduler.reachable) return failed('no answer: unknown whether it was done')
       over()
-      result(machine, process, { kind: 'orderDone', tranche, n, words })
+      result(machine, process, { kind: 'commandDone', tranche, n, words })
     })
   })
 }
@@ -315,11 +315,11 @@ function collect(
   process: Process,
   { tranche, task, over }: { tranche: TrancheId; task: number; over: () => void },
 ): void {
-  const { world, chance, spool } = machine
-  world.time.after(chance.between(1, 600), () => {
+  const { world, random, spool } = machine
+  world.time.after(random.between(1, 600), () => {
     over()
     if (!process.alive) return
-    if (chance.chance(world.faults().collectFails)) {
+    if (random.bernoulli(world.faults().collectFails)) {
       const detail = 'the file system is read-only'
       return result(machine, process, { kind: 'taskCollectFailed', tranche, task, detail })
     }
@@ -329,7 +329,11 @@ function collect(
     const tree = treeOf(tranche, task)
     if (isInterrupted(read(process, 'hostTasks', taskKey(tranche, task))?.how)) {
       const patterns = read(process, 'hostTranches', tranche)?.checkpoint
-      demand(patterns !== undefined, 'RUN-14', () => `${tranche} returns an unwanted checkpoint`)
+      requireThat(
+        patterns !== undefined,
+        'RUN-14',
+        () => `${tranche} returns an unwanted checkpoint`,
+      )
       // A quarter of the interrupted tasks have saved nothing.
       if (tree < '4') {
         const unreturned = { count: 1, files: [{ path: 'state/', reason: 'unchanged' }] }
@@ -372,8 +376,8 @@ function endOfTree(
 }
 
 function remove(machine: Machine, process: Process, { id, over }: Named): void {
-  const { world, chance, scheduler, spool } = machine
-  world.time.after(chance.int(200), () => {
+  const { world, random, scheduler, spool } = machine
+  world.time.after(random.int(200), () => {
     over()
     if (!process.alive) return
     scheduler.forget(id)
@@ -386,28 +390,33 @@ function remove(machine: Machine, process: Process, { id, over }: Named): void {
 function lay(
   machine: Machine,
   process: Process,
-  { job, wish, tasks, over }: Extract<Work, { kind: 'layInputs' }> & { readonly over: () => void },
+  {
+    job,
+    wish,
+    tasks,
+    over,
+  }: Extract<Work, { kind: 'mergeInputs' }> & { readonly over: () => void },
 ): void {
-  const { world, chance, spool } = machine
+  const { world, random, spool } = machine
   const view = draft<CoreTables>(process.loop.tables)
   const left = newParentOutputs(view, job)
-  world.time.after(chance.between(1, 1_000), () => {
+  world.time.after(random.between(1, 1_000), () => {
     over()
     if (!process.alive) return
     const named = { job, wish, tasks }
-    if (chance.chance(world.faults().stagingFails)) {
+    if (random.bernoulli(world.faults().stagingFails)) {
       const detail = 'the spool is full'
       return result(machine, process, {
         kind: 'inputsNotLaid',
         ...named,
-        permanent: chance.chance(50),
+        permanent: random.bernoulli(50),
         detail,
       })
     }
     for (const one of left) {
       const isHere =
         spool.taken.get(`${one.job}/${one.task}`) === one.left || spool.laid.has(one.left)
-      demand(
+      requireThat(
         isHere,
         'INHERIT-1',
         () => `${job} inherits from task ${one.task} of ${one.job}, whose result is not here`,
@@ -438,10 +447,10 @@ function take(
     host,
     tree,
     over,
-  }: Extract<Work, { kind: 'takeResult' }> & { readonly over: () => void },
+  }: Extract<Work, { kind: 'collectResult' }> & { readonly over: () => void },
 ): void {
-  const { world, chance, spool } = machine
-  world.time.after(chance.between(5, 2_000), () => {
+  const { world, random, spool } = machine
+  world.time.after(random.between(5, 2_000), () => {
     over()
     if (!process.alive) return
     const named = { job, task, tranche }

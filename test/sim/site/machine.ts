@@ -14,7 +14,7 @@ import { peopleOf } from '../actors/allowance-draws.ts'
 import type { Faults } from '../kinds.ts'
 import type { Endpoint, Network } from '../network.ts'
 import type { Profile, SiteProfile } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import { batchScheduler, type BatchScheduler } from './batch-scheduler.ts'
 import { openDisk, type Disk } from './disk.ts'
@@ -56,7 +56,7 @@ export interface Machine {
   readonly scheduler: BatchScheduler
   /** The job of each tranche that was submitted to the scheduler. */
   readonly jobOfTranche: Map<TrancheId, JobId>
-  readonly chance: Random
+  readonly random: Random
   skewMs: number
   /** Its operator lets it take no new work. */
   draining: boolean
@@ -106,15 +106,15 @@ export function openMachine(world: Surroundings, at: number): Machine {
   const { profile, time } = world
   const own = profile.sites[at]
   if (!own) throw new Error(`no profile for site ${at}`)
-  const chance = random(profile.seed, `machine ${identity.site}`)
+  const random = seededRandom(profile.seed, `machine ${identity.site}`)
   const machine: Machine = {
     identity,
     profile: own,
     disk: openDisk({
       time,
-      chance: random(profile.seed, `disk ${identity.site}`),
+      random: seededRandom(profile.seed, `disk ${identity.site}`),
       commitMsMax: profile.commitMsMax,
-      tearing: random(profile.seed, `torn ${identity.site}`),
+      tearing: seededRandom(profile.seed, `torn ${identity.site}`),
       torn: () => world.faults().torn,
     }),
     spool: emptySpool(),
@@ -128,7 +128,7 @@ export function openMachine(world: Surroundings, at: number): Machine {
       log: (text) => world.log(machine, text),
     }),
     jobOfTranche: new Map(),
-    chance,
+    random,
     skewMs: own.skewMs,
     draining: false,
     isGone: false,
@@ -213,14 +213,14 @@ export function pass(machine: Machine, process: Process, what: string): boolean 
 }
 
 /** Something that was under way is over: its result, unless the process is gone. */
-export function result(machine: Machine, process: Process, happening: LoopEvent): void {
-  if (!process.alive || pass(machine, process, `result ${happening.kind}`)) return
-  machine.world.log(machine, `${happening.kind} ${idsOf(happening)}`)
-  process.loop.push(happening)
+export function result(machine: Machine, process: Process, testEvent: LoopEvent): void {
+  if (!process.alive || pass(machine, process, `result ${testEvent.kind}`)) return
+  machine.world.log(machine, `${testEvent.kind} ${idsOf(testEvent)}`)
+  process.loop.push(testEvent)
 }
 
-function idsOf(happening: object): string {
-  const { tranche, task, detail } = happening as {
+function idsOf(testEvent: object): string {
+  const { tranche, task, detail } = testEvent as {
     readonly tranche?: string
     readonly task?: number
     readonly detail?: string

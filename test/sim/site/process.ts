@@ -111,8 +111,8 @@ function nameOf(effect: Effect): string {
 }
 
 function endpointOf(machine: Machine, self: Self, process: () => Process): Endpoint {
-  const push = (happening: LoopEvent): void => {
-    if (process().alive) process().loop.push(happening)
+  const push = (testEvent: LoopEvent): void => {
+    if (process().alive) process().loop.push(testEvent)
   }
   return {
     name: machine.identity.site,
@@ -165,13 +165,13 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       return world.network.reach(identity.site, effect.site)
     case 'answer':
       return world.answered(effect.request, effect.answer)
-    case 'showHead':
+    case 'sendHead':
     case 'showHeads':
     case 'proveHold':
     case 'giveReceipts':
     case 'readEntries':
     case 'readPlaces':
-    case 'tellHistory':
+    case 'sendHistory':
     case 'replayPayer':
       return performLog(machine, process, effect)
     case 'raiseMark':
@@ -189,7 +189,7 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
     case 'syncPeers':
       return locateMachines(machine, process, effect.contract)
     case 'connectMembers':
-    case 'giveNotices':
+    case 'deliverNotices':
     case 'logArchiving':
     case 'releaseResults':
     case 'jobChanged':
@@ -203,13 +203,13 @@ type LogWork = Extract<
   Effect,
   {
     kind:
-      | 'showHead'
+      | 'sendHead'
       | 'showHeads'
       | 'proveHold'
       | 'replayPayer'
       | 'readEntries'
       | 'readPlaces'
-      | 'tellHistory'
+      | 'sendHistory'
       | 'giveReceipts'
   }
 >
@@ -225,7 +225,7 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
     if (message) world.network.send(identity.site, to, encodeMessage(message))
   }
   switch (effect.kind) {
-    case 'showHead': {
+    case 'sendHead': {
       const denied = deniedIn(reader(machine), effect)
       return denied === undefined
         ? tell(effect.to, headShown(reader(machine), identity.log, effect))
@@ -253,7 +253,7 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
       for (const one of taken) process.loop.push(one)
       return undefined
     }
-    case 'tellHistory': {
+    case 'sendHistory': {
       const reading = historyFor(draft(process.loop.tables), effect)
       return tell(
         effect.to,

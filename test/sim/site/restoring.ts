@@ -11,7 +11,7 @@ import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { rootSigner, statementSigner } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type Direction } from '../../../protocol/rules/ledger/tables.ts'
 import type { Profile } from '../profile.ts'
-import { random, type Random } from '../random.ts'
+import { seededRandom, type Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import type { DiskCopy } from './disk.ts'
 import { keyFor, must } from './identity.ts'
@@ -105,24 +105,24 @@ const noticeMs = 5_000
 
 export interface RestorePlan {
   /** Puts the disks of one or two sites back to what they were. */
-  restore(chance: Random): void
+  restore(random: Random): void
   /** A record rots, so nothing starts; after a while the operator puts a backup in its place. */
-  rot(chance: Random): void
+  rot(random: Random): void
 }
 
 /** Backups of all sites, taken all the time; operators who look after theirs. */
 export function planRestores(world: RestoreWorld): RestorePlan {
   const { time, machines } = world
   const backups = new Map<Machine, Backup[]>()
-  const chance = random(world.profile.seed, 'backups')
+  const random = seededRandom(world.profile.seed, 'backups')
   const backUp = (): void => {
-    const machine = chance.pick(machines)
+    const machine = random.pick(machines)
     if (machine.federation && machine.disk.damage() === undefined) {
       const kept = backups.get(machine) ?? []
       kept.push({ takenMs: time.now(), copy: machine.disk.copy() })
       backups.set(machine, kept.slice(-backupsKept))
     }
-    time.after(chance.between(1_000, Math.ceil((2 * backupEveryMs) / machines.length)), backUp)
+    time.after(random.between(1_000, Math.ceil((2 * backupEveryMs) / machines.length)), backUp)
   }
   const notice = (): void => {
     for (const machine of machines) {
@@ -139,7 +139,7 @@ export function planRestores(world: RestoreWorld): RestorePlan {
   }
   const putBack = (machine: Machine, how: 'known' | 'unnoticed', keepsMark: boolean): boolean => {
     const backup =
-      backups.get(machine)?.at(how === 'known' ? chance.int(backupsKept) : -1) ??
+      backups.get(machine)?.at(how === 'known' ? random.int(backupsKept) : -1) ??
       backups.get(machine)?.[0]
     if (!backup) return false
     if (how === 'unnoticed' && (isBusy(backup.copy) || isNew(backup.copy))) return false
@@ -169,17 +169,17 @@ export function planRestores(world: RestoreWorld): RestorePlan {
       machine.disk.rot()
       time.after(by.between(2_000, 40_000), () => {
         // Another fault may have had it put back meanwhile.
-        if (machine.disk.damage() !== undefined) putBack(machine, 'known', by.chance(500))
+        if (machine.disk.damage() !== undefined) putBack(machine, 'known', by.bernoulli(500))
       })
     },
     restore(by) {
       if (isUnsafe()) return
       const [first, second] = [by.pick(machines), by.pick(machines)]
-      if (by.chance(250)) {
-        putBack(first, 'known', by.chance(500))
-        if (second !== first) putBack(second, 'known', by.chance(500))
-      } else if (!by.chance(400) || !areWhole(first) || !putBack(first, 'unnoticed', false)) {
-        putBack(first, 'known', by.chance(500))
+      if (by.bernoulli(250)) {
+        putBack(first, 'known', by.bernoulli(500))
+        if (second !== first) putBack(second, 'known', by.bernoulli(500))
+      } else if (!by.bernoulli(400) || !areWhole(first) || !putBack(first, 'unnoticed', false)) {
+        putBack(first, 'known', by.bernoulli(500))
       }
     },
   }

@@ -32,7 +32,7 @@ type Read = (table: string, key: string) => unknown
 export function headShown(
   read: Read,
   logKey: KeyPair,
-  { known, also }: Pick<Extract<Effect, { kind: 'showHead' }>, 'known' | 'also'>,
+  { known, also }: Pick<Extract<Effect, { kind: 'sendHead' }>, 'known' | 'also'>,
 ): MessageOf<'head'> | undefined {
   const head = read('ledgerHead', 'head') as LedgerHead | undefined
   const size = head?.frontier.size ?? 0
@@ -159,7 +159,7 @@ export function placesTaken(
 /** The size of a head that we signed and whose root the tree on the disk does not have. */
 export function deniedIn(
   read: Read,
-  { roots }: Pick<Extract<Effect, { kind: 'showHead' }>, 'roots'>,
+  { roots }: Pick<Extract<Effect, { kind: 'sendHead' }>, 'roots'>,
 ): number | undefined {
   const nodeAt = (level: number, at: number): Uint8Array =>
     read('ledgerNodes', nodeKey(level, at)) as Uint8Array

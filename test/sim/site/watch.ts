@@ -59,7 +59,7 @@ export function startWatch(machine: Machine, process: Process): () => void {
     callOff = world.time.after(scheduler.idle() ? idleMs : busyMs, look)
   }
 
-  callOff = world.time.after(machine.chance.int(200), look)
+  callOff = world.time.after(machine.random.int(200), look)
   return () => {
     callOff()
     callOff = world.time.after(50, look)

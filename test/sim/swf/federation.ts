@@ -17,7 +17,7 @@ import { flatCoreHour, type Strategy } from '../actors/strategies.ts'
 import { jobWith } from '../actors/users.ts'
 import { createNetwork, type Gossip, type Network } from '../network.ts'
 import { noFaults, type Profile, type SiteProfile } from '../profile.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import type { Submission } from '../site/batch-scheduler.ts'
 import { found, genesisOf, join } from '../site/identity.ts'
 import { openMachine, selfOf, type Machine, type Surroundings } from '../site/machine.ts'
@@ -122,7 +122,7 @@ export function runFederation(
     time.runUntil(time.now() + stepMs)
     options.progress?.(ran.length, total)
   }
-  demandConserved(machines)
+  requireConserved(machines)
   return { ran, traffic, credits: machines.map(creditsOf) }
 }
 
@@ -173,11 +173,11 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
     const { site, federation, signer, witness, scheduler } = selfOf(machine, machine.federation!)
     machine.process!.loop.configure({ site, federation, signer, witness, scheduler, ...settings })
   }
-  const ask = (machine: Machine, happening: (request: string) => LoopEvent): Promised => {
+  const ask = (machine: Machine, testEvent: (request: string) => LoopEvent): Promised => {
     const request = `r${asked.size} ${time.now()} ${machine.identity.site}`
     return (then) => {
       asked.set(request, then)
-      machine.process?.loop.push(happening(request))
+      machine.process?.loop.push(testEvent(request))
     }
   }
   enrol(machines, { ask, start }, time)
@@ -199,7 +199,7 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
 }
 
 type Promised = (then: (answer: MachineResponse) => void) => void
-type Ask = (machine: Machine, happening: (request: string) => LoopEvent) => Promised
+type Ask = (machine: Machine, testEvent: (request: string) => LoopEvent) => Promised
 
 function profileFor(workloads: readonly Site[], options: FederationOptions): Profile {
   const sites = workloads.map(({ processors, speedPermille = 1_000 }, at): SiteProfile => ({
@@ -239,7 +239,7 @@ function networkFor(time: VirtualTime, seed: number): Network {
   const { delayMsMax, loss, doubled, overtaking } = noFaults
   return createNetwork({
     time,
-    chance: random(seed, 'network'),
+    random: seededRandom(seed, 'network'),
     delayMsMax,
     loss,
     doubled,
@@ -394,7 +394,7 @@ function signedJob(job: TraceJob, at: number, policy: JobDocument['policy']): Si
 }
 
 /** Both sites of each account have the same sums, so that all balances together are nothing. */
-export function demandConserved(machines: readonly Machine[]): void {
+export function requireConserved(machines: readonly Machine[]): void {
   const accountsOf = ({ process }: Machine): Map<string, Account> =>
     (process?.loop.tables.get('ledgerAccounts') ?? new Map()) as Map<string, Account>
   for (const machine of machines) {

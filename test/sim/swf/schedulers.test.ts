@@ -2,7 +2,7 @@
 // that looks at every second, sites alone, and a federation of production nodes.
 
 import { assert, suite } from '../../harness.ts'
-import { random } from '../random.ts'
+import { seededRandom } from '../random.ts'
 import { virtualTime } from '../virtual-time.ts'
 import { runQueue, type Ran } from './central.ts'
 import { easyScheduler } from './easy-scheduler.ts'
@@ -53,12 +53,12 @@ t('first come first served: a later one overtakes only if it delays nobody befor
 
 t('nothing is lost, no core is used twice, and the site scheduler does the same', () => {
   for (let seed = 0; seed < 40; seed++) {
-    const chance = random(seed, 'queue')
+    const random = seededRandom(seed, 'queue')
     const jobs = Array.from({ length: 30 }, () => {
       // To the millisecond, so that hardly two things happen at once.
-      const [submit, run] = [chance.int(200_000) / 1_000, chance.int(40_000) / 1_000]
-      const walltime = Math.ceil(run) + chance.between(1, 30)
-      return job([submit, chance.between(1, 8), run, walltime])
+      const [submit, run] = [random.int(200_000) / 1_000, random.int(40_000) / 1_000]
+      const walltime = Math.ceil(run) + random.between(1, 30)
+      return job([submit, random.between(1, 8), run, walltime])
     }).sort((a, b) => a.submitMs - b.submitMs)
     const ran = runQueue(8, jobs)
     assert.equal(ran.length, jobs.length)

@@ -10,7 +10,7 @@ import type {
 } from '../../../../protocol/api/ledger.ts'
 import { Ago, Command, Money, Table, type Column } from '../shared/components.tsx'
 import { age, capitalized, grouped, plain, plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
@@ -35,11 +35,11 @@ type Pair = LedgerSummary['pairs'][number]
 
 const InvoiceOf = later('InvoiceOf', () => import('./invoice-page.tsx'))
 
-export function Accounts(props: PageProps): Shown {
+export function Accounts(props: PageProps): Rendered {
   return props.place.words.length > 1 ? <InvoiceOf {...props} /> : <AllAccounts who={props.who} />
 }
 
-function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
+function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
   const { value, error } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
   const { value: open, error: openError } = useResponse<readonly OpenRow[]>(
     'v1/ledger/open',
@@ -121,7 +121,7 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
   )
 }
 
-function sumOf(pairs: readonly Pair[], sign: 1n | -1n): Shown {
+function sumOf(pairs: readonly Pair[], sign: 1n | -1n): Rendered {
   const sum = pairs.reduce((total, { balance }) => {
     const owed = BigInt(balance) * sign
     return owed > 0n ? total + owed : total
@@ -129,7 +129,7 @@ function sumOf(pairs: readonly Pair[], sign: 1n | -1n): Shown {
   return <Money amount={String(sum)} />
 }
 
-const part = (amount: bigint | string): Shown | string =>
+const part = (amount: bigint | string): Rendered | string =>
   BigInt(amount) > 0n ? <Money amount={String(amount)} /> : ''
 
 const pairAmounts: readonly (readonly [

@@ -1,11 +1,11 @@
 // Draws a bar whose length is an amount relative to the largest amount in its column.
 
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 
 const width = 160
 
 /** The bar is hidden from screen readers because the number is shown beside it. */
-export function AmountBar({ amount, of }: { amount: string; of: readonly string[] }): Shown {
+export function AmountBar({ amount, of }: { amount: string; of: readonly string[] }): Rendered {
   const max = of.reduce((one, other) => (BigInt(other) > one ? BigInt(other) : one), 0n)
   const part = max === 0n ? 0 : Number((BigInt(amount) * BigInt(width)) / max)
   return (

@@ -2,11 +2,11 @@
 
 import type { MoneyResponse } from '../../../../protocol/api/console.ts'
 import { credits, hundredths } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 
 const [step, width, height] = [10, 8, 60]
 
-export function DayBars({ days }: Pick<MoneyResponse, 'days'>): Shown {
+export function DayBars({ days }: Pick<MoneyResponse, 'days'>): Rendered {
   const max = days.reduce((one, other) => (BigInt(other.amount) > BigInt(one.amount) ? other : one))
   const heightOf = (amount: string): number =>
     amount === '0' ? 1 : Math.max(2, Number((BigInt(amount) * BigInt(height)) / BigInt(max.amount)))

@@ -2,13 +2,13 @@
 
 import type { VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 
 type Pair = VerifyReport['pairs'][number]
 
 /** Shows nothing if verification failed, because the amounts are then unreliable. */
-export function Debts({ report: { verdict, pairs } }: { report: VerifyReport }): Shown {
+export function Debts({ report: { verdict, pairs } }: { report: VerifyReport }): Rendered {
   const rows = pairs.filter(({ agreed, claimed, held }) => agreed !== 0n || claimed + held > 0n)
   if (verdict === 'broken' || rows.length === 0) return <></>
   return (

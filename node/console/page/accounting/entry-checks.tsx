@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks'
 import type { EntryProof } from '../../../../protocol/api/ledger.ts'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { CheckMark } from './check-mark.tsx'
@@ -12,7 +12,7 @@ import { checkEntry } from './entry-check.ts'
 /** The proof stays valid, but the other site's receipt may arrive later. */
 const pollIntervalMs = 60_000
 
-export function EntryChecks({ index, note }: { index: number; note: string }): Shown {
+export function EntryChecks({ index, note }: { index: number; note: string }): Rendered {
   const { value, error } = useResponse<EntryProof>(
     withQuery('v1/view/ledger/proof', { entry: index }),
     pollIntervalMs,

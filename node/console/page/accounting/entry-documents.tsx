@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { CheckMark } from './check-mark.tsx'
 import type { OpenedHash, Opening } from './document-matches.ts'
@@ -37,7 +37,7 @@ export function EntryDocuments({
   row: LedgerEntryRow
   note: string
   walk: readonly LedgerEntryRow[]
-}): Shown {
+}): Rendered {
   const [opening, setOpening] = useState<Opening>()
   const input = useRef<HTMLInputElement>(null)
   const openFiles = async (files: readonly File[]): Promise<void> => {
@@ -104,7 +104,7 @@ export function EntryDocuments({
   )
 }
 
-function Opened({ opened, others, unread }: Opening): Shown {
+function Opened({ opened, others, unread }: Opening): Rendered {
   return (
     <>
       {unread && <p class="refusal more">{plain(unread)}</p>}
@@ -122,7 +122,7 @@ function Opened({ opened, others, unread }: Opening): Shown {
 
 const shownCharactersMax = 20_000
 
-function Document({ kind, hash, mismatch, summary }: OpenedHash): Shown {
+function Document({ kind, hash, mismatch, summary }: OpenedHash): Rendered {
   const matches = mismatch === undefined
   return (
     <li>

@@ -5,7 +5,7 @@ import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import { Command, Table } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -22,7 +22,7 @@ const around = { before: 100, after: 100 }
 /** Entries are immutable and later entries arrive slowly, so polling is infrequent. */
 const pollIntervalMs = 60_000
 
-export function Entry({ index }: { index: number }): Shown {
+export function Entry({ index }: { index: number }): Rendered {
   const from = Math.max(0, index - around.before)
   const { value: rows, error } = useResponse<readonly LedgerEntryRow[]>(
     withQuery('v1/ledger/entries', { from, limit: index - from + around.after }),
@@ -108,7 +108,7 @@ export function Entry({ index }: { index: number }): Shown {
   )
 }
 
-function HoldWalk({ rows, index }: { rows: readonly LedgerEntryRow[]; index: number }): Shown {
+function HoldWalk({ rows, index }: { rows: readonly LedgerEntryRow[]; index: number }): Rendered {
   return (
     <ol class="walk" aria-label="history of the credit hold">
       {rows.map((row) => {
@@ -148,7 +148,7 @@ function References({
 }: {
   row: LedgerEntryRow
   rows: readonly LedgerEntryRow[]
-}): Shown {
+}): Rendered {
   const near = new Map(rows.map((one) => [one.sid, one]))
   const refersTo = fieldsOf(row).flatMap(([name, value]) => {
     const found = isHash(value) ? near.get(value) : undefined

@@ -3,12 +3,12 @@
 import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { Column } from '../shared/components.tsx'
 import { credits, grouped } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
 import { instant } from './entry-fields.ts'
 import { entrySummary } from './entry-summary.ts'
 
-const kindLink = ({ index, kind }: LedgerEntryRow): Shown => (
+const kindLink = ({ index, kind }: LedgerEntryRow): Rendered => (
   <a class="name" href={linkTo(`ledger/${index}`)}>
     {kind}
   </a>

@@ -5,7 +5,7 @@ import type { EvidenceDocument, EvidenceRow } from '../../../../protocol/api/evi
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, message, plain, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
@@ -16,7 +16,7 @@ import { differences, signedTexts, type Difference } from './evidence-notes.ts'
 
 const pollIntervalMs = 30_000
 
-export function Evidence({ id }: { id: string | undefined }): Shown {
+export function Evidence({ id }: { id: string | undefined }): Rendered {
   const { value: rows, error } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   if (!rows) return <Pending title="Evidence" error={error} />
   const row = id === undefined ? undefined : rows.find((one) => one.id === id)
@@ -60,7 +60,11 @@ const columns: readonly Column<EvidenceRow>[] = [
   },
 ]
 
-function Proof({ row: { id, accused, what, from, epochMs, frozen } }: { row: EvidenceRow }): Shown {
+function Proof({
+  row: { id, accused, what, from, epochMs, frozen },
+}: {
+  row: EvidenceRow
+}): Rendered {
   const { value, error } = useResponse<EvidenceDocument>(`v1/evidence/${id}`)
   const texts = value ? signedTexts(value.document) : []
   const [first, second] = texts

@@ -4,7 +4,7 @@
 import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { LinkButton } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { Banner } from '../shared/status.tsx'
@@ -15,7 +15,7 @@ const pollIntervalMs = 60_000
 const equivocations: ReadonlySet<string> = new Set(['fork_head', 'fork_leaf', 'double_number'])
 
 /** @param hold whether all ledgers passed verification */
-export function EvidenceWarning({ hold = false }: { hold?: boolean }): Shown {
+export function EvidenceWarning({ hold = false }: { hold?: boolean }): Rendered {
   const { value: rows = [] } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
   return (
     <>

@@ -30,7 +30,7 @@ import {
   plural,
   sentence,
 } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, Stat, Stats, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
@@ -47,7 +47,7 @@ const notesPerRequest = 1_000
 const monthsShown = 12
 const pollIntervalMs = 10_000
 
-export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PageProps): Shown {
+export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PageProps): Rendered {
   const them = words[1] ?? ''
   const month = parseMonth(query.get('period') ?? '')
   const [found, setFound] = useState<Invoice | string | Error>()
@@ -140,7 +140,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
 }
 
 /** Lists the other site's pending requests, regardless of the selected period. */
-function PendingItems({ them }: { them: string }): Shown {
+function PendingItems({ them }: { them: string }): Rendered {
   const { value = [] } = useResponse<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
   const rows = value.filter((row) => row.site === them && waitsForUs(row))
   if (rows.length === 0) return <></>
@@ -163,7 +163,7 @@ function AccountActions({
 }: {
   them: string
   onRecorded: (detail: string) => void
-}): Shown {
+}): Rendered {
   const { value } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
   const [chosen, setChosen] = useState<LedgerAction>()
   const pair = value?.pairs.find(({ site }) => site === them)
@@ -229,7 +229,7 @@ async function invoiceOf(
   throw new Error(`There are more than ${grouped(written.refusal.max)} items; select a month.`)
 }
 
-const amountOf = (amount: bigint): Shown => <Money amount={String(amount)} />
+const amountOf = (amount: bigint): Rendered => <Money amount={String(amount)} />
 
 /** Describes a balance as a debtor, a creditor and an unsigned amount. */
 function balanceText({ us, them }: Invoice, balance: bigint): string {
@@ -246,7 +246,7 @@ function Sums({
 }: {
   invoice: Invoice
   facts: ReturnType<typeof headFacts> | undefined
-}): Shown {
+}): Rendered {
   const {
     us,
     them,
@@ -355,7 +355,9 @@ function Sums({
   )
 }
 
-const entryLink = (index: number): Shown => <a href={linkTo(`ledger/${index}`)}>{grouped(index)}</a>
+const entryLink = (index: number): Rendered => (
+  <a href={linkTo(`ledger/${index}`)}>{grouped(index)}</a>
+)
 
 const lineColumns: readonly Column<InvoiceLine>[] = [
   { title: 'Accepted', cell: ({ accepted }) => instant(accepted.at) },

@@ -7,7 +7,7 @@ import type { StatementKind } from '../../../../protocol/rules/ledger/statement.
 import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { clockText, grouped, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -47,7 +47,7 @@ const kinds: readonly StatementKind[] = [
   'void',
 ]
 
-export function Ledger({ place }: PageProps): Shown {
+export function Ledger({ place }: PageProps): Rendered {
   const [, segment = '', id] = place.words
   if (segment === 'evidence') return <Evidence id={id} />
   return /^\d{1,15}$/.test(segment) ? (
@@ -57,7 +57,7 @@ export function Ledger({ place }: PageProps): Shown {
   )
 }
 
-function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
+function Entries({ query }: Pick<PageProps['place'], 'query'>): Rendered {
   const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
   const hold = query.get('hold') ?? ''
   const which = { kind, site, hold }
@@ -81,7 +81,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
         [name]: (event.target as HTMLSelectElement).value.trim().toLowerCase(),
       })
     }
-  const option = (value: string, chosen: string | undefined): Shown => (
+  const option = (value: string, chosen: string | undefined): Rendered => (
     <option value={value} selected={value === chosen}>
       {value || 'All'}
     </option>
@@ -170,7 +170,7 @@ function Witnesses({
   federation: { cosigned, entries },
 }: {
   federation: FederationResponse
-}): Shown {
+}): Rendered {
   if (cosigned.length === 0) return <Banner>No witness has cosigned this ledger yet.</Banner>
   const shown = cosigned
     .toSorted((a, b) => b.size - a.size || (a.site < b.site ? -1 : 1))

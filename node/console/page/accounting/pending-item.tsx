@@ -4,7 +4,7 @@
 import type { OpenRow } from '../../../../protocol/api/ledger.ts'
 import { Command } from '../shared/components.tsx'
 import { age, capitalized, hundredths, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Badge } from '../shared/status.tsx'
 import { pendingItemText } from './account-text.ts'
 import { exceedsReported, ledgerActionFor } from './ledger-actions.ts'
@@ -21,7 +21,7 @@ export function PendingItem({
   /** Only the first item may have the page's primary button. */
   isFirst: boolean
   onRecorded: (detail: string) => void
-}): Shown {
+}): Rendered {
   const { kind, sid, reported, asks, dueEpochMs, pastDue, detail, todo } = row
   const left =
     dueEpochMs === undefined

@@ -9,7 +9,7 @@ import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, withQuery, type PageProps } from '../shared/route.ts'
@@ -27,7 +27,7 @@ const scopeLabels = {
 /** Columns that can be filtered by a single value. */
 const filters = ['home', 'site', 'user', 'project', 'queue'] as const
 
-export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps): Shown {
+export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps): Rendered {
   const month = monthOf(Date.now())
   const period = query.get('period') ?? ''
   const by = (query.get('by') ?? 'month').split(',')
@@ -63,7 +63,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
     name: 'period' | 'for',
     label: string,
     all: readonly (readonly [string, string])[],
-  ): Shown => (
+  ): Rendered => (
     <label>
       {label}{' '}
       <select
@@ -153,7 +153,7 @@ type Row = ReportResponse['rows'][number]
 /** Returns a link to the same report, filtered by one value. */
 type LinkFor = (column: string, value: string) => string
 
-function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor }): Shown {
+function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor }): Rendered {
   const { by, rows, total, unlisted, since, scope } = report
   const columns = useMemo(() => columnsOf(report, linkFor), [report])
   if (rows.length === 0 && !unlisted) {

@@ -10,7 +10,7 @@ import type {
 import { Refusal } from '../shared/components.tsx'
 import { Button, Dialog, Field as Labeled, FieldGroup } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
@@ -31,7 +31,7 @@ interface StatementProps {
 export function StatementButton({
   isLikely = false,
   ...props
-}: StatementProps & { isLikely?: boolean }): Shown {
+}: StatementProps & { isLikely?: boolean }): Rendered {
   const [isOpen, setOpen] = useState(false)
   return (
     <>
@@ -47,7 +47,7 @@ export function StatementDialog({
   order,
   onRecorded,
   onClose,
-}: StatementProps & { onClose: () => void }): Shown {
+}: StatementProps & { onClose: () => void }): Rendered {
   const { title, fields, heading: about, short } = order
   const [preview, setPreview] = useState<Preview>()
   const [error, setError] = useState<Refused>()
@@ -140,7 +140,7 @@ export function StatementDialog({
   )
 }
 
-function Input({ field: { name, label, value = '', kind } }: { field: Field }): Shown {
+function Input({ field: { name, label, value = '', kind } }: { field: Field }): Rendered {
   return (
     <Labeled label={capitalized(label)} wide>
       {kind === 'lines' ? (
@@ -163,7 +163,7 @@ function Input({ field: { name, label, value = '', kind } }: { field: Field }): 
   )
 }
 
-function Statement({ row }: { row: LedgerEntryRow }): Shown {
+function Statement({ row }: { row: LedgerEntryRow }): Rendered {
   return (
     <dl class="statement">
       <div>

@@ -10,7 +10,7 @@ import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users
 import { Ago, Command, Money as Amount, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, lastDay, message, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
@@ -22,7 +22,7 @@ import { DayBars } from './day-bars.tsx'
 const monthsShown = 12
 const allowancesShown = 2
 
-export function Money({ who }: PageProps): Shown {
+export function Money({ who }: PageProps): Rendered {
   const month = monthOf(Date.now())
   const { value, error } = useResponse<MoneyResponse>('v1/view/money')
   const { value: spent, error: reportError } = useResponse<ReportResponse>(
@@ -158,7 +158,7 @@ export function Money({ who }: PageProps): Shown {
 const sumOf = (rows: readonly { readonly amount: string }[]): string =>
   String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n))
 
-function Remaining({ row }: { row: AllowanceRow }): Shown {
+function Remaining({ row }: { row: AllowanceRow }): Rendered {
   const { project, left, spent, gets } = row
   const source = project === undefined ? '' : ` in ${plain(project)}`
   return (
@@ -183,7 +183,7 @@ const exhaustedLabels = {
   warn: 'Warning only',
 } as const
 
-const amountOf = (amount: string | undefined): Shown | string =>
+const amountOf = (amount: string | undefined): Rendered | string =>
   amount === undefined ? '–' : <Amount amount={amount} />
 
 const exhaustedText = ({ beyond, of }: AllowanceRow): string =>
@@ -274,7 +274,7 @@ function monthColumns(spent: ReportResponse): readonly Column<MonthRow>[] {
   ]
 }
 
-const jobLink = ({ job, name }: { readonly job: string; readonly name: string }): Shown => (
+const jobLink = ({ job, name }: { readonly job: string; readonly name: string }): Rendered => (
   <>
     <a class="name" href={linkTo(`jobs/${job}`)}>
       {plain(name) || job.slice(0, 4)}

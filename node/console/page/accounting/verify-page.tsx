@@ -20,7 +20,7 @@ import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { saveText } from '../shared/save.ts'
 import { apiRequest, currentSiteInfo } from '../shared/session.ts'
@@ -41,7 +41,7 @@ type Check =
 
 type Found = Awaited<ReturnType<typeof filesDropped>>
 
-export function Verify(): Shown {
+export function Verify(): Rendered {
   const [selfTest, setSelfTest] = useState<SelfTestResult>()
   const [check, setCheck] = useState<Check>()
   const [members, setMembers] = useState<readonly string[]>([])
@@ -187,7 +187,7 @@ function Status({
 }: {
   check: Check | undefined
   members: readonly string[]
-}): Shown {
+}): Rendered {
   switch (check?.kind) {
     case undefined:
       return (
@@ -223,7 +223,7 @@ function Running({
 }: {
   check: Extract<Check, { kind: 'runs' }>
   stop: () => void
-}): Shown {
+}): Rendered {
   const seconds = (performance.now() - sinceMs) / 1_000
   const left = at && at.entries > 0 ? Math.ceil((seconds * (at.of - at.entries)) / at.entries) : 0
   return (
@@ -250,7 +250,13 @@ interface LedgerRow {
   readonly isSuspect?: boolean
 }
 
-function Result({ report, members }: { report: VerifyReport; members: readonly string[] }): Shown {
+function Result({
+  report,
+  members,
+}: {
+  report: VerifyReport
+  members: readonly string[]
+}): Rendered {
   const causes = firstCauses(report)
   const notes = [
     ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
@@ -313,7 +319,7 @@ function Result({ report, members }: { report: VerifyReport; members: readonly s
   )
 }
 
-function resultBadge({ log, isSuspect }: LedgerRow): Shown {
+function resultBadge({ log, isSuspect }: LedgerRow): Rendered {
   if (!log) return <Badge tone="warn">Not checked</Badge>
   if (isSuspect && log.findings === 0) return <Badge>Valid on its own</Badge>
   return log.findings === 0 ? (

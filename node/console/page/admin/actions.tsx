@@ -6,7 +6,7 @@ import { parseCredits } from '../../../../protocol/base/units.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button, Dialog } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
@@ -27,7 +27,7 @@ export interface Action {
 export type Ask = (action: Action) => void
 
 /** Returns the function that opens an action's dialog, and the element to put below the header. */
-export function useActions(): readonly [Ask, Shown] {
+export function useActions(): readonly [Ask, Rendered] {
   const [action, setAction] = useState<Action>()
   const [result, setResult] = useState<Result>()
   const banner = useRef<HTMLDivElement>(null)
@@ -73,7 +73,7 @@ function Confirmation({
   action: Action
   finish: (result: Result) => void
   close: () => void
-}): Shown {
+}): Rendered {
   const [error, setError] = useState<Refused>()
   const isBusy = useRef(false)
   const submit = (form: HTMLFormElement): void => {
@@ -122,7 +122,7 @@ export function amountOf(text: string): string {
   return String(amount)
 }
 
-export function ReasonInput(described: object): Shown {
+export function ReasonInput(described: object): Rendered {
   return <input name="reason" required pattern=".*\S.*" maxlength={120} {...described} />
 }
 
@@ -134,7 +134,7 @@ export function PeriodSelect({
 }: {
   periods: readonly (keyof typeof periodSeconds)[]
   initial: keyof typeof periodSeconds
-}): Shown {
+}): Rendered {
   return (
     <select name="seconds" {...described}>
       {periods.map((period) => (
@@ -154,7 +154,7 @@ const periodSeconds = {
 } as const
 
 /** Shows a secret with a button that copies it. */
-export function Secret({ label, text }: { label: string; text: string }): Shown {
+export function Secret({ label, text }: { label: string; text: string }): Rendered {
   const [status, setStatus] = useState('')
   const copy = (): void =>
     void navigator.clipboard.writeText(text).then(

@@ -4,7 +4,7 @@ import type { AllowanceRow } from '../../../../protocol/api/users.ts'
 import { Money } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { hundredths, lastDay, plain } from '../shared/format.ts'
-import type { Shown, Tone } from '../shared/html.ts'
+import type { Rendered, Tone } from '../shared/html.ts'
 import { Stat, Stats } from '../shared/layout.tsx'
 import { Progress } from '../shared/status.tsx'
 import { amountOf, post, ReasonInput, type Action } from './actions.tsx'
@@ -21,7 +21,7 @@ export function AllowanceBar({
 }: {
   name: string
   row: AllowanceRow | undefined
-}): Shown {
+}): Rendered {
   if (!row) return <span class="note">No limit</span>
   const used = usedOf(row)
   return (
@@ -44,7 +44,7 @@ const overruns = {
   warn: 'Then users are warned',
 } as const
 
-export function AllowanceStats({ row }: { row: AllowanceRow }): Shown {
+export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
   const { gets, period, spent, held, granted, left, untilEpochMs, beyond, of } = row
   const tone = toneOf(row)
   return (

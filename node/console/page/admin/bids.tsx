@@ -4,7 +4,7 @@ import type { BidsResponse, CallRow } from '../../../../protocol/api/bids.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, plural, sentence } from '../shared/format.ts'
-import type { Shown, Tone } from '../shared/html.ts'
+import type { Rendered, Tone } from '../shared/html.ts'
 import type { IconName } from '../shared/icon.tsx'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -14,7 +14,7 @@ const pollIntervalMs = 10_000
 const openMax = 20
 const decidedMax = 10
 
-export function Bids(): Shown {
+export function Bids(): Rendered {
   const { value, error } = useResponse<BidsResponse>('v1/bids?limit=200', pollIntervalMs)
   if (!value)
     return (

@@ -4,7 +4,7 @@ import type { BlockRow } from '../../../../protocol/api/relations.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { clockText, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { ErrorState } from '../shared/status.tsx'
@@ -13,7 +13,7 @@ import { post, ReasonInput, type Action, type Ask } from './actions.tsx'
 const nameOf = ({ site, user }: BlockRow): string => plain(user ? `${user}@${site}` : site)
 
 /** Renders nothing while there are no blocks. */
-export function Blocks({ ask }: { ask: Ask }): Shown | null {
+export function Blocks({ ask }: { ask: Ask }): Rendered | null {
   const { value: rows = [], error } = useResponse<readonly BlockRow[]>('v1/guests/blocked')
   if (error) return <ErrorState title="Could not load the blocks" error={error} />
   if (rows.length === 0) return null

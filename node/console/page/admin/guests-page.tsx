@@ -11,7 +11,7 @@ import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Ago, Command } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { clockText, grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
@@ -30,7 +30,7 @@ import { block, Blocks } from './blocks.tsx'
 
 const pollIntervalMs = 5_000
 
-export function Guests(): Shown {
+export function Guests(): Rendered {
   const { value, error } = useResponse<HostedJobsResponse>('v1/view/guests', pollIntervalMs)
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Guest jobs" error={error} />
@@ -173,7 +173,7 @@ function columnsOf(ask: Ask) {
   ]
 }
 
-function stateOf({ running, waiting, rental }: HostedJobRow): Shown {
+function stateOf({ running, waiting, rental }: HostedJobRow): Rendered {
   const counts = [
     running > 0 && `${grouped(running)} running`,
     waiting > 0 && `${grouped(waiting)} queued`,
@@ -194,7 +194,9 @@ function stateOf({ running, waiting, rental }: HostedJobRow): Shown {
   )
 }
 
-function resourcesOf({ task: { cores, gpus, memoryMib, walltimeSeconds } }: HostedJobRow): Shown {
+function resourcesOf({
+  task: { cores, gpus, memoryMib, walltimeSeconds },
+}: HostedJobRow): Rendered {
   return (
     <>
       {plural(cores, 'core')}
@@ -206,7 +208,7 @@ function resourcesOf({ task: { cores, gpus, memoryMib, walltimeSeconds } }: Host
   )
 }
 
-function localIdsOf({ localIds }: HostedJobRow): Shown {
+function localIdsOf({ localIds }: HostedJobRow): Rendered {
   const [first, ...more] = localIds.map(plain)
   if (first === undefined) return <span class="note">not submitted</span>
   return (

@@ -4,7 +4,7 @@ import type { InviteResponse, InviteRow, InvitesResponse } from '../../../../pro
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { clockText, fullDate, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { apiRequest } from '../shared/session.ts'
@@ -14,7 +14,7 @@ import { revokeColumn } from './revoke-column.tsx'
 
 const pollIntervalMs = 30_000
 
-export function Invitations({ ask }: { ask: Ask }): Shown {
+export function Invitations({ ask }: { ask: Ask }): Rendered {
   const { value, error } = useResponse<InvitesResponse>('v1/invites', pollIntervalMs)
   const columns: readonly Column<InviteRow>[] = [
     { title: 'ID', cell: ({ id }) => <code>{id}</code> },

@@ -5,7 +5,7 @@ import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { apiRequest } from '../shared/session.ts'
@@ -15,7 +15,7 @@ import { revokeColumn } from './revoke-column.tsx'
 
 const pollIntervalMs = 30_000
 
-export function LoginLinks({ ask }: { ask: Ask }): Shown {
+export function LoginLinks({ ask }: { ask: Ask }): Rendered {
   const { value: rows, error } = useResponse<readonly LinkRow[]>('v1/links', pollIntervalMs)
   const columns: readonly Column<LinkRow>[] = [
     { title: 'For', cell: ({ user }) => <b>{plain(user)}</b> },

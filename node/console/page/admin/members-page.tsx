@@ -6,7 +6,7 @@ import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { labeled, SortedTable, textColumn, type SortedColumn } from '../shared/sorted-table.tsx'
@@ -23,7 +23,7 @@ interface MemberRow extends PeerRow {
   readonly version: string
 }
 
-export function Members({ who }: { who: SessionResponse }): Shown {
+export function Members({ who }: { who: SessionResponse }): Rendered {
   const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
   const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const { value: trade } = useResponse<TradeResponse>('v1/view/trade', tradePollIntervalMs)

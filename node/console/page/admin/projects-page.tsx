@@ -6,7 +6,7 @@ import type { AccountResponse, ProjectRow } from '../../../../protocol/api/users
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { hundredths, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
@@ -17,7 +17,7 @@ import { AllowanceBar, AllowanceStats, topUp } from './allowance.tsx'
 const membersShown = 5
 const spendersShown = 100
 
-export function Projects({ place: { query }, who }: PageProps): Shown {
+export function Projects({ place: { query }, who }: PageProps): Rendered {
   if (!who.isAdmin) return <OwnProjects />
   const name = query.get('name')
   return name ? <Project key={name} name={name} /> : <AllProjects />
@@ -40,7 +40,7 @@ const allowanceColumns: readonly Column<Funded>[] = [
 
 const keyOf = ({ project }: Funded): string => project
 
-function OwnProjects(): Shown {
+function OwnProjects(): Rendered {
   const { value, error } = useResponse<AccountResponse>('v1/view/account')
   if (!value) return <Pending title="Projects" error={error} />
   const rows = (value.projects ?? []).map((project): Funded => {
@@ -79,7 +79,7 @@ function TopUpButton({
   row: Funded
   ask: Ask
   small?: boolean
-}): Shown | null {
+}): Rendered | null {
   if (!allowance || allowance.of !== undefined) return null
   return (
     <Button
@@ -92,7 +92,7 @@ function TopUpButton({
   )
 }
 
-function ConfigNote(): Shown {
+function ConfigNote(): Rendered {
   return (
     <p class="note">
       Projects, their members and allowances are set in <code>gridnode.toml</code>, in{' '}
@@ -101,7 +101,7 @@ function ConfigNote(): Shown {
   )
 }
 
-function AllProjects(): Shown {
+function AllProjects(): Rendered {
   const { value: rows, error } = useResponse<readonly ProjectRow[]>('v1/projects')
   const [ask, outcome] = useActions()
   if (!rows) return <Pending title="Projects" error={error} />
@@ -148,7 +148,7 @@ function AllProjects(): Shown {
   )
 }
 
-function Project({ name }: { name: string }): Shown {
+function Project({ name }: { name: string }): Rendered {
   const { value, error } = useResponse<readonly ProjectRow[]>(withQuery('v1/projects', { name }))
   const spending = useResponse<ProjectHomesResponse>(withQuery('v1/projects/homes', { name }))
   const [ask, outcome] = useActions()
@@ -207,7 +207,7 @@ const homeColumns: readonly Column<ProjectHomeRow>[] = [
   },
 ]
 
-function Spending({ spending: { months, homes } }: { spending: ProjectHomesResponse }): Shown {
+function Spending({ spending: { months, homes } }: { spending: ProjectHomesResponse }): Rendered {
   const period = months.length > 1 ? `${months[0]} to ${months.at(-1)}` : months[0]
   const spenders = homes
     .flatMap(({ home, users, granted }) =>

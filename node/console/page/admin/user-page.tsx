@@ -6,7 +6,7 @@ import { TokenTable } from '../profile/token-table.tsx'
 import { Command, Table } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
@@ -16,7 +16,7 @@ import { AllowanceStats, topUp } from './allowance.tsx'
 import { createLink } from './login-links.tsx'
 import { eraseUser, removeUser } from './user-actions.tsx'
 
-export function User({ name }: { name: string }): Shown {
+export function User({ name }: { name: string }): Rendered {
   const { value, error } = useResponse<UserDetails>(withQuery('v1/view/user', { name }))
   const [ask, outcome] = useActions()
   if (!value) return <Pending title={plain(name)} error={error} />

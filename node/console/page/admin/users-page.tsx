@@ -6,7 +6,7 @@ import { monthOf } from '../../../../protocol/base/months.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, type PageProps } from '../shared/route.ts'
@@ -22,7 +22,7 @@ interface Row extends UserSummary {
   readonly usage: ReportSumsResponse | undefined
 }
 
-export function Users({ place: { query } }: PageProps): Shown {
+export function Users({ place: { query } }: PageProps): Rendered {
   const name = query.get('name')
   return name ? <User key={name} name={name} /> : <UserList search={query.get('q') ?? ''} />
 }
@@ -31,7 +31,7 @@ const hoursOf = (usage: ReportSumsResponse | undefined): number => (usage?.coreS
 const hoursText = (hours: number): string =>
   hours < 100 ? hours.toFixed(1) : grouped(Math.round(hours))
 
-function UserList({ search }: { search: string }): Shown {
+function UserList({ search }: { search: string }): Rendered {
   const month = monthOf(Date.now())
   const { value, error } = useResponse<UsersResponse>('v1/view/users')
   const report = useResponse<ReportResponse>(`v1/report?from=${month}&until=${month}&by=user`)

@@ -5,7 +5,7 @@ import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import { LogOut } from '../login/log-out.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { clockText, plain, setExactValues } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Icon } from '../shared/icon.tsx'
 import { PageHeader } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -20,7 +20,7 @@ import { landingPath, matching, routesFor } from './routes.tsx'
 
 const GoTo = later('GoTo', () => import('../shared/go-to.tsx'))
 
-export function Frame({ place, who }: PageProps): Shown {
+export function Frame({ place, who }: PageProps): Rendered {
   const words = place.words.length > 0 ? place.words : [landingPath(who)]
   const routes = routesFor(who)
   const matches = matching(routes, words)
@@ -86,7 +86,7 @@ export function Frame({ place, who }: PageProps): Shown {
   )
 }
 
-function Account({ who, isCurrent }: { who: SessionResponse; isCurrent: boolean }): Shown {
+function Account({ who, isCurrent }: { who: SessionResponse; isCurrent: boolean }): Rendered {
   const name = (
     <>
       <Icon name="user" />
@@ -107,7 +107,7 @@ function Account({ who, isCurrent }: { who: SessionResponse; isCurrent: boolean 
   )
 }
 
-function NotFound({ name }: { name: string }): Shown {
+function NotFound({ name }: { name: string }): Rendered {
   return (
     <>
       <PageHeader title={`Page not found: ${plain(name)}`} />

@@ -2,7 +2,7 @@
 // current section.
 
 import { useEffect, useRef } from 'preact/hooks'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Icon } from '../shared/icon.tsx'
 import { matching, sectionIcons, type Route } from './routes.tsx'
 
@@ -14,7 +14,7 @@ interface Navigation {
 const tabsOf = (routes: readonly Route[], name: string): readonly Route[] =>
   routes.filter(({ section, isHidden }) => section === name && !isHidden)
 
-export function Menu({ routes, current }: Navigation): Shown {
+export function Menu({ routes, current }: Navigation): Rendered {
   const nav = useRef<HTMLElement>(null)
   useEffect(() => keepFocusVisible(nav.current!), [])
   return (
@@ -35,7 +35,7 @@ export function Menu({ routes, current }: Navigation): Shown {
   )
 }
 
-export function SectionTabs({ routes, current }: Navigation): Shown | null {
+export function SectionTabs({ routes, current }: Navigation): Rendered | null {
   const tabs = current?.section ? tabsOf(routes, current.section) : []
   if (!current || tabs.length < 2) return null
   // A page without a tab of its own marks the tab that leads to it.

@@ -4,7 +4,7 @@
 import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import { Jobs } from '../jobs/jobs-page.tsx'
 import { Overview } from '../overview/overview-page.tsx'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import type { IconName } from '../shared/icon.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import type { PageProps } from '../shared/route.ts'
@@ -35,7 +35,7 @@ export interface Route {
   /** The page has no tab in its section. */
   readonly isHidden?: true
   /** If absent, the page of a shorter path renders this one too. */
-  readonly show?: (props: PageProps) => Shown
+  readonly show?: (props: PageProps) => Rendered
 }
 
 /** In tab order. A section opens with the first tab that the user may see. */

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { ActionMenu, Button, Dialog, Field, FieldGroup } from '../shared/controls.tsx'
 import type { State } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Icon, iconPaths, type IconName } from '../shared/icon.tsx'
 import { Card, Details, PageHeader, Stat, Stats, Tabs } from '../shared/layout.tsx'
 import { linkTo, type PageProps } from '../shared/route.ts'
@@ -51,7 +51,7 @@ const sizes = [
   ['text-small', 'Labels and hints'],
 ] as const
 
-export function Design({ place }: PageProps): Shown {
+export function Design({ place }: PageProps): Rendered {
   const isTokens = place.words[1] === 'tokens'
   return (
     <>
@@ -72,7 +72,7 @@ export function Design({ place }: PageProps): Shown {
   )
 }
 
-function Tokens(): Shown {
+function Tokens(): Rendered {
   return (
     <>
       <Card
@@ -158,7 +158,7 @@ const columns: readonly Column<Row>[] = [
   { title: 'Reason', wide: true, cell: ({ reason }) => reason },
 ]
 
-function Components(): Shown {
+function Components(): Rendered {
   return (
     <>
       <Stats>
@@ -233,7 +233,7 @@ function Components(): Shown {
   )
 }
 
-function Controls(): Shown {
+function Controls(): Rendered {
   const [isOpen, setOpen] = useState(false)
   const open = (): void => setOpen(true)
   const close = (): void => setOpen(false)

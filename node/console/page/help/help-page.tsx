@@ -2,7 +2,7 @@
 
 import { FirstSteps } from '../overview/first-steps.tsx'
 import type { State } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { ShortcutList } from '../shared/shortcuts.tsx'
@@ -39,7 +39,7 @@ const terms = [
   ['Ledger', 'The signed record of what sites owe each other.'],
 ] as const
 
-export function Help({ who }: PageProps): Shown {
+export function Help({ who }: PageProps): Rendered {
   return (
     <>
       <PageHeader

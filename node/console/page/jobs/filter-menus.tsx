@@ -2,7 +2,7 @@
 
 import type { JobValues } from '../../../../protocol/api/console.ts'
 import { capitalized, grouped } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { withQuery } from '../shared/route.ts'
 import { filterValue, states, withFilterValue, type Field } from './filter-syntax.ts'
@@ -17,12 +17,12 @@ export function FilterMenus({
   text: string
   whose: string
   write: (text: string) => void
-}): Shown {
+}): Rendered {
   const { value } = useResponse<JobValues>(
     withQuery('v1/view/jobs/values', { whose }),
     pollIntervalMs,
   )
-  const menu = (field: Field, choices: readonly (readonly [string, string])[]): Shown => {
+  const menu = (field: Field, choices: readonly (readonly [string, string])[]): Rendered => {
     const now = filterValue(text, field)
     const isOther = now !== '' && !choices.some(([choice]) => choice === now)
     return (

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks'
 import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { ActionMenu, Button, Dialog, type MenuItem } from '../shared/controls.tsx'
 import { capitalized, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 import { AlterForm } from './actions/alter-form.tsx'
@@ -32,7 +32,7 @@ export interface Outcome {
 }
 
 /** @param tasks task ranges */
-export function TaskActions({ job, tasks }: { job: JobDetail; tasks: string }): Shown {
+export function TaskActions({ job, tasks }: { job: JobDetail; tasks: string }): Rendered {
   return <Actions jobs={[job]} tasks={tasks} verbs={actionsFor(job, job)} />
 }
 
@@ -40,7 +40,7 @@ export function TaskActions({ job, tasks }: { job: JobDetail; tasks: string }): 
  * Shows the actions for the jobs selected in a list. Each action is sent only to jobs that it
  * applies to.
  */
-export function SelectedJobActions({ jobs }: { jobs: readonly JobSummary[] }): Shown {
+export function SelectedJobActions({ jobs }: { jobs: readonly JobSummary[] }): Rendered {
   const applicable = (['release', 'hold', 'requeue', 'move', 'cancel'] as const).filter((verb) =>
     jobs.some((job) => actionsFor(job).includes(verb)),
   )
@@ -56,7 +56,7 @@ function Actions({
   jobs: readonly JobSummary[]
   tasks?: string
   verbs: readonly JobAction[]
-}): Shown {
+}): Rendered {
   const { itemOf, feedback } = useJobActions(jobs, { tasks })
   return (
     <>
@@ -87,7 +87,7 @@ export function useJobActions(
 ): {
   readonly itemOf: (verb: JobAction) => MenuItem
   readonly report: (outcome: Outcome) => void
-  readonly feedback: Shown
+  readonly feedback: Rendered
 } {
   const [{ done, error }, report] = useState<Outcome>({})
   const [pending, setPending] = useState<JobAction>()
@@ -105,7 +105,7 @@ export function useJobActions(
       onSelect: () => (asks ? setPending(verb) : isBusy ? undefined : void send(verb)),
     }
   }
-  const dialogOf = (verb: JobAction): Shown => {
+  const dialogOf = (verb: JobAction): Rendered => {
     const props = {
       send: (more?: RequestOptions) => void send(verb, more),
       close: () => setPending(undefined),
@@ -169,7 +169,7 @@ function Confirmation({
   tasks: string | undefined
   send: () => void
   close: () => void
-}): Shown {
+}): Rendered {
   const targets = jobs.filter((job) => jobs.length === 1 || actionsFor(job).includes(verb))
   const sum = (of: (counts: JobSummary['tasks']) => number): number =>
     targets.reduce((total, job) => total + of(job.tasks), 0)

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { Ago, Money, type Column } from '../shared/components.tsx'
 import { capitalized, plain } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { isExact, preferenceOf, setPreference } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
 import { JobBadge, KindBadge } from './job-badge.tsx'
@@ -106,7 +106,7 @@ function detailsLink({ job, name, state, tasks, isOthers }: JobSummary): Inside 
 }
 
 /** Returns the selected columns and the column selector. */
-export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSummary>[], Shown] {
+export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSummary>[], Rendered] {
   const [stored, setStored] = useState(preferenceOf(setting) || defaultColumns)
   const titles = stored.split(',')
   const toggle = (title: string): void => {

@@ -5,7 +5,7 @@ import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain, roughly } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Stat, Stats } from '../shared/layout.tsx'
 import { Banner, Empty, Progress } from '../shared/status.tsx'
 
@@ -31,7 +31,7 @@ const columns: readonly Column<ContractRow>[] = [
   },
 ]
 
-export function JobCost({ job }: { job: JobDetail }): Shown {
+export function JobCost({ job }: { job: JobDetail }): Rendered {
   const { spent, held, budget, costsAbout, refunded, preempted, contracts } = job
   return (
     <>

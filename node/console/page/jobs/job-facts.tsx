@@ -8,13 +8,13 @@ import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'
 import { Money } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { age, capitalized, clockText, grouped, plain, plural, roughly } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, Stat, Stats } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
 import { Banner, Progress } from '../shared/status.tsx'
 import { memoryText } from './memory-text.ts'
 
-export function JobStats({ job }: { job: JobDetail }): Shown {
+export function JobStats({ job }: { job: JobDetail }): Rendered {
   const { tasks, endedEpochMs, endsAboutEpochMs, costsAbout, cores } = job
   const end =
     endedEpochMs !== undefined
@@ -55,7 +55,7 @@ export function JobStats({ job }: { job: JobDetail }): Shown {
   )
 }
 
-export function RentalBooking({ job }: { job: JobDetail }): Shown | null {
+export function RentalBooking({ job }: { job: JobDetail }): Rendered | null {
   const { rental, endedEpochMs, tasks } = job
   if (!rental) return null
   const { startEpochMs: start, endEpochMs: end, confirmed, failure } = rental
@@ -80,7 +80,7 @@ export function RentalBooking({ job }: { job: JobDetail }): Shown | null {
   )
 }
 
-export function QueuePosition({ job }: { job: JobDetail }): Shown | null {
+export function QueuePosition({ job }: { job: JobDetail }): Rendered | null {
   const facts = schedulingFacts(job.scheduling, (epochMs) => clockText(epochMs))
   if (facts.length === 0) return null
   return (
@@ -90,7 +90,7 @@ export function QueuePosition({ job }: { job: JobDetail }): Shown | null {
   )
 }
 
-export function JobFacts({ job }: { job: JobDetail }): Shown {
+export function JobFacts({ job }: { job: JobDetail }): Rendered {
   const { used, preempted, parent, children, startByEpochMs, deadlineEpochMs } = job
   const isMeasured = used !== undefined && used.cpuMsMax > 0
   const peak = used?.memoryBytesPeak ?? 0

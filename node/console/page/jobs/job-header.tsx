@@ -5,7 +5,7 @@ import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, noteText, plain } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
 import { actionsFor } from './available-actions.ts'
@@ -17,7 +17,7 @@ import { resubmitOffers } from './resubmit-offers.ts'
 import { resubmit } from './resubmit.ts'
 
 /** @param tab the route segment of the current tab */
-export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Shown {
+export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Rendered {
   const actions = useJobActions([job], { alterable: job })
   const notification = useEndNotification(job, actions.report)
   const verbs = actionsFor(job, job)

@@ -3,7 +3,7 @@
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { fullDate } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { historyOf, type HistoryEvent } from './history-events.ts'
 
 const columns: readonly Column<HistoryEvent>[] = [
@@ -17,7 +17,7 @@ const columns: readonly Column<HistoryEvent>[] = [
   },
 ]
 
-export function JobHistory({ job }: { job: JobDetail }): Shown {
+export function JobHistory({ job }: { job: JobDetail }): Rendered {
   return (
     <Table
       label="job history"

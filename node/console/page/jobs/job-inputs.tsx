@@ -8,12 +8,12 @@ import { uploadedText } from '../../../../protocol/rules/jobs/data/upload-text.t
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details } from '../shared/layout.tsx'
 import { apiRequest } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
 
-export function JobInputs({ job }: { job: JobDetail }): Shown | null {
+export function JobInputs({ job }: { job: JobDetail }): Rendered | null {
   const remote = useRemoteInputs(job)
   if (job.isSummary) return null
   const { inputsBytes, outputs, uploads, checkpoint } = job
@@ -49,7 +49,7 @@ function useRemoteInputs({ job, data, isOthers }: JobDetail): RemoteInputs | und
   return loaded?.job === job ? loaded.inputs : undefined
 }
 
-function RemoteInputList({ inputs: { rows, total } }: { inputs: RemoteInputs }): Shown {
+function RemoteInputList({ inputs: { rows, total } }: { inputs: RemoteInputs }): Rendered {
   return (
     <ul class="remote-inputs" aria-label="URLs and data sets">
       {rows.map(({ kind, source, path, task, sizeBytes }) => (
@@ -80,7 +80,7 @@ const transferColumns: readonly Column<TransferRow>[] = [
   },
 ]
 
-export function Transfers({ job: { transfers } }: { job: JobDetail }): Shown | null {
+export function Transfers({ job: { transfers } }: { job: JobDetail }): Rendered | null {
   if (!transfers) return null
   return (
     <Card title="Transfers" subtitle="A site starts its tasks when it has their inputs." flush>

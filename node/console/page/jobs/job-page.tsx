@@ -5,7 +5,7 @@ import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -21,7 +21,7 @@ const Log = later('Log', () => import('./log/log-page.tsx'))
 const Results = later('Results', () => import('./results/results-page.tsx'))
 const Why = later('Why', () => import('./placement/placement-page.tsx'))
 
-function Script({ job }: { job: JobDetail }): Shown {
+function Script({ job }: { job: JobDetail }): Rendered {
   return (
     <>
       {job.argsText !== undefined && (
@@ -40,7 +40,7 @@ function Script({ job }: { job: JobDetail }): Shown {
 
 /** Tabs by route segment. The first tab has none. */
 const tabs: Readonly<
-  Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Shown>
+  Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Rendered>
 > = {
   '': JobTasks,
   why: Why,
@@ -71,7 +71,7 @@ export function JobView({
   },
 }: {
   place: PageRoute
-}): Shown {
+}): Rendered {
   const { value: job, error } = useResponse<JobDetail>(`v1/jobs/${id}`)
   if (error?.code === 'not_found') {
     return (

@@ -12,7 +12,7 @@ import {
 import { Refusal } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
 import type { Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
@@ -23,7 +23,7 @@ import { describeTask, inFormTerms } from './task-text.ts'
 const groupsMax = 3
 const rangesCharactersMax = 40
 
-export function JobProblems({ job }: { job: JobDetail }): Shown {
+export function JobProblems({ job }: { job: JobDetail }): Rendered {
   const obstacle = job.wait?.obstacle
   // Only the reason is reworded, because the rest of a line is a file name.
   const leftBehind = unreturnedWarnings(job).map((line) => line.replace(/: [^:]*$/, inFormTerms))
@@ -48,7 +48,7 @@ export function JobProblems({ job }: { job: JobDetail }): Shown {
   )
 }
 
-function Warnings({ title, lines }: { title: string; lines: readonly string[] }): Shown | null {
+function Warnings({ title, lines }: { title: string; lines: readonly string[] }): Rendered | null {
   if (lines.length === 0) return null
   return (
     <Banner tone="warn" title={title}>
@@ -57,7 +57,7 @@ function Warnings({ title, lines }: { title: string; lines: readonly string[] })
   )
 }
 
-function Failure({ job, group }: { job: JobDetail; group: FailureGroup }): Shown {
+function Failure({ job, group }: { job: JobDetail; group: FailureGroup }): Rendered {
   const { tasks, count, first, tail } = group
   const [error, setError] = useState<Refused>()
   const isArray = job.tasks.total > 1

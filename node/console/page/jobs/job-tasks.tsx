@@ -5,7 +5,7 @@ import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/job
 import { Ago, Table, Typed, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageRoute } from '../shared/route.ts'
@@ -24,7 +24,7 @@ const rowsMax = 10
 /** Number of map cells: six rows, or eight on a narrow screen. */
 const fieldsMax = innerWidth < 740 ? 42 : 240
 
-export function JobTasks({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
+export function JobTasks({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
   const chosen = rangesIn(query.get('tasks') ?? '')
   const choose = (tasks: string): void => {
     location.hash = linkTo(`jobs/${job.job}`, { tasks })
@@ -82,7 +82,7 @@ function TaskRangeInput({
 }: {
   chosen: string
   choose: (numbers: string) => void
-}): Shown {
+}): Rendered {
   const change = (event: Event): void => {
     const input = event.target as HTMLInputElement
     if (input.reportValidity()) choose(input.value)
@@ -102,7 +102,7 @@ function TaskRangeInput({
   )
 }
 
-function FirstRows({ job }: { job: JobDetail }): Shown | null {
+function FirstRows({ job }: { job: JobDetail }): Rendered | null {
   const { taskRows, tasks } = job
   if (taskRows.length === 0) return null
   // Tasks that are in progress are of more interest than finished ones.
@@ -127,13 +127,13 @@ function MapOf({
   job: JobDetail
   chosen: string
   choose: (numbers: string) => void
-}): Shown {
+}): Rendered {
   const { value } = useResponse<TaskMap>(`v1/view/jobs/${job.job}/map?fields=${fieldsMax}`)
   return value ? <TaskFields map={value} chosen={chosen} choose={choose} /> : <div class="fields" />
 }
 
 /** @param from the first task on this page */
-function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
+function Failed({ job, from }: { job: JobDetail; from: number }): Rendered {
   const known = job.taskRows.filter(({ state }) => state === 'failed')
   const rows = known.filter(({ task }) => task >= from).slice(0, rowsMax + 1)
   const isKnown = rows.length > rowsMax || known.length === job.tasks.failed
@@ -152,7 +152,7 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
 }
 
 /** Loads the failed tasks that exceed the number included in the job response. */
-function FailedBeyond({ job, from }: { job: JobDetail; from: number }): Shown {
+function FailedBeyond({ job, from }: { job: JobDetail; from: number }): Rendered {
   const { value, error } = useResponse<TasksPage>(
     withQuery(`v1/view/jobs/${job.job}/tasks`, { state: 'failed', from, limit: rowsMax + 1 }),
   )
@@ -160,7 +160,7 @@ function FailedBeyond({ job, from }: { job: JobDetail; from: number }): Shown {
 }
 
 /** @param rows the rows to show, plus one if there is a next page */
-function FailedRows({ job, rows }: { job: JobDetail; rows: readonly TaskRow[] }): Shown {
+function FailedRows({ job, rows }: { job: JobDetail; rows: readonly TaskRow[] }): Rendered {
   const next = rows[rowsMax]?.task
   return (
     <>
@@ -176,7 +176,7 @@ function FailedRows({ job, rows }: { job: JobDetail; rows: readonly TaskRow[] })
   )
 }
 
-function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Shown {
+function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Rendered {
   const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${numbers}`)
   const title = `${/^\d+$/.test(numbers) ? 'Task' : 'Tasks'} ${numbers}`
   const actions = <TaskActions key={numbers} job={job} tasks={numbers} />
@@ -203,7 +203,7 @@ function Rows({
   job: JobDetail
   rows: readonly TaskRow[]
   label: string
-}): Shown {
+}): Rendered {
   const columns: readonly Column<TaskRow>[] = [
     { title: 'Task', number: true, cell: ({ task }) => grouped(task) },
     { title: 'State', cell: ({ state }) => <StateBadge state={state} /> },

@@ -6,7 +6,7 @@ import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -29,7 +29,7 @@ const clockGapMs = 1_000
 export function Jobs({
   query,
   seesOthers,
-}: Pick<PageRoute, 'query'> & { seesOthers: boolean }): Shown {
+}: Pick<PageRoute, 'query'> & { seesOthers: boolean }): Rendered {
   const [kind, text] = [query.get('kind') ?? '', query.get('like') ?? '']
   const [skip, whose] = [Number(query.get('skip') ?? 0), query.get('whose') ?? '']
   const sort = query.get('sort') ?? ''
@@ -185,7 +185,7 @@ function Rows({
   rows: readonly JobSummary[]
   columns: readonly Column<JobSummary>[]
   order: Order
-}): Shown {
+}): Rendered {
   const [chosen, setChosen] = useState<readonly string[]>([])
   const own = rows.filter(({ isOthers }) => !isOthers)
   const selected = own.filter(({ job }) => chosen.includes(job))
@@ -226,7 +226,7 @@ function EmptyList({
   isFiltered: boolean
   like: string
   unfiltered: string
-}): Shown {
+}): Rendered {
   const isId = /^[0-9a-f]{4,12}$/.test(like)
   const actions = (
     <>

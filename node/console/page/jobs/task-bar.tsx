@@ -2,11 +2,11 @@
 
 import type { TaskCounts } from '../../../../protocol/api/jobs.ts'
 import { grouped, signs } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 
 const width = 80
 
-export function TaskBar({ tasks }: { tasks: TaskCounts }): Shown {
+export function TaskBar({ tasks }: { tasks: TaskCounts }): Rendered {
   const { total, done, failed, cancelled, running, returning } = tasks
   const counts = (
     <span class="counts">

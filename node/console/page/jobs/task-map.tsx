@@ -4,7 +4,7 @@
 import { useRef } from 'preact/hooks'
 import type { TaskMap } from '../../../../protocol/api/console.ts'
 import { plural, signs } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 
 /** States without a symbol (filled for done, empty for waiting), so that other states stand out. */
 const unsigned: readonly string[] = ['done', 'waiting']
@@ -20,7 +20,7 @@ export function TaskFields({
   map: TaskMap
   chosen: string
   choose: (tasks: string) => void
-}): Shown {
+}): Rendered {
   const group = useRef<HTMLDivElement>(null)
   const current = Math.max(
     0,

@@ -2,11 +2,11 @@
 
 import { useState } from 'preact/hooks'
 import { Dialog } from '../shared/controls.tsx'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Icon } from '../shared/icon.tsx'
 import { logOut } from '../shared/session.ts'
 
-export function LogOut(): Shown {
+export function LogOut(): Rendered {
   const [hasFailed, setFailed] = useState(false)
   const onClick = (): void => void logOut().catch(() => setFailed(true))
   return (

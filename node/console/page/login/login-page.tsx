@@ -5,13 +5,13 @@ import type { SignOnInfo } from '../../../../protocol/api/sign-on.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import type { PageRoute } from '../shared/route.ts'
 import { currentSiteInfo, hasLoggedOut, Refused, send } from '../shared/session.ts'
 import { Banner, Loading } from '../shared/status.tsx'
 import { startSignOn } from './sign-on.ts'
 
-export function Login({ why, place }: { why: Refused; place: PageRoute }): Shown {
+export function Login({ why, place }: { why: Refused; place: PageRoute }): Rendered {
   const [failure, setFailure] = useState('')
   const [isBusy, setBusy] = useState(false)
   const [info, setInfo] = useState<SignOnInfo | 'unknown'>()
@@ -80,7 +80,7 @@ export function Login({ why, place }: { why: Refused; place: PageRoute }): Shown
   )
 }
 
-function LoggedOut({ signOn }: { signOn: SignOnInfo | undefined }): Shown {
+function LoggedOut({ signOn }: { signOn: SignOnInfo | undefined }): Rendered {
   return (
     <Banner tone="good" title="You have logged out" role="status">
       Your jobs keep running.

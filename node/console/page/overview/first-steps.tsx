@@ -1,9 +1,9 @@
 // The steps from a script to its results, for new users and for the Help page.
 
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
 
-export function FirstSteps(): Shown {
+export function FirstSteps(): Rendered {
   return (
     <ol class="first-steps">
       <li>

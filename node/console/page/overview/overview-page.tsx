@@ -9,7 +9,7 @@ import { TaskBar } from '../jobs/task-bar.tsx'
 import { Ago, Money, Table, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -25,7 +25,7 @@ const SiteSummary = later('SiteSummary', () => import('./site-summary.tsx'))
 const pollIntervalMs = 30_000
 const sitesShown = 6
 
-export function Overview({ who }: PageProps): Shown {
+export function Overview({ who }: PageProps): Rendered {
   const { value: recent, error } = useResponse<JobsPage>('v1/view/jobs?limit=8')
   const hasJobs = recent && recent.rows.length > 0
   return (
@@ -79,7 +79,7 @@ export function Overview({ who }: PageProps): Shown {
   )
 }
 
-function JobStats({ counts }: Pick<JobsPage, 'counts'>): Shown {
+function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   const { value: money } = useResponse<MoneyResponse>('v1/view/money')
   const total = (rows: readonly { readonly amount: string }[]): string =>
     hundredths(String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n)))
@@ -119,7 +119,7 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Shown {
   )
 }
 
-const jobLink = ({ job, name }: JobSummary): Shown => (
+const jobLink = ({ job, name }: JobSummary): Rendered => (
   <a class="name" href={linkTo(`jobs/${job}`)}>
     {plain(name) || job.slice(0, 4)}
   </a>
@@ -133,7 +133,7 @@ const columns: readonly Column<JobSummary>[] = [
   { title: 'Age', number: true, cell: ({ submittedEpochMs }) => <Ago at={submittedEpochMs} /> },
 ]
 
-function FailedJobs(): Shown {
+function FailedJobs(): Rendered {
   const { value, error } = useResponse<JobsPage>('v1/view/jobs?kind=failed&limit=3')
   return (
     <Card
@@ -163,7 +163,7 @@ function FailedJobs(): Shown {
 const freeCores = (offer: OfferRow): number => (unavailableReason(offer) ? 0 : offer.coresFree)
 
 /** Lists the user's own site and the sites with the most free cores. */
-function Capacity(): Shown {
+function Capacity(): Rendered {
   const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const free = offers?.reduce((sum, offer) => sum + freeCores(offer), 0) ?? 0
   const available = offers?.filter((offer) => !unavailableReason(offer)).length ?? 0
@@ -193,7 +193,7 @@ function Capacity(): Shown {
   )
 }
 
-function SiteLoad({ offer }: { offer: OfferRow }): Shown {
+function SiteLoad({ offer }: { offer: OfferRow }): Rendered {
   const { site, coresTotal, coresFree } = offer
   return (
     <li>

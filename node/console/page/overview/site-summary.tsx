@@ -8,7 +8,7 @@ import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { Ago } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, message, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
@@ -19,7 +19,7 @@ const pollIntervalMs = 30_000
 const trend = { spanMs: 43_200_000, stepMs: 300_000 }
 const problemsShown = 3
 
-export function SiteSummary(): Shown {
+export function SiteSummary(): Rendered {
   const { value: health, error } = useResponse<HealthResponse>('v1/health', pollIntervalMs)
   const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const { value: today } = useResponse<TodayResponse>('v1/view/today', pollIntervalMs)
@@ -93,7 +93,7 @@ export function SiteSummary(): Shown {
   )
 }
 
-function Health({ health: { state, findings } }: { health: HealthResponse }): Shown {
+function Health({ health: { state, findings } }: { health: HealthResponse }): Rendered {
   const problems = findings.filter(({ severity }) => severity !== 'info')
   const isDrained = findings.some(({ check }) => check === 'drained')
   const title = [

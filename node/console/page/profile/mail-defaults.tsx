@@ -6,7 +6,7 @@ import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { Pending } from '../shared/status.tsx'
@@ -19,7 +19,7 @@ const eventLabels: Readonly<Record<Exclude<NoticeKind, 'ending'>, string>> = {
   budget: 'has spent most of its budget',
 }
 
-export function MailDefaults({ user }: { user: string }): Shown {
+export function MailDefaults({ user }: { user: string }): Rendered {
   const { value, error } = useResponse<NoticesResponse>('v1/view/notices')
   const [outcome, setOutcome] = useState<string | Refused>('')
   if (!value) return <Pending error={error} />

@@ -7,7 +7,7 @@ import { useActions, type Action } from '../admin/actions.tsx'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
@@ -18,7 +18,7 @@ import { Pending } from '../shared/status.tsx'
 import { keyColumns } from './key-columns.tsx'
 import { MailDefaults } from './mail-defaults.tsx'
 
-export function Me(): Shown {
+export function Me(): Rendered {
   const { value, error } = useResponse<AccountResponse>('v1/view/account')
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Profile" error={error} />
@@ -114,7 +114,7 @@ function logOutAll(browsers: readonly KeyRow[]): Action {
   }
 }
 
-function Colors(): Shown {
+function Colors(): Rendered {
   const [now, setNow] = useState(preferenceOf('colours'))
   return (
     <fieldset class="preference">
@@ -144,7 +144,7 @@ function Colors(): Shown {
   )
 }
 
-function SingleKeys(): Shown {
+function SingleKeys(): Rendered {
   return (
     <label>
       <input

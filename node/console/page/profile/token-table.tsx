@@ -7,7 +7,7 @@ import type { Action, Ask } from '../admin/actions.tsx'
 import { revokeColumn } from '../admin/revoke-column.tsx'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, hundredths, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { signedNote } from '../shared/notes.ts'
 import { apiRequest, currentSigner } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
@@ -32,8 +32,8 @@ export function TokenTable({
 }: {
   tokens: readonly TokenRow[]
   ask: Ask
-  ownActions?: (row: TokenRow) => Shown
-}): Shown {
+  ownActions?: (row: TokenRow) => Rendered
+}): Rendered {
   const actions = revokeColumn<TokenRow>(
     ({ name }) => name,
     (row) => ask(revoke(row)),
@@ -64,7 +64,7 @@ export function TokenTable({
   )
 }
 
-function budgetOf({ name, scope, budget, spent, held, left }: TokenRow): Shown {
+function budgetOf({ name, scope, budget, spent, held, left }: TokenRow): Rendered {
   if (scope === 'read') return <span class="note">Cannot submit jobs</span>
   const used = BigInt(spent) + BigInt(held)
   return (

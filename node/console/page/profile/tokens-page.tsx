@@ -7,7 +7,7 @@ import { amountOf, PeriodSelect, Secret, useActions, type Action } from '../admi
 import { Command } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { fullDate, hundredths } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import type { PageProps } from '../shared/route.ts'
@@ -16,11 +16,11 @@ import { Banner, Empty, Pending } from '../shared/status.tsx'
 import { curlExample, newToken } from './new-token.ts'
 import { requestToken, scopeLabels, TokenTable } from './token-table.tsx'
 
-export function Tokens({ who }: PageProps): Shown {
+export function Tokens({ who }: PageProps): Rendered {
   const { value, error } = useResponse<TokensResponse>('v1/view/tokens')
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="API tokens" error={error} />
-  const ownActions = (row: TokenRow): Shown => (
+  const ownActions = (row: TokenRow): Rendered => (
     <>
       {row.scope !== 'read' && (
         <Button
@@ -66,7 +66,7 @@ function RemoteWarning({
   site: { acceptsRemote, address },
 }: {
   site: TokensResponse
-}): Shown | null {
+}): Rendered | null {
   if (acceptsRemote && address.addresses.length > 0) return null
   return (
     <Banner tone="warn" title="This site has no remote API">
@@ -76,7 +76,7 @@ function RemoteWarning({
   )
 }
 
-function TokenFields(): Shown {
+function TokenFields(): Rendered {
   const [scope, setScope] = useState('read')
   return (
     <>
@@ -100,7 +100,7 @@ function TokenFields(): Shown {
   )
 }
 
-function BudgetField({ initial }: { initial: string }): Shown {
+function BudgetField({ initial }: { initial: string }): Rendered {
   return (
     <Field label="Budget (cr)" hint="The total, in credits, that its jobs may cost.">
       <input name="budget" required defaultValue={initial} inputmode="decimal" />
@@ -108,7 +108,7 @@ function BudgetField({ initial }: { initial: string }): Shown {
   )
 }
 
-function LifetimeField(): Shown {
+function LifetimeField(): Rendered {
   return (
     <Field label="Expires after" hint="Logging out does not revoke the token.">
       <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="30 days" />

@@ -7,7 +7,7 @@ import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { Button, Dialog } from '../shared/controls.tsx'
 import { age, capitalized, clockText, plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
 import { Refused } from '../shared/session.ts'
@@ -19,7 +19,7 @@ import { periodText, Timeline, type Period } from './timeline.tsx'
 const sitesOf = ({ sites }: RentalPlan): string =>
   sites.map(({ site, machines }) => (sites.length > 1 ? `${site} (${machines})` : site)).join(' + ')
 
-export function OfferList({ offers }: { offers: Offers }): Shown {
+export function OfferList({ offers }: { offers: Offers }): Rendered {
   const [chosen, setChosen] = useState<RentalPlan>()
   const { plans, machines, unaffordable, queue, resumeEpochMs, lastStartEpochMs } = offers.quote
   const isCheapest = ({ atMost }: RentalPlan): boolean =>
@@ -81,7 +81,7 @@ export function OfferList({ offers }: { offers: Offers }): Shown {
   )
 }
 
-function OtherSites({ offers: { quote, request } }: { offers: Offers }): Shown | null {
+function OtherSites({ offers: { quote, request } }: { offers: Offers }): Rendered | null {
   const offering = new Set(quote.plans.flatMap(({ sites }) => sites.map(({ site }) => site)))
   const requestedAt = (site: string): number | undefined =>
     request.machines.find((one) => one.site === site)?.count
@@ -130,7 +130,7 @@ function BookDialog({
   offers: Offers
   plan: RentalPlan
   close: () => void
-}): Shown {
+}): Rendered {
   const [isBusy, setBusy] = useState(false)
   const [sent, setSent] = useState<readonly [done: number, total: number]>()
   const [problem, setProblem] = useState('')

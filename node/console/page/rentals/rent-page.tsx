@@ -5,7 +5,7 @@ import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../../../protocol/rules/jobs/constraints.ts'
 import { Button, Field, FieldGroup } from '../shared/controls.tsx'
 import { plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { Refused } from '../shared/session.ts'
@@ -42,7 +42,7 @@ const moreFields: readonly OptionField[] = [
 let lastForm = emptyRentalForm
 const valueOf = (event: Event): string => (event.target as HTMLInputElement).value
 
-export function Rent(): Shown {
+export function Rent(): Rendered {
   const [form, setForm] = useState(lastForm)
   const [dropped, setDropped] = useState(nothingDropped)
   const [search, setSearch] = useState<Search>({ kind: 'none' })
@@ -74,7 +74,7 @@ export function Rent(): Shown {
     invalid?.focus()
   }, [search])
   const errors = search.kind === 'invalid' ? search.errors : {}
-  const option = ([name, label, hint]: OptionField): Shown => (
+  const option = ([name, label, hint]: OptionField): Rendered => (
     <Field key={name} label={label} hint={hint} error={errors[name]}>
       <input
         type="text"
@@ -196,7 +196,7 @@ function SiteCounts({
 }: {
   form: RentalForm
   change: (form: RentalForm) => void
-}): Shown {
+}): Rendered {
   const [wasUsed] = useState(form.at.length > 0)
   const { value = [], error } = useResponse<readonly OfferRow[]>('v1/offers', 60_000)
   const sites = value.flatMap(({ site, rentals }) =>

@@ -10,7 +10,7 @@ import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button, Dialog, LinkButton } from '../shared/controls.tsx'
 import { hundredths, noteText, plain, plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { refreshNow, useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
@@ -25,7 +25,7 @@ const openPath = `${listPath}&kind=open&limit=${openMax}`
 const endedPath = `${listPath}&state=done,failed,cancelled,expired&limit=50`
 const byStart = (one: Period, other: Period): number => one.startEpochMs - other.startEpochMs
 
-export function Rentals({ place, who }: PageProps): Shown {
+export function Rentals({ place, who }: PageProps): Rendered {
   const open = useResponse<JobsPage>(openPath, 30_000)
   const ended = useResponse<JobsPage>(endedPath)
   const [cancelling, setCancelling] = useState('')
@@ -90,11 +90,11 @@ export function Rentals({ place, who }: PageProps): Shown {
   )
 }
 
-const jobLink = ({ job, name }: JobSummary): Shown => (
+const jobLink = ({ job, name }: JobSummary): Rendered => (
   <a href={linkTo(`jobs/${job}`)}>{plain(name)}</a>
 )
 
-function periodOf(job: JobSummary, notes: readonly string[], action?: Shown): Period {
+function periodOf(job: JobSummary, notes: readonly string[], action?: Rendered): Period {
   const rental = job.rental!
   return {
     ...rental,
@@ -125,7 +125,7 @@ const endedColumns: readonly Column<JobSummary>[] = [
 ]
 
 /** Reports whether the sites have confirmed the rental that was just booked [RENT-8]. */
-function Confirmation({ job }: { job: string }): Shown | null {
+function Confirmation({ job }: { job: string }): Rendered | null {
   const { value } = useResponse<JobDetail>(`v1/jobs/${job}`)
   if (!value?.rental) return null
   const { rental, endedEpochMs } = value
@@ -147,7 +147,7 @@ function Confirmation({ job }: { job: string }): Shown | null {
   )
 }
 
-function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): Shown {
+function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): Rendered {
   const [problem, setProblem] = useState('')
   const cancel = (): void => {
     sendJobRequest(job, 'cancel').then(
@@ -184,7 +184,7 @@ function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): S
 }
 
 /** The rentals of other sites, and those of this site's own users, on this site's cores. */
-function SiteBookings(): Shown {
+function SiteBookings(): Rendered {
   const site = currentSiteInfo()?.site ?? ''
   const hosted = useResponse<HostedJobsResponse>('v1/view/guests', 10_000)
   const local = useResponse<JobsPage>(`${openPath}&whose=all&site=${site}`)

@@ -2,7 +2,7 @@
 // an illustration, and the keyboard and screen readers use an ordinary list.
 
 import { clockText } from '../shared/format.ts'
-import type { Inside, Shown, Tone } from '../shared/html.ts'
+import type { Inside, Rendered, Tone } from '../shared/html.ts'
 
 export interface Period {
   readonly key: string
@@ -15,7 +15,13 @@ export interface Period {
   readonly aside: Inside
 }
 
-export function Timeline({ label, periods }: { label: string; periods: readonly Period[] }): Shown {
+export function Timeline({
+  label,
+  periods,
+}: {
+  label: string
+  periods: readonly Period[]
+}): Rendered {
   const now = Date.now()
   const from = Math.min(...periods.map(({ startEpochMs }) => startEpochMs), now)
   const until = Math.max(...periods.map(({ endEpochMs }) => endEpochMs), now + 60_000)

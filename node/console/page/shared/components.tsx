@@ -3,7 +3,7 @@
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { age, credits, fullDate, hundredths, message } from './format.ts'
-import type { Inside, Shown } from './html.ts'
+import type { Inside, Rendered } from './html.ts'
 import { isExact } from './preferences.ts'
 import type { Refused } from './session.ts'
 
@@ -11,12 +11,12 @@ import type { Refused } from './session.ts'
  * Shows microcredits rounded to 0.01 credits. The tooltip and the exact values setting show the
  * full amount.
  */
-export function Money({ amount }: { amount: string }): Shown {
+export function Money({ amount }: { amount: string }): Rendered {
   return <span title={`${credits(amount)} cr`}>{hundredths(amount)}</span>
 }
 
 /** Shows an age, such as `12m`. The tooltip and the exact values setting show the full date. */
-export function Ago({ at, until }: { at: number; until?: number | undefined }): Shown {
+export function Ago({ at, until }: { at: number; until?: number | undefined }): Rendered {
   const date = isExact() && ` (${until === undefined ? '' : 'from '}${fullDate(at)})`
   return (
     <time dateTime={new Date(at).toISOString()} title={fullDate(at)}>
@@ -32,7 +32,7 @@ const unbrokenOptions = (line: string): readonly Inside[] =>
     .split(/(?<= )(--[a-z][a-z-]{0,20})(?= |$)/)
     .map((part, at) => (at % 2 === 0 ? part : <span class="option">{part}</span>))
 
-export function Command({ line }: { line: string }): Shown {
+export function Command({ line }: { line: string }): Rendered {
   const [copied, setCopied] = useState(false)
   const copy = (): void => {
     void navigator.clipboard?.writeText(line).then(
@@ -57,7 +57,7 @@ export function Command({ line }: { line: string }): Shown {
 export function Typed({
   value,
   ...others
-}: { value: string } & InputHTMLAttributes<HTMLInputElement>): Shown {
+}: { value: string } & InputHTMLAttributes<HTMLInputElement>): Rendered {
   const input = useRef<HTMLInputElement>(null)
   useLayoutEffect(() => {
     input.current!.value = value
@@ -68,7 +68,7 @@ export function Typed({
 const readOutMs = 5_000
 
 /** Announces changes to screen readers, throttled so that rapid changes do not flood the user. */
-export function ReadOut({ text }: { text: string }): Shown {
+export function ReadOut({ text }: { text: string }): Rendered {
   const [announced, announce] = useState('')
   const last = useRef({ text, atMs: -Infinity })
   useEffect(() => {
@@ -89,7 +89,7 @@ export function ReadOut({ text }: { text: string }): Shown {
   )
 }
 
-export function Refusal({ error }: { error: Refused }): Shown {
+export function Refusal({ error }: { error: Refused }): Rendered {
   return (
     <p class="refusal" role="alert">
       {message(error.message)}
@@ -130,7 +130,7 @@ export function Table<Row>({
   rows: readonly Row[]
   keyOf: (row: Row) => string | number
   order?: Order
-}): Shown {
+}): Rendered {
   const kind = ({ number, wide }: Column<Row>): string =>
     `${number ? 'number' : ''} ${wide ? 'wide' : ''}`.trim()
   return (
@@ -189,7 +189,7 @@ function SortLink({
 }: {
   column: Column<unknown>
   order: Order
-}): Shown {
+}): Rendered {
   const mark = order.by === sort ? ' ↓' : order.by === `-${sort}` ? ' ↑' : ''
   return (
     <a href={order.linkTo(order.by === sort ? `-${sort}` : sort)}>

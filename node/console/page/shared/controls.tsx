@@ -2,7 +2,7 @@
 
 import { cloneElement, isValidElement, type ButtonHTMLAttributes } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { Inside, Shown } from './html.ts'
+import type { Inside, Rendered } from './html.ts'
 import { Icon, type IconName } from './icon.tsx'
 
 interface ButtonStyle {
@@ -22,7 +22,7 @@ export function Button({
   icon,
   children,
   ...others
-}: ButtonStyle & ButtonHTMLAttributes<HTMLButtonElement>): Shown {
+}: ButtonStyle & ButtonHTMLAttributes<HTMLButtonElement>): Rendered {
   return (
     <button type="button" class={buttonClass(kind, small)} {...others}>
       {icon && <Icon name={icon} />}
@@ -37,7 +37,7 @@ export function LinkButton({
   icon,
   children,
   href,
-}: ButtonStyle & { href: string }): Shown {
+}: ButtonStyle & { href: string }): Rendered {
   return (
     <a class={buttonClass(kind, small)} href={href}>
       {icon && <Icon name={icon} />}
@@ -63,7 +63,7 @@ export function ActionMenu({
   label?: string
   small?: boolean
   items: readonly (MenuItem | false | undefined)[]
-}): Shown | null {
+}): Rendered | null {
   const id = useId()
   const button = useRef<HTMLButtonElement>(null)
   const menu = useRef<HTMLDivElement>(null)
@@ -155,7 +155,7 @@ export function Field({
   /** The field spans all columns of its group. */
   wide?: boolean | undefined
   children: Inside
-}): Shown {
+}): Rendered {
   const id = useId()
   const message = error || hint
   const described = {
@@ -178,7 +178,7 @@ export function Field({
 }
 
 /** Arranges fields in columns. */
-export function FieldGroup({ title, children }: { title?: string; children: Inside }): Shown {
+export function FieldGroup({ title, children }: { title?: string; children: Inside }): Rendered {
   return (
     <fieldset class="field-group">
       {title && <legend>{title}</legend>}
@@ -205,7 +205,7 @@ export function Dialog({
   onSubmit?: (form: HTMLFormElement) => void
   onClose: () => void
   children?: Inside
-}): Shown {
+}): Rendered {
   const id = useId()
   const dialog = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {

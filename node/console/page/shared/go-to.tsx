@@ -3,7 +3,7 @@
 
 import { useState } from 'preact/hooks'
 import { Button, Dialog, Field } from './controls.tsx'
-import type { Shown } from './html.ts'
+import type { Rendered } from './html.ts'
 import { linkTo } from './route.ts'
 import { searchTarget } from './search-target.ts'
 
@@ -15,7 +15,7 @@ export function GoTo({
 }: {
   pages: readonly { readonly path: string; readonly title: string; readonly section?: string }[]
   close: () => void
-}): Shown {
+}): Rendered {
   const [typed, setTyped] = useState('')
   const lower = typed.trim().toLowerCase()
   const suggestions = pages

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from 'preact'
 
-export type Shown = VNode | VNode[]
+export type Rendered = VNode | VNode[]
 
 export type Inside = ComponentChildren
 

@@ -1,6 +1,6 @@
 // Line icons on a grid of 16 by 16. They are decorative: the text beside an icon names it.
 
-import type { Shown } from './html.ts'
+import type { Rendered } from './html.ts'
 
 const ring = 'M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 0 0 0-13'
 
@@ -35,7 +35,7 @@ export const iconPaths = {
 
 export type IconName = keyof typeof iconPaths
 
-export function Icon({ name }: { name: IconName }): Shown {
+export function Icon({ name }: { name: IconName }): Rendered {
   return (
     <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
       <path d={iconPaths[name]} />

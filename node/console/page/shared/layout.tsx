@@ -1,6 +1,6 @@
 // The building blocks of a page: its header, tabs, cards, key metrics and lists of details.
 
-import type { Inside, Shown, Tone } from './html.ts'
+import type { Inside, Rendered, Tone } from './html.ts'
 
 /** Starts a page. The children are its actions, of which at most one is primary. */
 export function PageHeader({
@@ -16,7 +16,7 @@ export function PageHeader({
   /** The list that this page is an item of. */
   back?: { readonly href: string; readonly label: string } | undefined
   children?: Inside
-}): Shown {
+}): Rendered {
   return (
     <header class="page-header">
       <div>
@@ -45,7 +45,7 @@ export interface Tab {
 }
 
 /** Links between the views of a page. Each view has its own URL. */
-export function Tabs({ label, tabs }: { label: string; tabs: readonly Tab[] }): Shown {
+export function Tabs({ label, tabs }: { label: string; tabs: readonly Tab[] }): Rendered {
   return (
     <nav class="tabs ruled" aria-label={label}>
       {tabs.map(({ href, title, isCurrent, count }) => (
@@ -71,7 +71,7 @@ export function Card({
   /** The content, usually a table, extends to the edges. */
   flush?: boolean
   children: Inside
-}): Shown {
+}): Rendered {
   return (
     <section class={flush ? 'card flush' : 'card'}>
       {title && (
@@ -89,7 +89,7 @@ export function Card({
 }
 
 /** A row of `Stat` cards. */
-export function Stats({ children }: { children: Inside }): Shown {
+export function Stats({ children }: { children: Inside }): Rendered {
   return <div class="stats">{children}</div>
 }
 
@@ -110,7 +110,7 @@ export function Stat({
   tone?: Tone | undefined
   href?: string | undefined
   children?: Inside
-}): Shown {
+}): Rendered {
   const content = (
     <>
       <span class="stat-label">{label}</span>{' '}
@@ -140,7 +140,7 @@ export function Details({
   rows,
 }: {
   rows: readonly (readonly [string, Inside] | false | undefined)[]
-}): Shown {
+}): Rendered {
   return (
     <dl class="details">
       {rows.map(

@@ -2,7 +2,7 @@
 
 import { h, type FunctionComponent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { Shown } from './html.ts'
+import type { Rendered } from './html.ts'
 import { ErrorState, Loading } from './status.tsx'
 
 /**
@@ -14,7 +14,7 @@ export function later<File extends object, Name extends keyof File>(
   load: () => Promise<File>,
 ): File[Name] {
   let page: File[Name] | undefined
-  const Later = (props: object): Shown => {
+  const Later = (props: object): Rendered => {
     const [state, setState] = useState<'there' | 'gone' | undefined>(page && 'there')
     useEffect(() => {
       if (page) return

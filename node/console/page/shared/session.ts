@@ -4,7 +4,7 @@
 // The login code is removed from the address bar before anything else happens.
 
 import type {
-  DoorResponse,
+  LoginInfoResponse,
   SessionResponse,
   TicketResponse,
 } from '../../../../protocol/api/console.ts'
@@ -24,14 +24,14 @@ export class Refused extends Error {
 
 const loggedOutName = 'gridnode logged out'
 
-let siteInfo: DoorResponse | undefined
+let siteInfo: LoginInfoResponse | undefined
 let session: SessionResponse | undefined
 let opening: Promise<SessionResponse> | undefined
 let ownKeyNow: BrowserKey | undefined
 /** How far the site's clock is ahead of this machine's. */
 let aheadMs = 0
 
-export const currentSiteInfo = (): DoorResponse | undefined => siteInfo
+export const currentSiteInfo = (): LoginInfoResponse | undefined => siteInfo
 
 /** Returns the current session, if logged in. */
 export const currentSession = (): SessionResponse | undefined => session
@@ -91,8 +91,8 @@ export async function logOut(): Promise<void> {
 /** Returns whether the user logged out, and has not logged in since. */
 export const hasLoggedOut = (): boolean => localStorage.getItem(loggedOutName) !== null
 
-export async function loadSiteInfo(): Promise<DoorResponse> {
-  return (siteInfo = await send<DoorResponse>('v1/view/door'))
+export async function loadSiteInfo(): Promise<LoginInfoResponse> {
+  return (siteInfo = await send<LoginInfoResponse>('v1/view/door'))
 }
 
 async function open(code: string): Promise<SessionResponse> {

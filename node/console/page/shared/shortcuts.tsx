@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import { Dialog } from './controls.tsx'
-import type { Shown } from './html.ts'
+import type { Rendered } from './html.ts'
 import { isExact, preferenceOf, setPreference } from './preferences.ts'
 import { currentSession } from './session.ts'
 
@@ -32,7 +32,7 @@ function availableDestinations(): readonly (typeof destinations)[number][] {
   return destinations.filter(([key]) => keys.includes(key))
 }
 
-export function ShortcutList(): Shown {
+export function ShortcutList(): Rendered {
   const shortcuts = [
     ['/', 'Search, or go to a job, site or page'],
     ['j k', 'Next and previous row'],
@@ -58,7 +58,7 @@ export function ShortcutList(): Shown {
  * @param search handles the `/` key
  * @param redraw renders the page again
  */
-export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Shown {
+export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Rendered {
   const [isOn, setOn] = useState(hasShortcuts)
   const toggleExact = (): void => {
     setPreference('exact', isExact() ? '' : 'on')

@@ -4,7 +4,7 @@
 import { Money, Table, type Column } from './components.tsx'
 import { Button } from './controls.tsx'
 import { capitalized, grouped } from './format.ts'
-import type { Shown } from './html.ts'
+import type { Rendered } from './html.ts'
 import { linkTo, useRoute } from './route.ts'
 import { saveCsv } from './save.ts'
 import { rowsCsv, sortedRows, type Valued } from './sorted-rows.ts'
@@ -31,7 +31,7 @@ export function SortedTable<Row>({
   file: string
   /** Generates a CSV file with more data than the columns show. */
   csv?: (rows: readonly Row[]) => string
-}): Shown {
+}): Rendered {
   const { words, query } = useRoute()
   const by = query.get('sort') ?? ''
   const link = (sort: string, skip = 0): string =>

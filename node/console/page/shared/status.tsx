@@ -3,7 +3,7 @@
 
 import { Button } from './controls.tsx'
 import type { State } from './format.ts'
-import type { Inside, Shown, Tone } from './html.ts'
+import type { Inside, Rendered, Tone } from './html.ts'
 import { Icon, type IconName } from './icon.tsx'
 import { PageHeader } from './layout.tsx'
 import { refreshNow } from './live.ts'
@@ -34,7 +34,7 @@ export function Badge({
   tone?: Tone | undefined
   icon?: IconName | undefined
   children: Inside
-}): Shown {
+}): Rendered {
   return (
     <span class={`badge tone-${tone}`}>
       {icon && <Icon name={icon} />}
@@ -59,7 +59,13 @@ export const stateBadges: Readonly<Record<State, readonly [string, Tone, IconNam
 }
 
 /** The state of a job or task. */
-export function StateBadge({ state, label }: { state: State; label?: string | undefined }): Shown {
+export function StateBadge({
+  state,
+  label,
+}: {
+  state: State
+  label?: string | undefined
+}): Rendered {
   const [name, tone, icon] = stateBadges[state]
   return (
     <Badge tone={tone} icon={icon}>
@@ -83,7 +89,7 @@ export function Banner({
   role?: 'status' | 'alert' | undefined
   actions?: Inside
   children?: Inside
-}): Shown {
+}): Rendered {
   return (
     <div class={`banner tone-${tone}${large ? ' large' : ''}`} role={role}>
       <Icon name={bannerIcons[tone]} />
@@ -108,7 +114,7 @@ export function Progress({
   max: number
   tone?: Tone
   children?: Inside
-}): Shown {
+}): Rendered {
   return (
     <div class={`meter tone-${tone}`}>
       <progress aria-label={label} value={value} max={max || 1} />
@@ -128,7 +134,7 @@ export function Empty({
   icon?: IconName
   action?: Inside
   children?: Inside
-}): Shown {
+}): Rendered {
   return (
     <div class="placeholder">
       <Icon name={icon} />
@@ -139,7 +145,7 @@ export function Empty({
   )
 }
 
-export function Loading({ label = 'Loading…' }: { label?: string }): Shown {
+export function Loading({ label = 'Loading…' }: { label?: string }): Rendered {
   return (
     <div class="loading" role="status">
       {label}
@@ -156,7 +162,7 @@ export function ErrorState({
   error: { readonly message: string }
   title?: string
   retry?: () => void
-}): Shown {
+}): Rendered {
   return (
     <Banner
       tone="bad"
@@ -180,7 +186,7 @@ export function Pending({
 }: {
   title?: string
   error?: { readonly message: string } | undefined
-}): Shown {
+}): Rendered {
   return (
     <>
       {title && <PageHeader title={title} />}

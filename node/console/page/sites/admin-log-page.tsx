@@ -5,7 +5,7 @@ import type { ActRow, ActsPage } from '../../../../protocol/api/console.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
@@ -17,7 +17,7 @@ import { adminLogCsv } from './csv-exports.ts'
 const limit = 100
 const pollIntervalMs = 10_000
 
-export function Acts({ place: { query } }: PageProps): Shown {
+export function Acts({ place: { query } }: PageProps): Rendered {
   const skip = Number(query.get('skip') ?? 0)
   const sort = query.get('sort') ?? ''
   const { value, error } = useResponse<ActsPage>(

@@ -2,11 +2,11 @@
 
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { capitalized } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Badge } from '../shared/status.tsx'
 import { unavailableReason } from './site-text.ts'
 
-export function AvailabilityBadge({ offer }: { offer: OfferRow }): Shown {
+export function AvailabilityBadge({ offer }: { offer: OfferRow }): Rendered {
   const reason = unavailableReason(offer)
   if (reason === undefined) return <Badge tone="good">Available</Badge>
   const isFaulty = offer.frozen || !(offer.own || offer.up)

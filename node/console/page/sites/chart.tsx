@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import { fullDate } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { chartShape, shortNames, type ChartLine } from './chart-layout.ts'
 
 /** One dash pattern for each line color in the style sheet. */
@@ -41,7 +41,7 @@ export function Chart({
   text: (value: number) => string
   /** Labels to reserve space for, so that stacked charts have the same width. */
   beside?: readonly string[]
-}): Shown {
+}): Rendered {
   const isNarrow = useNarrow()
   const offsetMs = -new Date(span.untilMs).getTimezoneOffset() * 60_000
   const lettersOf = lettersMax[isNarrow ? 'narrow' : 'wide']

@@ -6,7 +6,7 @@ import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
 import { Badge, Empty } from '../shared/status.tsx'
@@ -15,7 +15,7 @@ import { routeText, takeoverText } from './site-text.ts'
 
 const peersShown = 10
 
-export function LinkBadge({ state }: Pick<PeerRow, 'state'>): Shown {
+export function LinkBadge({ state }: Pick<PeerRow, 'state'>): Rendered {
   if (state === 'idle') return <Badge icon="pause">Idle</Badge>
   return state === 'up' ? <Badge tone="good">Online</Badge> : <Badge tone="bad">Down</Badge>
 }
@@ -24,7 +24,7 @@ export function LinkBadge({ state }: Pick<PeerRow, 'state'>): Shown {
 const rankOf = ({ state, route }: PeerRow): number =>
   state === 'down' ? 0 : route === undefined ? 3 : route === 'direct' ? 2 : 1
 
-export function PeerRoutes({ peers }: { peers: readonly PeerRow[] }): Shown {
+export function PeerRoutes({ peers }: { peers: readonly PeerRow[] }): Rendered {
   const rows = peers
     .filter(({ closed }) => !closed)
     .toSorted((a, b) => rankOf(a) - rankOf(b) || (a.site < b.site ? -1 : 1))
@@ -80,7 +80,7 @@ export function NetworkCard({
 }: {
   network: NetworkStatus
   relayedBytes: number | undefined
-}): Shown {
+}): Rendered {
   const limit = relay?.bytesPerSecondMax
   const isRelaying = relay !== undefined || relayed.length > 0
   return (
@@ -127,7 +127,7 @@ export function NetworkCard({
   )
 }
 
-export function FailoverCard({ failover }: { failover: FailoverStatus | undefined }): Shown {
+export function FailoverCard({ failover }: { failover: FailoverStatus | undefined }): Rendered {
   if (!failover) {
     return (
       <Card title="Failover" actions={<Badge>Off</Badge>}>

@@ -5,7 +5,7 @@ import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { percentText } from '../shared/limits.ts'
 import { useResponse } from '../shared/live.ts'
@@ -34,7 +34,7 @@ import { routeText } from './site-text.ts'
 const pollIntervalMs = 10_000
 const tradePollIntervalMs = 300_000
 
-export function Federation(): Shown {
+export function Federation(): Rendered {
   const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
   const { value: offers, error: offersError } = useResponse<readonly OfferRow[]>(
     'v1/offers',
@@ -50,7 +50,7 @@ export function Federation(): Shown {
   const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })
   const count = (state: PeerRow['state']): number =>
     rows.filter(({ peer }) => peer.state === state).length
-  const sum = (of: (row: FederationRow) => bigint): Shown => (
+  const sum = (of: (row: FederationRow) => bigint): Rendered => (
     <Money amount={String(rows.reduce((all, row) => (of(row) > 0n ? all + of(row) : all), 0n))} />
   )
   return (
@@ -106,7 +106,7 @@ export function Federation(): Shown {
 const short = (name: string): string =>
   name.length <= nameMax ? name : `${name.slice(0, nameMax - 1)}…`
 
-function MapFigure({ own, rows }: { own: string; rows: readonly FederationRow[] }): Shown {
+function MapFigure({ own, rows }: { own: string; rows: readonly FederationRow[] }): Rendered {
   const { width, height, own: frame, places, others } = federationMap(own, rows, useNarrow())
   return (
     <figure class="federation">
@@ -151,7 +151,7 @@ function MapFigure({ own, rows }: { own: string; rows: readonly FederationRow[] 
   )
 }
 
-function Link({ place: { row, line, width, arrow } }: { place: MapNode<FederationRow> }): Shown {
+function Link({ place: { row, line, width, arrow } }: { place: MapNode<FederationRow> }): Rendered {
   return (
     <g aria-hidden="true">
       <path class={row.isLinked ? 'link' : 'link dark'} d={line} stroke-width={width} />
@@ -160,7 +160,7 @@ function Link({ place: { row, line, width, arrow } }: { place: MapNode<Federatio
   )
 }
 
-function Name({ place: { row, x, y, side } }: { place: MapNode<FederationRow> }): Shown {
+function Name({ place: { row, x, y, side } }: { place: MapNode<FederationRow> }): Rendered {
   const anchor = side === 'left' ? 'end' : 'start'
   const about = [capacityText(row), debtText(row)].filter((text) => text !== '').join(', ')
   return (
@@ -184,7 +184,7 @@ function Name({ place: { row, x, y, side } }: { place: MapNode<FederationRow> })
 
 const barWidth = 60
 
-function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
+function Limit({ row: { limit } }: { row: FederationRow }): Rendered | string {
   if (!limit) return 'No credit'
   const { percent, who, used, limit: most } = limit
   const description =

@@ -8,10 +8,11 @@ import type {
   TariffRow,
 } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
+import { dayMs } from '../../../../protocol/base/units.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Tabs } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
@@ -33,7 +34,6 @@ import {
   type Period,
 } from './market-rows.ts'
 
-const dayMs = 86_400_000
 const offersPollIntervalMs = 10_000
 const pollIntervalMs = 300_000
 /** Maximum number of recent tariff changes listed. */
@@ -44,7 +44,7 @@ const callSteps = 12
 type Series = Pick<MarketResponse, 'sites' | 'stepSeconds' | 'tariffs'>
 
 /** The history section of a site's page. */
-export function SiteHistory({ offer }: { offer: OfferRow }): Shown {
+export function SiteHistory({ offer }: { offer: OfferRow }): Rendered {
   const [nowMs] = useState(Date.now())
   const [period, setPeriod] = useState(periods[1]!)
   const { site } = offer
@@ -85,7 +85,7 @@ export function SiteHistory({ offer }: { offer: OfferRow }): Shown {
 }
 
 /** The history page, which compares several sites. */
-export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
+export function History({ query }: Pick<PageProps['place'], 'query'>): Rendered {
   const { value: offers, error } = useResponse<readonly OfferRow[]>(
     'v1/offers',
     offersPollIntervalMs,
@@ -94,7 +94,13 @@ export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
   return <Market offers={offers} query={query} />
 }
 
-function Market({ offers, query }: { offers: readonly OfferRow[]; query: URLSearchParams }): Shown {
+function Market({
+  offers,
+  query,
+}: {
+  offers: readonly OfferRow[]
+  query: URLSearchParams
+}): Rendered {
   const [period, shown] = [periodOf(query), sitesShown(offers, query)]
   const us = offers.find(({ own }) => own)?.site ?? ''
   const { value, error } = useResponse<MarketResponse>(
@@ -180,7 +186,7 @@ function PriceAndLoad({
 }: {
   series: Series
   period: Period
-}): Shown {
+}): Rendered {
   if (sites.every(({ points }) => points.length < 2)) {
     return (
       <Empty title="No data for this period yet" icon="chart">
@@ -245,7 +251,7 @@ function BidsWon({
   market: MarketResponse
   period: Period
   us: string
-}): Shown {
+}): Rendered {
   const stepMs = stepSeconds * 1_000 * (period.days < 1 ? 1 : callSteps)
   const range = fittedRange(sites, Date.now())
   // The middle of the current step may be in the future.
@@ -289,7 +295,7 @@ const callColumns: readonly Column<ChartPoint>[] = [
   { title: 'Won, out of 10', number: true, cell: ({ value }) => value.toFixed(1) },
 ]
 
-function Tariffs({ rows }: { rows: readonly TariffRow[] }): Shown {
+function Tariffs({ rows }: { rows: readonly TariffRow[] }): Rendered {
   const named = rows.slice(-tariffsNamed).toReversed()
   return (
     <p class="note">
@@ -318,7 +324,7 @@ function AsTable({
   label: string
   value: (point: HistoryPoint) => number
   cell: (value: number) => Inside
-}): Shown {
+}): Rendered {
   const [isOpen, setOpen] = useState(false)
   const columns: readonly Column<MarketRow>[] = [
     {

@@ -12,7 +12,7 @@ import type { PriceRowResponse, PricesResponse } from '../../../../protocol/api/
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -27,7 +27,7 @@ const pollIntervalMs = 10_000
 /** The price list changes only with the configuration; the current price changes with the load. */
 const pricesPollIntervalMs = 60_000
 
-export function OneSite({ name }: { name: string }): Shown {
+export function OneSite({ name }: { name: string }): Rendered {
   const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const { value: prices } = useResponse<PricesResponse>(
     withQuery('v1/prices', { site: name }),
@@ -100,7 +100,7 @@ function Figures({
 }: {
   offer: OfferRow
   reliability: PromisesRow | undefined
-}): Shown {
+}): Rendered {
   const isCurrent = offer.own || offer.up
   const unknown = 'Unknown while the site is down'
   return (

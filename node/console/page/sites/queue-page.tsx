@@ -5,7 +5,7 @@ import type { QueuePage, QueueRow } from '../../../../protocol/api/console.ts'
 import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
 import { Command } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
@@ -23,7 +23,7 @@ import { describeQueue, describeStart } from './site-text.ts'
 
 const pollIntervalMs = 10_000
 
-export function Queue(): Shown {
+export function Queue(): Rendered {
   const { value, error } = useResponse<QueuePage>('v1/view/queue', pollIntervalMs)
   const isNarrow = useNarrow()
   if (!value) return <Pending title="Queue" error={error} />
@@ -70,7 +70,7 @@ export function Queue(): Shown {
   )
 }
 
-function JobLink({ row: { job, name } }: { row: QueueRow }): Shown {
+function JobLink({ row: { job, name } }: { row: QueueRow }): Rendered {
   return (
     <a class="name" href={linkTo(`jobs/${job}`)}>
       {plain(name) || job.slice(0, 4)}

@@ -7,7 +7,7 @@ import type { ReloadResponse } from '../../../../protocol/api/site.ts'
 import { Command } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { capitalized, plain, sentence } from '../shared/format.ts'
-import type { Inside, Shown } from '../shared/html.ts'
+import type { Inside, Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { refreshNow } from '../shared/live.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
@@ -23,7 +23,7 @@ export function SiteHeader({
   title: string
   subtitle: Inside
   isDrained: boolean
-}): Shown {
+}): Rendered {
   const [outcome, setOutcome] = useState<string | Refused>('')
   const [preview, setPreview] = useState<DrainPreview>()
   const report = (work: Promise<string>): void =>

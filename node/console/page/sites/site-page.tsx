@@ -1,11 +1,11 @@
 // The Site page for administrators: health findings, suggested fixes, key metrics and connections.
 
 import type { Finding, HealthCheck, HealthResponse } from '../../../../protocol/api/health.ts'
-import type { NodeInfo, OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
+import type { DaemonInfo, OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Ago, Command } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, clockText, fullDate, message, plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -20,7 +20,7 @@ const History = later('History', () => import('./history-page.tsx'))
 const pollIntervalMs = 10_000
 const Queue = later('Queue', () => import('./queue-page.tsx'))
 
-export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Shown {
+export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Rendered {
   return words[1] === 'queue' ? (
     <Queue />
   ) : words[1] === 'history' ? (
@@ -30,9 +30,9 @@ export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Sho
   )
 }
 
-function Overview(): Shown {
+function Overview(): Rendered {
   const { value: health, error } = useResponse<HealthResponse>('v1/health', pollIntervalMs)
-  const { value: info } = useResponse<NodeInfo>('v1/info', pollIntervalMs)
+  const { value: info } = useResponse<DaemonInfo>('v1/info', pollIntervalMs)
   const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
   const { value: peers } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
   if (!health) return <Pending title="This site" error={error} />
@@ -78,7 +78,7 @@ function Overview(): Shown {
 }
 
 /** @param down the number of disconnected peers, which become a finding only after some minutes */
-function Headline({ health, down }: { health: HealthResponse; down: number }): Shown {
+function Headline({ health, down }: { health: HealthResponse; down: number }): Rendered {
   const { tone, title } = healthHeadline(health)
   const { holding } = health
   return (
@@ -112,7 +112,7 @@ const pageOf: Partial<Record<HealthCheck, readonly [link: string, label: string]
   evidence_own: ['ledger/evidence', 'view evidence'],
 }
 
-function FindingOf({ finding }: { finding: Finding }): Shown {
+function FindingOf({ finding }: { finding: Finding }): Rendered {
   const { check, severity, text, todo, sinceEpochMs } = finding
   // Some findings about a peer are really a claim that awaits a response.
   const page = pageOf[todo === 'gridnode ledger open' ? 'claims' : check]

@@ -11,7 +11,7 @@ import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatPermille } from '../../../../protocol/base/units.ts'
 import { Ago } from '../shared/components.tsx'
 import { capitalized, grouped, hundredths, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
@@ -24,7 +24,7 @@ const todayPollIntervalMs = 10_000
 const shownMs = 43_200_000
 const stepMs = 300_000
 
-export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
+export function Tiles({ offer }: { offer: OfferRow | undefined }): Rendered {
   const [fromMs] = useState(Date.now() - shownMs)
   const { value: history } = useResponse<HistoryResponse>(
     withQuery('v1/view/history', { from: fromMs }),

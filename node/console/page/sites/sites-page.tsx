@@ -7,7 +7,7 @@ import { formatBytes, formatDuration, formatPermille } from '../../../../protoco
 import { Command, Money } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
@@ -35,7 +35,7 @@ const examples: readonly (readonly [words: string, where: string])[] = [
   ['At most 1 cr per core-hour', 'price_core_hour <= 1000000'],
 ]
 
-export function Sites({ query }: Pick<PageRoute, 'query'>): Shown {
+export function Sites({ query }: Pick<PageRoute, 'query'>): Rendered {
   const where = query.get('where') ?? ''
   const { value, error } = useResponse<readonly OfferRow[]>(
     withQuery('v1/offers', { where }),
@@ -122,7 +122,7 @@ export function Sites({ query }: Pick<PageRoute, 'query'>): Shown {
 }
 
 /** Counts only the sites that accept work. `all` is the number of sites without the filter. */
-function Totals({ rows, all }: { rows: readonly OfferRow[]; all: number | undefined }): Shown {
+function Totals({ rows, all }: { rows: readonly OfferRow[]; all: number | undefined }): Rendered {
   const open = rows.filter((row) => !unavailableReason(row))
   const sum = (of: (row: OfferRow) => number): string =>
     grouped(open.reduce((total, row) => total + of(row), 0))
@@ -172,7 +172,7 @@ function filterErrorText(message: string): string {
 
 const filterBy = (where: string): void => replaceRoute(linkTo('sites', { where }))
 
-function Filter({ where }: { where: string }): Shown {
+function Filter({ where }: { where: string }): Rendered {
   const [typed, setTyped] = useState(where)
   useEffect(() => setTyped(where), [where])
   useEffect(() => {

@@ -1,6 +1,6 @@
 // A sparkline of one metric, without axes. Its tooltip gives the minimum and maximum.
 
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { height, pathOf, width } from './line-path.ts'
 
 export function Spark<Point extends { readonly epochMs: number }>({
@@ -15,7 +15,7 @@ export function Spark<Point extends { readonly epochMs: number }>({
   title: string
   value: (point: Point) => number
   text: (point: Point) => string
-}): Shown {
+}): Rendered {
   const newest = points.at(-1)
   if (!newest || points.length < 2) return <span />
   const [min, max] = boundsOf(points, value)

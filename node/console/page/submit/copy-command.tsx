@@ -2,7 +2,7 @@
 // command.
 
 import { useState } from 'preact/hooks'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 
 /** @param leftOut a note on what the command omits */
 export function CopyCommand({
@@ -13,7 +13,7 @@ export function CopyCommand({
   command: () => string
   leftOut: string
   isReady: boolean
-}): Shown {
+}): Rendered {
   const [copied, setCopied] = useState({ text: '', isShown: false })
   const copy = async (): Promise<void> => {
     const text = command()

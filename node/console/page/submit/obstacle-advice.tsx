@@ -5,7 +5,7 @@ import type { Obstacle, ObstacleReason } from '../../../../protocol/rules/jobs/w
 import { smallerRequest } from '../jobs/resubmit-tasks.ts'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Banner } from '../shared/status.tsx'
 import { optionButtonLabel } from './submit-options.tsx'
 
@@ -27,7 +27,7 @@ export function ObstacleAdvice({
 }: {
   obstacle: Obstacle
   applyOption: (option: string, value?: string) => void
-}): Shown {
+}): Rendered {
   const smaller = smallerRequest(obstacle)
   return (
     <Banner

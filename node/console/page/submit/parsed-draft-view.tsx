@@ -4,7 +4,7 @@
 import type { DraftError, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Details } from '../shared/layout.tsx'
 import { optionButtonLabel, ownFields } from './submit-options.tsx'
 import { draftSummary } from './submit-text.ts'
@@ -18,11 +18,11 @@ export function ParsedDraftView({
   draft: DraftResponse | undefined
   toLine: (line: number) => void
   applyOption: (option: string, value?: string) => void
-}): Shown {
+}): Rendered {
   if (!draft) {
     return <p class="note">The script’s resource request and estimated cost appear here.</p>
   }
-  const line = (at: number): Shown | string =>
+  const line = (at: number): Rendered | string =>
     at === 0 ? (
       ''
     ) : (
@@ -80,7 +80,7 @@ function Fixes({
 }: {
   fault: DraftError
   applyOption: (option: string, value?: string) => void
-}): Shown {
+}): Rendered {
   return (
     <span class="answers">
       {answers.map((option) => (

@@ -1,7 +1,7 @@
 // Has the daemon parse the job that is being edited. Each response is tied to the exact text that
 // was sent, so an outdated draft is never submitted.
 
-import type { AgainResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { ResubmissionResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 
 export interface DraftText {
@@ -11,7 +11,7 @@ export interface DraftText {
   /** Option values as typed; multiple values are on separate lines. */
   readonly options: Readonly<Record<string, string>>
   /** The stored inputs of an earlier job. */
-  readonly again?: (AgainResponse['inputs'] & { readonly job: string }) | undefined
+  readonly again?: (ResubmissionResponse['inputs'] & { readonly job: string }) | undefined
 }
 
 export interface ParsedDraft {

@@ -5,7 +5,7 @@ import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Badge } from '../shared/status.tsx'
 import { otherCostText, planMarks, timeAndDistance } from './submit-text.ts'
 
@@ -22,14 +22,14 @@ export function Plans({
   isInterruptible: boolean
   taken: number | undefined
   take: (plan: PlanRow | undefined) => void
-}): Shown {
+}): Rendered {
   const { plans, shown, madeEpochMs, sites, later, queue } = response
   const listed = plans.slice(0, shown)
   const sitesOf = (plan: PlanRow): string => plan.sites.map(({ site }) => site).join(' + ')
   const excluded = sites.filter(
     ({ verdict, reason }) => (verdict !== 'bid' || reason !== undefined) && reason !== 'placement',
   )
-  const choice = (plan: PlanRow | undefined, label: string): Shown => (
+  const choice = (plan: PlanRow | undefined, label: string): Rendered => (
     <input
       type="radio"
       name="plan"

@@ -3,7 +3,7 @@
 import type { DraftPrice, DraftPrices } from '../../../../protocol/api/drafts.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { credits, hundredths, plain, plural, sentence } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { otherCostText, startText } from './submit-text.ts'
 
 const rowsMax = 6
@@ -14,7 +14,7 @@ export function PriceEstimate({
 }: {
   prices: DraftPrices
   isInterruptible: boolean
-}): Shown {
+}): Rendered {
   const { tasks, sites, more, highest, budget, unfit, moreUnfit } = prices
   const shown = sites.slice(0, rowsMax)
   const others = sites.length - shown.length + more

@@ -8,7 +8,7 @@ import { formatBytes } from '../../../../protocol/base/units.ts'
 import { Typed } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
 import type { Form } from './form-state.ts'
 
@@ -22,7 +22,7 @@ export function RemoteData({
   options: Form['options']
   draft: DraftResponse | undefined
   change: (part: Partial<Form>) => void
-}): Shown {
+}): Rendered {
   const datasets = datasetsOf(useResponse<readonly OfferRow[]>('v1/offers', offersRefreshMs).value)
   const lines = linesOf(options['in'] ?? '')
   const [ticked, typed] = [true, false].map((is) =>
@@ -94,8 +94,8 @@ export function RemoteData({
   )
 }
 
-function Resolved({ data: { image, inputs, total } }: { data: DraftData }): Shown {
-  const details = (...parts: readonly (string | false | undefined)[]): Shown => (
+function Resolved({ data: { image, inputs, total } }: { data: DraftData }): Rendered {
+  const details = (...parts: readonly (string | false | undefined)[]): Rendered => (
     <span class="note">{plain(parts.filter(Boolean).join(', '))}</span>
   )
   return (

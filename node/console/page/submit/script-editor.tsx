@@ -3,7 +3,7 @@
 import type { RefObject } from 'preact'
 import { Button, Field } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Banner } from '../shared/status.tsx'
 import { unixText } from './script-file.ts'
 
@@ -21,7 +21,7 @@ export function ScriptEditor({
   template: string | undefined
   area: RefObject<HTMLTextAreaElement | null>
   set: (script: string) => void
-}): Shown {
+}): Rendered {
   const editor = (
     <Field label="Script">
       <textarea
@@ -50,7 +50,7 @@ export function ScriptChoice({
 }: {
   paths: readonly string[]
   choose: (path: string) => void
-}): Shown {
+}): Rendered {
   return (
     <Banner tone="busy" role="status" title="Which file do you want to run?">
       <p class="row script-choice">

@@ -4,7 +4,7 @@
 import { useMemo, useRef } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Icon } from '../shared/icon.tsx'
 import { isEmpty, itemsOf, systemFileReason, without, type Dropped, type Item } from './dropped.ts'
 import { emptyForm, type Form } from './form-state.ts'
@@ -25,7 +25,7 @@ export function Files({
   missing: readonly string[]
   take: (added: Dropped) => Promise<void>
   change: (part: Partial<Form>) => void
-}): Shown {
+}): Rendered {
   const { dropped, again } = form
   const { gone, lost } = isEmpty(dropped) ? form : emptyForm
   const [files, directory] = [useRef<HTMLInputElement>(null), useRef<HTMLInputElement>(null)]
@@ -115,7 +115,7 @@ export function Files({
 const namesMax = 100
 
 /** Summarizes the upload, and lists skipped and empty files. */
-function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: UploadCheck }): Shown {
+function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: UploadCheck }): Rendered {
   const summary = useMemo(() => {
     const { files, leftOut } = dropped
     const isSystem = ({ why }: { why: string }): boolean => why === systemFileReason
@@ -127,7 +127,7 @@ function UploadSummary({ dropped, ahead }: { dropped: Dropped; ahead: UploadChec
     }
   }, [dropped])
   const { bytes, empty, system, missed } = summary
-  const list = (title: string, all: Dropped['leftOut'], style = ''): Shown | false =>
+  const list = (title: string, all: Dropped['leftOut'], style = ''): Rendered | false =>
     all.length > 0 && (
       <details>
         <summary class={style}>{title}</summary>

@@ -2,7 +2,7 @@
 // constraints, signed with the browser's key.
 
 import type { DraftJob, DraftResponse, TreeResponse } from '../../../../protocol/api/drafts.ts'
-import type { NodeInfo, SubmitResponse } from '../../../../protocol/api/jobs.ts'
+import type { DaemonInfo, SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { apiRequest, currentSigner, Refused } from '../shared/session.ts'
@@ -157,7 +157,7 @@ function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
 async function supportedConstraints(constraints: Members): Promise<Members> {
   if (!('notify' in constraints)) return constraints
   const { notify: _, notify_to: __, ...rest } = constraints
-  return (await apiRequest<NodeInfo>('v1/info')).tellsOwners ? constraints : rest
+  return (await apiRequest<DaemonInfo>('v1/info')).tellsOwners ? constraints : rest
 }
 
 /** Returns the constraints that select a plan, as `gridnode submit --take` does. */

@@ -5,7 +5,7 @@ import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts
 import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
 interface OptionField {
@@ -138,7 +138,7 @@ function Prompts({
   options: Readonly<Record<string, string>>
   draft: DraftResponse | undefined
   change: (part: Change) => void
-}): Shown {
+}): Rendered {
   return (
     <FieldGroup>
       {asks.map((prompt) => {
@@ -188,7 +188,7 @@ interface Given {
 }
 
 /** Shows the script's prompts and the most common options. */
-export function Options(given: Given): Shown {
+export function Options(given: Given): Rendered {
   const { options, draft, change } = given
   const asks = draft?.asks ?? []
   const isPreset = draft?.rows.some(
@@ -230,7 +230,7 @@ export function Options(given: Given): Shown {
 }
 
 /** Shows the remaining options in a collapsed section, whose summary lists those that are set. */
-export function MoreOptions({ args, ...given }: Given & { args: string }): Shown {
+export function MoreOptions({ args, ...given }: Given & { args: string }): Rendered {
   const { options, draft, change } = given
   const entered = withoutPromptValues(options, draft?.asks ?? [])
   const set = further.flatMap(({ option }) => {
@@ -267,7 +267,7 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Shown
   )
 }
 
-function fieldsOf(fields: readonly OptionField[], { options, draft, change }: Given): Shown[] {
+function fieldsOf(fields: readonly OptionField[], { options, draft, change }: Given): Rendered[] {
   const asks = draft?.asks ?? []
   return fields
     .filter(({ option }) => !asks.some(({ name }) => name === option))
@@ -295,7 +295,7 @@ function Input({
   error: string | undefined
   row: DraftRow | undefined
   set: (value: string) => void
-}): Shown {
+}): Rendered {
   const now = row && row.from !== 'command line' ? row.value : (otherwise ?? '')
   const shown = (word: string): string => choiceLabels[word] ?? word
   const shared = {

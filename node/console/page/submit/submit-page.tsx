@@ -6,7 +6,7 @@ import { formatBytes } from '../../../../protocol/base/units.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { linkTo, type PageRoute } from '../shared/route.ts'
 import { currentSession, Refused } from '../shared/session.ts'
@@ -57,7 +57,7 @@ function currentForm(): Form {
   return saved
 }
 
-export function Submit({ place: { query } }: { place: PageRoute }): Shown {
+export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
   const [form, setForm] = useState(currentForm)
   const [problem, setProblem] = useState<Refused>()
   const [activity, setActivity] = useState<Activity>()

@@ -5,7 +5,7 @@ import type { Template, TemplateNames } from '../../../../protocol/api/drafts.ts
 import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
-import type { Shown } from '../shared/html.ts'
+import type { Rendered } from '../shared/html.ts'
 import { withQuery } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 
@@ -59,7 +59,7 @@ export function useTemplates(begin: (template: Template, name: string) => void):
   }
 }
 
-export function TemplateList({ templates }: { templates: Templates }): Shown {
+export function TemplateList({ templates }: { templates: Templates }): Rendered {
   const { names, present, problem, use, change } = templates
   const cards = (['site', 'own'] as const).flatMap((whose) =>
     names[whose].map((name, at) => (
@@ -108,7 +108,7 @@ export function NameDialog({
   name: string
   onSave: (name: string) => void
   isReady?: boolean
-}): Shown {
+}): Rendered {
   const [isOpen, setOpen] = useState(false)
   const submit = ({ elements }: HTMLFormElement): void => {
     const typed = (elements.namedItem('template') as HTMLInputElement).value.trim()

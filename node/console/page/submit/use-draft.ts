@@ -1,7 +1,11 @@
 // Hooks that connect the submit form to the daemon: parsing the draft, and loading an earlier job.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { AgainResponse, DraftResponse, Template } from '../../../../protocol/api/drafts.ts'
+import type {
+  ResubmissionResponse,
+  DraftResponse,
+  Template,
+} from '../../../../protocol/api/drafts.ts'
 import { linkTo, type PageRoute } from '../shared/route.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import { emptyForm, type Form } from './form-state.ts'
@@ -71,7 +75,7 @@ export function useResubmit(
   useEffect(() => {
     if (job === '') return undefined
     const stop = new AbortController()
-    apiRequest<AgainResponse>(`v1/view/jobs/${job}/again`, { signal: stop.signal }).then(
+    apiRequest<ResubmissionResponse>(`v1/view/jobs/${job}/again`, { signal: stop.signal }).then(
       ({ script, args, options, inputs, inputsGone, leftOut }) => {
         replace({
           ...emptyForm,

@@ -5,6 +5,7 @@
 
 import type { JobId } from '../../../base/ids.ts'
 import { rangesOf } from '../../../base/ranges.ts'
+import { hourMs } from '../../../base/units.ts'
 import {
   finishedKind,
   indexScopes,
@@ -21,7 +22,6 @@ import { hostTotalsOf, resultBytesOf, usedBy } from './task-totals.ts'
 
 export type FinishedJob = Job & { readonly state: Extract<Job['state'], { kind: 'ended' }> }
 
-export const hourMs = 3_600_000
 const keyedByJob: ReadonlySet<string> = new Set(tablesByJob)
 
 export function isFinished(job: Job): job is FinishedJob {

@@ -1,6 +1,7 @@
 // [ARCHIVE-3] Deletes the records and results of finished jobs. Their cost remains in the ledger.
 
 import type { JobId } from '../../../base/ids.ts'
+import { hourMs } from '../../../base/units.ts'
 import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, setTimer, type Turn } from '../../model/turn.ts'
@@ -8,7 +9,7 @@ import { changeJob } from '../records.ts'
 import { purgeTokenJob } from '../users/token-budgets.ts'
 import { isWaitedFor } from '../waiting.ts'
 import { isUnsettled, recordKeysOf, taskRecordsOf } from './job-records.ts'
-import { hourMs, isFinished, removeFromIndexes } from './move-job.ts'
+import { isFinished, removeFromIndexes } from './move-job.ts'
 
 /** The current retention period applies, also to jobs that ended under another. */
 export function purgeTime({ self }: Turn, endedEpochMs: number): number {

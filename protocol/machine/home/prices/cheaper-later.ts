@@ -1,7 +1,7 @@
 // Uses the price lists of sites to determine whether a job would be much cheaper later in the day.
 
 import type { SiteName } from '../../../base/ids.ts'
-import { clampMicrocredits, type Microcredits } from '../../../base/units.ts'
+import { clampMicrocredits, dayMs, type Microcredits } from '../../../base/units.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import { pricedTask, priceEnds, ratesFor, rowFor } from '../../../rules/market/prices.ts'
 import type { ConstrainedJob } from '../../model/current-job.ts'
@@ -9,7 +9,6 @@ import type { Quoted } from '../../model/quote-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
 
-const dayMs = 86_400_000
 /** Maximum number of price changes examined per day. */
 const changesMax = 32
 

@@ -6,7 +6,7 @@
 
 import type { JobId } from '../../../base/ids.ts'
 import type { View } from '../../../base/tables.ts'
-import { clampMicrocredits, formatCredits } from '../../../base/units.ts'
+import { clampMicrocredits, formatCredits, hourMs } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { CoreTables } from '../../model/tables.ts'
@@ -35,7 +35,6 @@ const activeMax = 64
 /** Limit on the records of a user's tokens, and separately of the tokens of the user's jobs. */
 const recordsEachMax = 4_096
 const recordsMax = 100_000
-const hourMs = 3_600_000
 /** How long an ended token stays on record, so that its holder learns when it ended. */
 const retentionMs = 30 * 24 * hourMs
 

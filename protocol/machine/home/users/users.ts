@@ -230,7 +230,7 @@ export function onKeyEnded({ view }: Turn, key: string): void {
 }
 
 /** Revokes all keys of a user who has left or whose name has been reassigned. */
-export function onUserRemoved(turn: Turn, { request, user }: EventOf<'personForgotten'>): void {
+export function onUserRemoved(turn: Turn, { request, user }: EventOf<'userRemoved'>): void {
   const found = keysOf(turn.view, user).filter(([, one]) => one.state !== 'forgotten')
   if (found.length === 0) {
     const detail = `${user} has no keys at this site`
@@ -246,7 +246,7 @@ export function onUserRemoved(turn: Turn, { request, user }: EventOf<'personForg
 /** [SLICE-1] Caches a project's settings for use while its authority is unreachable. */
 export function onProjectReceived(
   turn: Turn,
-  { project, heard: received }: EventOf<'projectHeard'>,
+  { project, heard: received }: EventOf<'projectReceived'>,
 ): void {
   const known = turn.view.get('projects', project)
   const text = ({ people, each, most, isSlow }: CachedProject): string =>

@@ -3,7 +3,7 @@
 
 import { limits } from '../../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
-import { divUp, formatDuration } from '../../../base/units.ts'
+import { divUp, formatDuration, minuteMs } from '../../../base/units.ts'
 import { calledTask, type Announcement } from '../../../rules/market/announce.ts'
 import {
   checkCall,
@@ -45,7 +45,6 @@ interface Search {
   readonly limits: Map<string | undefined, readonly Limit[]>
 }
 
-const minuteMs = 60_000
 /** The earliest start that the host suggests leaves the user this long to choose it. */
 const choiceMs = minuteMs
 /** Bounds the search for `next_ms`. The home's next round continues where it ended. */

@@ -5,13 +5,13 @@ import type { SiteName } from '../../../base/ids.ts'
 import { monthAfter, monthStart } from '../../../base/months.ts'
 import {
   clampMicrocredits,
+  dayMs,
   microcredits,
   microcreditsPerCredit,
   type Microcredits,
 } from '../../../base/units.ts'
 import { monthsOfPeriod, type Allowance, type Project } from './allowance.ts'
 
-const dayMs = 86_400_000
 /** Minimum interval between slices for one home. */
 export const sliceEveryMs = 3_600_000
 const sliceMs = 30 * dayMs

@@ -9,7 +9,7 @@ import { readIgnored } from '../../../../cli/submit/share/ignore-file.ts'
 import { mistakeIn } from '../../../../cli/submit/share/ignore-lint.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { seed } from '../../../seed.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import { openRig, put, sent } from './submit-rig.ts'
 
 const t = suite('.gridnodeignore')
@@ -30,7 +30,7 @@ function refusalOf(root: string): string {
 }
 
 t('ignores what git ignores, also by files in subdirectories', (ctx) => {
-  const chance = random(seed, 'ignore files')
+  const random = seededRandom(seed, 'ignore files')
   const pieces = [
     'a',
     'b',
@@ -77,13 +77,13 @@ t('ignores what git ignores, also by files in subdirectories', (ctx) => {
     if (!path.endsWith('/')) writeFileSync(join(root, path), '')
   }
   const line = (): string =>
-    (chance.chance(300) ? '!' : '') +
-    Array.from({ length: chance.between(1, 4) }, () => chance.pick(pieces)).join('')
+    (random.bernoulli(300) ? '!' : '') +
+    Array.from({ length: random.between(1, 4) }, () => random.pick(pieces)).join('')
   const bare = (path: string): string => path.replace(/\/$/, '')
   let ignored = 0
   for (let round = 0; round < 200; round++) {
     const files = ['', 'a', 'b*'].map((at) => {
-      const lines = Array.from({ length: chance.int(5) }, line)
+      const lines = Array.from({ length: random.int(5) }, line)
         // Git reads `a**/b` as `a` followed by `**/b`, contrary to gitignore(5).
         .filter((one) => !mistakeIn(one, join(root, at)) && !/[^/!]\*\*/.test(one))
       for (const name of ['.gitignore', '.gridnodeignore']) {

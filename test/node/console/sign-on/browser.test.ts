@@ -1,6 +1,6 @@
 // Sign-on, Log out and login links in Chromium, behind nginx with the configuration of docs/deploy
 // and with a real OpenID Connect provider.
-// whole check only
+// full suite only
 // takes 12 s
 
 import { once } from 'node:events'

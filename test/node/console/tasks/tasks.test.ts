@@ -1,7 +1,7 @@
 // Whole tasks in the web console, from sign-on to the result: real Chromium, nginx, an OpenID
 // Connect provider, and two campus sites, one with Slurm. The four tasks that count clicks
 // use only visible labels. The cases run in order, in one browser.
-// whole check only
+// full suite only
 // takes 80 s
 
 import { execFileSync } from 'node:child_process'

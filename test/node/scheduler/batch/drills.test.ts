@@ -1,7 +1,7 @@
 // Tests failures of schedulers, on the fake commands of PBS, Torque, LSF and HTCondor: a lost
 // answer, ids that are used again, ends that only the scheduler knows, jobs that it has forgotten,
 // output that cannot be read.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { chmodSync, chownSync, mkdirSync } from 'node:fs'

@@ -14,13 +14,13 @@ import {
 } from '../../../../node/scheduler/processes/supervisor.ts'
 import { readEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
-import { demandStrace } from '../../../reliability/strace.ts'
+import { requireStrace } from '../../../reliability/strace.ts'
 
 const t = suite('embedded launch')
 
 /** Runs one task, and returns its exit code, its output and the programs that it executed. */
 function trace(ctx: Context, command: readonly string[], sandbox?: SandboxOptions) {
-  demandStrace(ctx)
+  requireStrace(ctx)
   const [records, directory] = [ctx.tmp(), ctx.tmp()]
   const [tag, log] = ['feedfacefeedface', join(records, 'trace')]
   const base = join(records, `${tag}.0`)

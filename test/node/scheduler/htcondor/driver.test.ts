@@ -1,5 +1,5 @@
 // Runs the suite of all drivers for HTCondor, on fake commands.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { htcondorDialect, submitFile } from '../../../../node/scheduler/htcondor/driver.ts'

@@ -1,5 +1,5 @@
 // Runs the suite of all drivers for LSF, on fake commands.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'

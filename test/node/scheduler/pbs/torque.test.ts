@@ -1,5 +1,5 @@
 // Runs the suite of all drivers for Torque, on fake commands.
-// whole check only
+// full suite only
 // takes 40 s
 
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'

@@ -1,7 +1,7 @@
 // Tests exact limits of memory and processes by control groups, of both versions. The tree of
 // groups belongs to the whole machine. So each version has a virtual machine: a kernel that runs as
 // a process (User Mode Linux), reads the files of this machine and changes none.
-// whole check only
+// full suite only
 // takes 90 s
 
 import { spawnSync } from 'node:child_process'

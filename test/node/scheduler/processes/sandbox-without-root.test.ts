@@ -1,6 +1,6 @@
 // Runs the sandbox tests for a node that is not root, as most are. bubblewrap then needs user
 // namespaces, and the namespace of a task cannot be entered in the same way.
-// whole check only
+// full suite only
 // takes 50 s
 
 import { join } from 'node:path'

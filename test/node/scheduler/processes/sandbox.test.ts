@@ -283,7 +283,7 @@ function ownedDirectory({ taskDirectory }: Bench): string {
   return directory
 }
 
-function demandRoot(ctx: Context): void {
+function requireRoot(ctx: Context): void {
   if (process.getuid?.() !== 0) ctx.skip('needs root')
 }
 
@@ -293,7 +293,7 @@ t('what stands around a task says nothing of the signal that ended it', async (c
 })
 
 t('a task runs under its account, with no way back', async (ctx) => {
-  demandRoot(ctx)
+  requireRoot(ctx)
   const here = bench(ctx)
   const directory = ownedDirectory(here)
   const { stdout } = await ran(
@@ -312,7 +312,7 @@ t('a task runs under its account, with no way back', async (ctx) => {
 })
 
 t('a task runs where its account may pass and not look', async (ctx) => {
-  demandRoot(ctx)
+  requireRoot(ctx)
   // Not in /tmp, which the sandbox has anew.
   const root = mkdtempSync('/var/lib/gridnode-test-')
   ctx.after(() => rmSync(root, { recursive: true }))
@@ -340,7 +340,7 @@ function lures(here: Bench, directory: string): { readonly mark: string; readonl
 for (const account of [undefined, nobody]) {
   const whose = account ? 'another account' : 'no other account'
   t(`a job's variables choose nothing that runs before it, with ${whose}`, async (ctx) => {
-    if (account) demandRoot(ctx)
+    if (account) requireRoot(ctx)
     const here = bench(ctx)
     const directory = account ? ownedDirectory(here) : here.taskDirectory()
     const { mark, PATH } = lures(here, directory)
@@ -468,7 +468,7 @@ t('a link among the inputs cannot redirect the mount point of a data set', async
 })
 
 t('a task that stays root finds none of the sockets that obey root', async (ctx) => {
-  demandRoot(ctx)
+  requireRoot(ctx)
   const here = bench(ctx)
   const path = `/run/gridnode-test-${process.pid}`
   const server = createServer().listen(path)
@@ -479,7 +479,7 @@ t('a task that stays root finds none of the sockets that obey root', async (ctx)
 })
 
 t('an account that puts links where its output goes reaches nothing of root', async (ctx) => {
-  demandRoot(ctx)
+  requireRoot(ctx)
   const here = bench(ctx)
   const directory = ownedDirectory(here)
   const target = join(here.root, 'of-root')

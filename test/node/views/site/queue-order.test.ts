@@ -9,7 +9,14 @@ import { microcredits } from '../../../../protocol/base/units.ts'
 import { auctionKey, taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { QueueRules } from '../../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../../harness.ts'
-import { capacity, carry, federation, happen, pass, view } from '../../../protocol/machine/pair.ts'
+import {
+  capacity,
+  carry,
+  federation,
+  dispatch,
+  pass,
+  view,
+} from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('queue order')
@@ -36,7 +43,7 @@ function setUp() {
   const submit = (change: Parameters<typeof jobWith>[0] = {}): JobId => {
     const nonce = String(++submissions).padStart(32, '0')
     const signed = jobWith({ inputs: '', inputs_bytes: 0, nonce, place: 'remote', ...change })
-    happen(world, home!, { kind: 'jobSubmitted', request: 'r', job: signed })
+    dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: signed })
     return signed.id
   }
   const patch = (table: string, key: string, fields: object): void => {
@@ -49,7 +56,7 @@ function setUp() {
 
 t('gives each pending job its position, its points and the current reason of its class', () => {
   const { world, host, tables, source, job, submit, patch, scheduling } = setUp()
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 0 }) })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 0 }) })
   const ids = Array.from({ length: 70 }, () => submit({ cores: 1_000 }))
   const favored = submit({ cores: 1_000, priority: 1_100 })
   const [first, last] = [ids[0]!, ids.at(-1)!]

@@ -11,7 +11,7 @@ import { sealOffer, type ClusterOffer } from '../../../../protocol/rules/market/
 import { assert, suite } from '../../../harness.ts'
 import { identityOf, type Identity } from '../../../sim/site/identity.ts'
 import { goodCall, goodOffer, otherFed } from '../../rules/market/notes.ts'
-import { federation, happen, startMs, view, type Site, type World } from '../pair.ts'
+import { federation, dispatch, startMs, view, type Site, type World } from '../pair.ts'
 
 const t = suite('gossip')
 
@@ -106,7 +106,7 @@ t('what is accepted becomes the event that its topic stands for', () => {
   const [fresh, called] = [offer(writer), call(writer)]
   const heard = { from: author.name, nowEpochMs }
   const known = judgeGossip(view(hearer), hearer.self, { ...heard, topic: 'offers', note: fresh })
-  if (known.verdict !== 'accept' || known.event.kind !== 'offerHeard') {
+  if (known.verdict !== 'accept' || known.event.kind !== 'offerReceived') {
     return assert.fail('expected an offer')
   }
   const { kept } = known.event
@@ -121,9 +121,9 @@ t('what is accepted becomes the event that its topic stands for', () => {
   })
   assert.equal(asked, {
     verdict: 'accept',
-    event: { kind: 'callHeard', from: author.name, note: called },
+    event: { kind: 'callReceived', from: author.name, note: called },
   })
-  happen(world, hearer, known.event)
+  dispatch(world, hearer, known.event)
   assert.equal(view(hearer).get('offers', author.name)?.note, fresh)
   assert.equal(verdict('offers', writer, fresh), 'ignore', 'it is known now')
 })

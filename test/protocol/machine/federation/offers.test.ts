@@ -4,7 +4,7 @@ import { isForwarded, judgeGossip } from '../../../../protocol/machine/federatio
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
 import type { CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import { capacity, federation, happen, view, type Site, type World } from '../pair.ts'
+import { capacity, federation, dispatch, view, type Site, type World } from '../pair.ts'
 
 const t = suite('offers')
 
@@ -12,7 +12,7 @@ const offersIn = (effects: readonly Effect[]) =>
   effects.filter((effect) => effect.kind === 'publishOffer')
 
 function observe(world: World, site: Site, change: Partial<CapacityRecord>) {
-  return offersIn(happen(world, site, { kind: 'capacityObserved', capacity: capacity(change) }))
+  return offersIn(dispatch(world, site, { kind: 'capacityObserved', capacity: capacity(change) }))
 }
 
 t('[GOSSIP-3] an offer is flooded in a full mesh, and forwarded otherwise', () => {
@@ -40,7 +40,7 @@ t('[DIRECTORY-3] free capacity and new limits are published sooner than a higher
   assert.equal(publishedAfter(1_000, { coresFree: 4 }), 1, 'the first change is not delayed')
   assert.equal(publishedAfter(500, { coresFree: 2 }), 0)
   world.nowMs += 300
-  assert.equal(offersIn(happen(world, site, { kind: 'woken' })).length, 1)
+  assert.equal(offersIn(dispatch(world, site, { kind: 'woken' })).length, 1)
   assert.equal(publishedAfter(500, { coresFree: 3 }), 1)
   assert.equal(publishedAfter(500, { coresFree: 3, coresPerTaskMax: 1 }), 1)
 })

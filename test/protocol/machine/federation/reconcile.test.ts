@@ -9,7 +9,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   pass,
   runAll,
@@ -61,7 +61,7 @@ t('[RECONCILE-1] not again within the hour, whatever is said', () => {
   const [world, home, host] = federation(2)
   pass(world, 60_000)
   assert.equal(counted(home!, 'reconciled'), 1)
-  happen(world, host!, {
+  dispatch(world, host!, {
     kind: 'creditRequested',
     request: 'r',
     site: home!.name,
@@ -101,7 +101,7 @@ t('[RECONCILE-2] books that differ are not agreed to', () => {
 
 t('[RECONCILE-4] a hold that nothing stands behind is given up', () => {
   const [world, home, host] = federation(2)
-  happen(world, host!, { kind: 'capacityObserved', capacity: capacity() })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const left = homeTranches(home!)[0]!.hold
   // What a machine that failed in its own way might leave behind.

@@ -32,7 +32,7 @@ import {
   carry,
   commit,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   meet,
   pass,
@@ -70,7 +70,7 @@ function restore(site: Site, { tables, cold }: Backup): void {
 }
 
 function grant(world: World, site: Site, to: Site, limit: bigint): void {
-  happen(world, site, {
+  dispatch(world, site, {
     kind: 'creditRequested',
     request: `r${limit}`,
     site: to.name,
@@ -152,7 +152,7 @@ function work(world: World, home: Site, host: Site, nonce: string): void {
   pass(world, 1_000)
   for (const effect of host.effects.splice(0)) {
     if (effect.kind !== 'removeTranche') continue
-    happen(world, host, { kind: 'trancheRemoved', tranche: effect.tranche })
+    dispatch(world, host, { kind: 'trancheRemoved', tranche: effect.tranche })
   }
 }
 
@@ -193,7 +193,7 @@ t('[DELIVER-8] a site that has just started posts new prices, and shows heads, l
   meet(world, a, b)
   a.effects.length = 0
   pass(world, 15_000)
-  const showsHead = (): boolean => a.effects.some(({ kind }) => kind === 'showHead')
+  const showsHead = (): boolean => a.effects.some(({ kind }) => kind === 'sendHead')
   assert.equal([postedBy(a), showsHead()], [before, false], 'until then the old ones count')
   pass(world, 10_000)
   assert.ok(postedBy(a) !== before)
@@ -286,7 +286,7 @@ t('[RECOVER-2] a peer fills the log of who begins anew with nothing but prices',
   const [world, a, b] = federation(2) as [World, Site, Site]
   recover(world, a)
   restart(world, a)
-  happen(world, a, { kind: 'peerCameUp', site: b.name })
+  dispatch(world, a, { kind: 'peerCameUp', site: b.name })
   const before = openHead(view(a)).frontier.size
   const trial = view(b)
   const publics = Array.from(
@@ -432,7 +432,7 @@ t('[CHARTER-1] [RECOVER-1] a non-neighbor presents a policy that a restored site
   pass(world, untilHeardMs)
   const old = backup(founder)
   const policy = { witnesses: [distant.name], quorum: 1, authorities: [founder.name] }
-  happen(world, founder, { kind: 'policyRequested', request: 'p', policy })
+  dispatch(world, founder, { kind: 'policyRequested', request: 'p', policy })
   carry(world)
   restart(world, founder)
   meet(world, founder, distant)

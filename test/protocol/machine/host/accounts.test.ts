@@ -10,7 +10,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   restart,
@@ -40,7 +40,7 @@ let nonce = 0
 function start(world: World, home: Site, host: Site, user: string): string | undefined {
   const place = home === host ? 'home' : 'remote'
   const plain = { place, inputs: '', inputs_bytes: 0, budget: 10n ** 12n } as const
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity() })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })
   const unique = String(++nonce).padStart(32, '0')
   submitJob(world, home, jobWith({ ...plain, user, nonce: unique } as never))
   pass(world, 2_000)
@@ -52,12 +52,12 @@ function run(world: World, home: Site, host: Site, user: string): string | undef
   const account = start(world, home, host, user)
   if (account === undefined) return undefined
   const { assignedEpochMs } = view(host).get('poolAccounts', account)!
-  happen(world, host, { kind: 'accountCleaned', account, assignedEpochMs })
+  dispatch(world, host, { kind: 'accountCleaned', account, assignedEpochMs })
   runAll(world, host)
   takeAll(world, home)
   pass(world, 5_000)
   for (const { id } of hostTranches(host)) {
-    happen(world, host, { kind: 'trancheRemoved', tranche: id })
+    dispatch(world, host, { kind: 'trancheRemoved', tranche: id })
   }
   carry(world)
   pass(world, 35_000)
@@ -127,7 +127,7 @@ t('[ACCOUNT-5] a reassigned account is unclean until its own cleanup is reported
   const first = view(host).get('poolAccounts', 'g1')!
   start(world, home, host, 'bob')
   const { assignedEpochMs } = first
-  happen(world, host, { kind: 'accountCleaned', account: 'g1', assignedEpochMs })
+  dispatch(world, host, { kind: 'accountCleaned', account: 'g1', assignedEpochMs })
   restart(world, host)
   const second = view(host).get('poolAccounts', 'g1')!
   assert.equal([second.holder.user, second.previous, second.isClean], ['bob', first.holder, false])

@@ -17,7 +17,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   restart,
   submitJob,
@@ -36,7 +36,7 @@ function world(bidderFails: Fails, tasks = 1, change: Partial<Self> = {}): [Worl
   const [made, home, host] = federation(2)
   const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
   host!.self = { ...host!.self, ...change, tariff, market: { ...host!.self.market, bidderFails } }
-  happen(made, host!, { kind: 'configured' })
+  dispatch(made, host!, { kind: 'configured' })
   carry(made)
   submitJob(
     made,
@@ -64,7 +64,7 @@ function askedOfCalls(host: Site) {
 
 function answer(made: World, host: Site, said: BidderResponse): void {
   const { question } = askedOfCalls(host).at(-1)!
-  happen(made, host, { kind: 'bidderAnswered', question, answer: said })
+  dispatch(made, host, { kind: 'bidderAnswered', question, answer: said })
   carry(made)
 }
 
@@ -180,8 +180,8 @@ t('[BIDDER-1] where tasks run in a queue of their own, it hears how full that on
     gpusTotal: 0,
     gpusFree: 0,
   }
-  happen(made, host!, { kind: 'capacityObserved', capacity: { ...capacity(), queues: [queue] } })
-  happen(made, host!, { kind: 'configured' })
+  dispatch(made, host!, { kind: 'capacityObserved', capacity: { ...capacity(), queues: [queue] } })
+  dispatch(made, host!, { kind: 'configured' })
   carry(made)
   submitJob(made, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, cores: 2 }))
   const [{ about }] = askedOfCalls(host!) as [ReturnType<typeof asked>[0]]
@@ -251,7 +251,7 @@ for (const fails of ['refuse', 'posted'] as const) {
 
 t('[BIDDER-3] the rules come again when it has answered', () => {
   const [made, , host] = world('posted')
-  happen(made, host, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
+  dispatch(made, host, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   answer(made, host, { kind: 'price', factorPermille: 1_500 })
   assert.equal(
     calls(host).map(({ by, outcome }) => [by, outcome.kind]),
@@ -274,7 +274,7 @@ t('[BIDDER-4] the same call is asked about once, and gets one answer', () => {
   const [made, home, host] = federation(2)
   host!.self = { ...host!.self, market: { ...host!.self.market, bidderFails: 'refuse' } }
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
-  happen(made, home!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(made, home!, { kind: 'jobSubmitted', request: 'r', job })
   const { message } = home!.out.find(({ message }) => message.kind === 'announce')!
   for (const _ of [1, 2]) tell(made, home!, host!, message)
   assert.equal(askedOfCalls(host!).length, 1)
@@ -291,12 +291,12 @@ t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for ag
   const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
   const market = { ...host!.self.market, bidderFails: 'refuse' } as const
   host!.self = { ...host!.self, tariff, market }
-  happen(made, host!, { kind: 'configured' })
+  dispatch(made, host!, { kind: 'configured' })
   const offered = () => view(host!).get('offers', host!.name)?.offer.factor_permille
   const [first] = asked(host!)
   assert.equal([first?.question, first?.about.home, first?.about.slots], ['offer', '', 1])
   const say = (said: BidderResponse): void => {
-    happen(made, host!, { kind: 'bidderAnswered', question: 'offer', answer: said })
+    dispatch(made, host!, { kind: 'bidderAnswered', question: 'offer', answer: said })
     pass(made, 1_000)
   }
   say({ kind: 'price', factorPermille: 700 })
@@ -317,7 +317,7 @@ t('after a crash nobody waits for an answer', () => {
   const { question } = askedOfCalls(host)[0]!
   restart(made, host)
   pass(made, 3_000)
-  happen(made, host, { kind: 'bidderAnswered', question, answer: { kind: 'price' } })
+  dispatch(made, host, { kind: 'bidderAnswered', question, answer: { kind: 'price' } })
   assert.equal([...view(host).entries('openBids')], [])
   assert.equal(view(host).get('timers', `bidder/${question}`), undefined)
 })

@@ -7,7 +7,7 @@ import {
   capacity,
   commit,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   runAll,
@@ -25,7 +25,7 @@ t('[NEED-8] no job comes for which one queue has the cores and another the time'
     { cores: 8, memory_mib: 8_192, walltime_seconds: 3_600 },
     { cores: 1, memory_mib: 1_024, walltime_seconds: 86_400 },
   ]
-  happen(world, host!, { kind: 'capacityObserved', capacity: capacity({ largest }) })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ largest }) })
   const job = { place: 'remote', inputs: '', inputs_bytes: 0, cores: 4 } as const
   submitJob(world, home!, jobWith({ ...job, walltime_seconds: 7_200, nonce: '01'.repeat(16) }))
   pass(world, 5_000)
@@ -75,6 +75,6 @@ t('a host retains no job, job size or watched claim after it has been paid', () 
   takeAll(world, home!)
   pass(world, 20_000)
   for (const { id } of hostTranches(host!))
-    happen(world, host!, { kind: 'trancheRemoved', tranche: id })
+    dispatch(world, host!, { kind: 'trancheRemoved', tranche: id })
   assert.equal(sizes(), [0, 0, 0])
 })

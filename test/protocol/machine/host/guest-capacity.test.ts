@@ -9,11 +9,11 @@ import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { GuestRules } from '../../../../protocol/rules/market/guests.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   selfOf,
@@ -68,8 +68,8 @@ t('[GUEST-1] a call is refused when its walltime does not end in time', () => {
 /** The scheduler has the tranche, and no task of it has started. */
 function submitted(world: World, host: Site): TrancheId {
   const { id } = hostTranches(host)[0]!
-  happen(world, host, { kind: 'trancheStaged', tranche: id })
-  happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
   carry(world)
   return id
 }
@@ -80,7 +80,7 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   pass(world, 2_000)
   const tranche = submitted(world, host)
   const observe = (task: number, status: object): void => {
-    happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] } as never)
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] } as never)
     carry(world)
   }
   observe(1, { kind: 'running', startedEpochMs: world.nowMs })
@@ -110,10 +110,10 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
 
 t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks run', () => {
   const [world, home, host] = two('', 3)
-  const chance = random(1, 'guests')
+  const random = seededRandom(1, 'guests')
   for (let job = 0; job < 6; job++) {
-    const tasks = chance.between(2, 12)
-    submitJob(world, home, work({ tasks: `1-${tasks}`, array: 1, cores: chance.between(1, 2) }))
+    const tasks = random.between(2, 12)
+    submitJob(world, home, work({ tasks: `1-${tasks}`, array: 1, cores: random.between(1, 2) }))
   }
   interface Running {
     cores: number
@@ -126,17 +126,17 @@ t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks r
   for (let second = 0; second < 4_000 && openJobs(home) > 0; second += 10) {
     for (const { id, phase, tasks, contract, isStaged } of hostTranches(host)) {
       if (phase === 'staging' && !isStaged) {
-        happen(world, host, { kind: 'trancheStaged', tranche: id })
+        dispatch(world, host, { kind: 'trancheStaged', tranche: id })
       }
       if (view(host).get('hostTranches', id)?.phase !== 'submitting') continue
-      happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+      dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
       const { cores } = view(host).get('hostContracts', contract)!
       most = Math.max(
         most,
         [...running.values()].reduce((sum, one) => sum + one.cores, cores),
       )
       for (const task of rangesValues(tasks)) {
-        const ends = world.nowMs + chance.between(1, 60) * 1_000
+        const ends = world.nowMs + random.between(1, 60) * 1_000
         running.set(`${id}/${task}`, { cores, tranche: id, task, ends })
       }
     }
@@ -150,8 +150,8 @@ t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks r
         startedEpochMs: ends - 1_000,
         endedEpochMs: ends,
       } as const
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
-      happen(world, host, {
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+      dispatch(world, host, {
         kind: 'taskCollected',
         tranche,
         task,
@@ -175,7 +175,7 @@ function staged(...jobs: Parameters<typeof work>[0][]): [World, Site, () => stri
     pass(world, 2_000)
   }
   const ordered = () => hostTranches(host).toSorted((a, b) => a.takenEpochMs - b.takenEpochMs)
-  for (const { id } of ordered()) happen(world, host, { kind: 'trancheStaged', tranche: id })
+  for (const { id } of ordered()) dispatch(world, host, { kind: 'trancheStaged', tranche: id })
   return [world, host, () => ordered().map(({ open, phase }) => `${open} ${phase}`)]
 }
 
@@ -188,10 +188,10 @@ t('[GUEST-3] a large task is overtaken only while older tranches keep it waiting
   const [world, host, phases] = staged({}, { cores: 4 }, {})
   assert.equal(phases(), ['1 submitting', '1 staging', '1 submitting'])
   const [first] = hostTranches(host).toSorted((a, b) => a.takenEpochMs - b.takenEpochMs)
-  happen(world, host, { kind: 'trancheSubmitRefused', tranche: first!.id, detail: 'no' })
+  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: first!.id, detail: 'no' })
   pass(world, 20_000)
   const again = hostTranches(host).find(({ phase, isStaged }) => phase === 'staging' && !isStaged)
-  happen(world, host, { kind: 'trancheStaged', tranche: again!.id })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: again!.id })
   assert.equal(phases().slice(-3), ['1 staging', '1 submitting', '1 staging'])
 })
 

@@ -7,7 +7,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   submitJob,
@@ -27,14 +27,14 @@ function withJob(isStarted: boolean): [World, Site, Site] {
   pass(world, 2_000)
   const { id } = hostTranches(host!)[0]!
   if (isStarted) {
-    happen(world, host!, { kind: 'trancheStaged', tranche: id })
-    happen(world, host!, { kind: 'trancheSubmitted', tranche: id, localId: '4711' })
+    dispatch(world, host!, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, host!, { kind: 'trancheSubmitted', tranche: id, localId: '4711' })
     observe(world, host!, id, { kind: 'running', startedEpochMs: world.nowMs })
   }
   return [world, home!, host!]
 }
 
-type Status = Parameters<typeof happen>[2] extends infer E
+type Status = Parameters<typeof dispatch>[2] extends infer E
   ? E extends { kind: 'tasksObserved'; tasks: readonly (infer T)[] }
     ? T extends { status: infer S }
       ? S
@@ -44,13 +44,13 @@ type Status = Parameters<typeof happen>[2] extends infer E
 
 function observe(world: World, host: Site, tranche: TrancheId, status: Status): void {
   const task = hostTranches(host).find(({ id }) => id === tranche)!.tasks[0]![0]
-  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   carry(world)
 }
 
 function endAll(world: World, host: Site): void {
   const tranches = hostTranches(host).map(({ id }) => id)
-  happen(world, host, { kind: 'guestsEndRequested', request: 'r', tranches, reason: 'new disks' })
+  dispatch(world, host, { kind: 'guestsEndRequested', request: 'r', tranches, reason: 'new disks' })
   carry(world)
 }
 
@@ -114,6 +114,6 @@ t('[RUN-11] what waits is given back, and for a day nothing of the job is starte
   assert.equal(started, [])
   assert.equal([...view(host).entries('guestsEnded')].length, 1)
   world.nowMs += 24 * 3_600_000
-  happen(world, host, { kind: 'woken' })
+  dispatch(world, host, { kind: 'woken' })
   assert.equal([...view(host).entries('guestsEnded')], [])
 })

@@ -17,7 +17,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   selfOf,
@@ -119,10 +119,10 @@ t('[PRICE-7] a task that waits until it cannot end within the hours is returned'
   )
   pass(world, 2_000)
   const { id: tranche } = hostTranches(host)[0]!
-  happen(world, host, { kind: 'trancheStaged', tranche })
-  happen(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  dispatch(world, host, { kind: 'trancheStaged', tranche })
+  dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
   const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
+  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
   carry(world)
   const cancelled = (): unknown[] =>
     host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
@@ -146,7 +146,7 @@ t('[PRICE-7] a task whose inputs arrive too late for the hours is not submitted'
     }),
   )
   pass(world, 180_000)
-  happen(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
   assert.ok(host.effects.every(({ kind }) => kind !== 'submitTranche'))
   assert.equal(
     [...view(host).entries('hostTasks')].map(([, { how }]) => how),

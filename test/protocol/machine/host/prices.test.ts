@@ -13,7 +13,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   restart,
@@ -51,7 +51,7 @@ function two(...rows: PriceRow[]): [World, Site, Site] {
       prices: { offset_minutes: 0, rows },
     },
   ])
-  happen(world, host!, { kind: 'capacityObserved', capacity: small })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: small })
   carry(world)
   return [world, home!, host!]
 }
@@ -85,8 +85,8 @@ function go(world: World, home: Site, host: Site, minutes: number): void {
     for (const { id, phase, tasks } of hostTranches(host)) {
       if (phase !== 'staging') continue
       const startedEpochMs = world.nowMs
-      happen(world, host, { kind: 'trancheStaged', tranche: id })
-      happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+      dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+      dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
       const all = rangesValues(tasks)
       for (const task of all) {
         const status = {
@@ -96,8 +96,8 @@ function go(world: World, home: Site, host: Site, minutes: number): void {
           startedEpochMs,
           endedEpochMs: startedEpochMs + 60_000,
         } as const
-        happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
-        happen(world, host, {
+        dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+        dispatch(world, host, {
           kind: 'taskCollected',
           tranche: id,
           task,
@@ -189,7 +189,7 @@ t('a site with very many attributes leaves its list out rather than go unseen', 
 
 function configure(world: World, site: Site, change: Partial<Self>): void {
   site.self = { ...site.self, ...change }
-  happen(world, site, { kind: 'configured' })
+  dispatch(world, site, { kind: 'configured' })
   carry(world)
 }
 
@@ -206,8 +206,8 @@ t('[PRICE-2] each price is said once, over starts and changes', () => {
     configure(world, host, { tariff: { ...tariff, coreHour: microcredits(5n) } })
     configure(world, host, { tariff })
     restart(world, host)
-    happen(world, host, { kind: 'peerCameUp', site: home.name })
-    happen(world, home, { kind: 'peerCameUp', site: host.name })
+    dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+    dispatch(world, home, { kind: 'peerCameUp', site: host.name })
     carry(world)
     pass(world, 70_000)
   }
@@ -262,7 +262,7 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
     gpusFree: 0,
   }
   const observed = { ...small, memoryMibPerTaskMax: 8_192, coresPerTaskMax: 2 }
-  happen(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
   carry(world)
   assert.equal(ask(world, pair, large, 0), '5000000')
   assert.match(ask(world, pair, { ...large, memory_mib: 40_000 }, 0), /^cores: /)
@@ -275,10 +275,10 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
     { cores: 8, memory_mib: 32_768, walltime_seconds: 7_200 },
   ])
   const longer = { ...queue, walltimeSecondsMax: small.walltimeSecondsMax }
-  happen(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [longer] } })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [longer] } })
   pass(world, 30_000)
   assert.equal(told(), undefined, 'one queue has the most of all')
-  happen(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
   // Its home finds it by the offer, and the scheduler is told.
   pass(world, 30_000)
   submitJob(world, home, work({ ...large, tasks: '1-3', array: 1 }))

@@ -9,7 +9,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   capacity,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   submitJob,
   view,
@@ -37,7 +37,7 @@ function waitOf(world: World, host: Site, home: SiteName): number {
 
 t('[BID-11] a job of the site itself passes the guests that wait, another guest does not', () => {
   const [world, home, host] = federation(2)
-  happen(world, host!, {
+  dispatch(world, host!, {
     kind: 'capacityObserved',
     capacity: capacity({ coresTotal: 1, coresFree: 1 }),
   })

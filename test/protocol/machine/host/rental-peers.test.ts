@@ -9,7 +9,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   tell,
@@ -33,12 +33,12 @@ function confirmed(): { world: World; home: Site; b: Site; c: Site } {
   ]
   const rental = { start_ms: world.nowMs + leadMs, machines }
   const alter = alterOf(home!.name, job, { budget: microcredits(10n ** 9n), rental })
-  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job, alter })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job, alter })
   carry(world)
   for (const host of [b!, c!]) {
     for (const { id } of hostTranches(host)) {
-      happen(world, host, { kind: 'trancheStaged', tranche: id })
-      happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+      dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+      dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
     }
   }
   carry(world)
@@ -51,7 +51,7 @@ function contractAt(host: Site) {
 }
 
 function locate(world: World, host: Site, task: number, address = `n${task}`): void {
-  happen(world, host, { kind: 'machineLocated', contract: contractAt(host).id, task, address })
+  dispatch(world, host, { kind: 'machineLocated', contract: contractAt(host).id, task, address })
 }
 
 function addressesAt(host: Site): string {
@@ -95,7 +95,7 @@ t('[PEERS-3] without the home the rental runs, and the host stops asking', () =>
     task: tasks[0]![0],
     status,
   }))
-  happen(world, b, { kind: 'tasksObserved', tasks })
+  dispatch(world, b, { kind: 'tasksObserved', tasks })
   assert.ok(view(b).get('timers', timer))
   pass(world, 123_000, cutOff)
   assert.equal(view(b).get('timers', timer), undefined)

@@ -19,7 +19,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   selfOf,
@@ -76,17 +76,17 @@ function book(world: World, [home, host]: Pair, start_ms: number) {
   const job = jobWith({ cores: 6, walltime_seconds: 600, rerun: 0 })
   const rental = { start_ms, machines: [{ site: host.name, count: 1 }] }
   const alter = alterOf(home as never, job, { rental })
-  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, alter })
+  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, alter })
   carry(world)
   const { id } = hostTranches(host)[0]!
-  happen(world, host, { kind: 'trancheStaged', tranche: id })
+  dispatch(world, host, { kind: 'trancheStaged', tranche: id })
   carry(world)
   return {
     id,
     job: job.id,
-    accept: () => happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' }),
+    accept: () => dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' }),
     observe: (status: ObservedTask['status']) =>
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task: 0, status }] }),
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task: 0, status }] }),
     isCancelled: () => host.effects.some(({ kind }) => kind === 'cancelTranche'),
   }
 }
@@ -135,7 +135,7 @@ t('a batch scheduler decides about its jobs, and needs margins and whole nodes',
   assert.equal(summary(openResponseTo(world, pair, machines(3, at(16)))), '3')
   assert.equal(bid(machines(1, at(17))), 'busy: no machine is free, next 17:10')
   const nodes = capacity({ coresPerTaskMax: 4, reservesWholeNodes: 'always' })
-  happen(world, host, { kind: 'capacityObserved', capacity: nodes })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: nodes })
   assert.equal(bid(machines(1, at(20))), 'cores: rents whole nodes of 4 cores')
   assert.equal(bid({ ...machines(2, at(20)), cores: 4 }), '1')
 })
@@ -212,7 +212,7 @@ t('a machine that started while the daemon was down continues', () => {
   world.nowMs = at(15, 15)
   pass(world, 1_000, cutOff)
   observe({ kind: 'running', startedEpochMs: at(15, 10) })
-  happen(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 2 }) })
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 2 }) })
   pass(world, 10_000, cutOff)
   assert.equal(isCancelled(), false)
   assert.equal(view(host).get('offers', host.name)!.offer.cores_free, 2)
@@ -223,7 +223,7 @@ t('[FAILOVER-10] a confirmed rental survives a forced takeover', () => {
   const { job, accept, isCancelled } = book(world, pair, at(15, 10))
   accept()
   carry(world)
-  happen(world, host, { kind: 'started', addresses: [], isForcedTakeover: true })
+  dispatch(world, host, { kind: 'started', addresses: [], isForcedTakeover: true })
   pass(world, 120_000)
   const { rental } = view(pair[0]).get('jobs', job)!
   assert.equal([rental!.confirmed, isCancelled(), booked(host)], [true, false, 6])
@@ -244,7 +244,7 @@ t('a refused reservation frees its time and does not count against the site', ()
   const [world, pair, host] = two()
   const { id } = book(world, pair, at(18))
   const detail = 'refused: Requested nodes are busy'
-  happen(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail })
+  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail })
   assert.equal([view(host).get('submitRefusals', 'own'), booked(host)], [undefined, 0])
 })
 
@@ -255,7 +255,7 @@ t('a long job is not submitted before the scheduler has the booking', () => {
   submitJob(world, pair[0], jobWith({ ...change, start_within_seconds: 86_400 }))
   const { id } = hostTranches(host).find((one) => one.id !== rental.id)!
   const phaseWhenStaged = () => {
-    happen(world, host, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, host, { kind: 'trancheStaged', tranche: id })
     return view(host).get('hostTranches', id)!.phase
   }
   assert.equal(phaseWhenStaged(), 'staging')

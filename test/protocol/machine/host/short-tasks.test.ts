@@ -3,14 +3,14 @@
 import { rangesSize } from '../../../../protocol/base/ranges.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { capacity, federation, happen, hostTranches, runAll, submitJob } from '../pair.ts'
+import { capacity, federation, dispatch, hostTranches, runAll, submitJob } from '../pair.ts'
 
 const t = suite('short tasks')
 
 t('[CONTRACT-7] the first refill is split, so that its first tasks start soon', () => {
   const [world, home, host] = federation(2)
   const cores = { coresTotal: 16, coresFree: 16 }
-  happen(world, host!, { kind: 'capacityObserved', capacity: capacity(cores) })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity(cores) })
   const tiny = { cores: 1, memory_mib: 1, walltime_seconds: 10, inputs: '', inputs_bytes: 0 }
   submitJob(world, home!, jobWith({ ...tiny, place: 'remote', tasks: '1-2000', array: 1 }))
   runAll(world, host!, 5)

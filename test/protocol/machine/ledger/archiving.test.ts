@@ -31,7 +31,7 @@ import {
   carry,
   commit,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   restart,
@@ -56,7 +56,7 @@ function pair(ledgerResident = 2): [World, Site, Site] {
 }
 
 function submit(world: World, home: Site, host: Site): void {
-  happen(world, host, {
+  dispatch(world, host, {
     kind: 'capacityObserved',
     capacity: capacity({ observedEpochMs: world.nowMs }),
   })
@@ -85,9 +85,9 @@ function linesOf(site: Site): string[] {
 
 /** Issues a snapshot, and checks it with replays in memory and on disk. */
 function checkSnapshot(world: World, site: Site): void {
-  const effects = happen(world, site, { kind: 'snapshotRequested', request: 's' })
+  const effects = dispatch(world, site, { kind: 'snapshotRequested', request: 's' })
   if (effects.some(({ kind }) => kind === 'writeSnapshot')) {
-    happen(world, site, { kind: 'snapshotWritten', state: stateOf(linesOf(site)), detail: '' })
+    dispatch(world, site, { kind: 'snapshotWritten', state: stateOf(linesOf(site)), detail: '' })
   }
   const { size } = openHead(view(site)).frontier
   assert.ok([...view(site).entries('snapshots')].some(([, { index }]) => index === size - 1))
@@ -107,7 +107,7 @@ function checkSnapshot(world: World, site: Site): void {
 function reconcile(world: World, home: Site, host: Site): void {
   const before = view(home).get('counters', 'reconciled')
   const limit = BigInt(world.nowMs) as never
-  happen(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
+  dispatch(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
   pass(world, 100_000)
   assert.ok(view(home).get('counters', 'reconciled') !== before)
 }
@@ -133,7 +133,7 @@ t('contracts and holds are archived, covered by snapshots, and purged', () => {
   world.nowMs += 31 * dayMs
   pass(world, 1_000)
   for (const site of [home, host]) {
-    happen(world, site, { kind: 'snapshotWritten', state: stateOf(linesOf(site)), detail: '' })
+    dispatch(world, site, { kind: 'snapshotWritten', state: stateOf(linesOf(site)), detail: '' })
   }
   reconcile(world, home, host)
   for (const site of [home, host]) {
@@ -183,7 +183,7 @@ t('[DAY-3] the ledger pauses for a snapshot, and work continues afterwards', asy
   pass(world, untilHeardMs)
   runJobs(world, home, host, 5)
   submit(world, home, host)
-  happen(world, home, { kind: 'snapshotRequested', request: 's' })
+  dispatch(world, home, { kind: 'snapshotRequested', request: 's' })
   const { size } = openHead(view(home)).frontier
   runOpen(world, host)
   takeAll(world, home)
@@ -203,7 +203,7 @@ t('[DAY-3] the ledger pauses for a snapshot, and work continues afterwards', asy
   assert.equal(snapshots.sizes(), [size])
   assert.equal(readFileSync(snapshots.pathOf(size)!, 'utf8'), `${linesOf(home).join('\n')}\n`)
 
-  const effects = happen(world, home, { kind: 'snapshotWritten', state, detail: '' })
+  const effects = dispatch(world, home, { kind: 'snapshotWritten', state, detail: '' })
   assert.ok(effects.some((one) => one.kind === 'answer' && one.answer.kind === 'snapshot'))
   pass(world, 10_000)
   assert.equal(hostTranches(host).filter(({ open }) => open > 0).length, 1)
@@ -220,8 +220,8 @@ t('[DAY-3] a snapshot that cannot be written ends the pause with an error', () =
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 5)
-  happen(world, home, { kind: 'snapshotRequested', request: 's' })
-  const effects = happen(world, home, { kind: 'snapshotWritten', detail: 'the disk is full' })
+  dispatch(world, home, { kind: 'snapshotRequested', request: 's' })
+  const effects = dispatch(world, home, { kind: 'snapshotWritten', detail: 'the disk is full' })
   const detail = 'cannot write the snapshot: the disk is full'
   assert.equal(
     effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : [])),
@@ -235,7 +235,7 @@ t('[DAY-3] an administrator learns that a snapshot is being written', async () =
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 5)
-  const loop = { push: (event: LoopEvent): void => void happen(world, host, event) }
+  const loop = { push: (event: LoopEvent): void => void dispatch(world, host, event) }
   const late = await snapshot({ watchers: openWatchers(), loop }, 0)
   assert.match(late.ok ? '' : JSON.stringify(late.refusal), /still being written/)
   const payment = { site: home.name, amount: microcredits(1n), reference: 'r' }
@@ -252,9 +252,9 @@ t('[RECONCILE-3] a busy pair offers every 30 s until no statement crosses the of
     for (let second = 0; second < seconds; second += 5) {
       world.nowMs += 5_000
       const limit = BigInt(world.nowMs) as never
-      happen(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
+      dispatch(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
       if (!crosses) carry(world)
-      for (const site of [home, host]) happen(world, site, { kind: 'woken' })
+      for (const site of [home, host]) dispatch(world, site, { kind: 'woken' })
       carry(world)
     }
   }

@@ -2,16 +2,12 @@
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
+import { dayMs } from '../../../../protocol/base/units.ts'
 import { digestRetentionDays } from '../../../../protocol/machine/ledger/archiving.ts'
 import { historyFor } from '../../../../protocol/machine/ledger/history.ts'
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
 import { dayKey, snapshotKey } from '../../../../protocol/machine/model/log-records.ts'
-import {
-  dayMs,
-  dayOf,
-  digestSalt,
-  readDigestRecord,
-} from '../../../../protocol/rules/ledger/digest.ts'
+import { dayOf, digestSalt, readDigestRecord } from '../../../../protocol/rules/ledger/digest.ts'
 import { loadLedger } from '../../../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement, type Statement } from '../../../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
@@ -20,7 +16,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import { readNow } from '../../../sim/checks/read-now.ts'
 import {
   federation,
-  happen,
+  dispatch,
   hostTranches,
   meet,
   pass,
@@ -54,7 +50,7 @@ function said<K extends Statement['kind']>(
 /** Somewhat after the next midnight, whatever the site's own minute is. */
 function nextDay(world: World, site: Site): void {
   world.nowMs = (dayOf(world.nowMs) + 1) * dayMs + 1_800_000
-  happen(world, site, { kind: 'woken' })
+  dispatch(world, site, { kind: 'woken' })
   site.out.length = 0
 }
 
@@ -140,7 +136,7 @@ t('heads that are held are said once a day', () => {
     said(a, 'heads').map(({ heads }) => heads),
     [[head]],
   )
-  happen(world, a, { kind: 'started', addresses: [] })
+  dispatch(world, a, { kind: 'started', addresses: [] })
   pass(world, 180_000, () => true)
   assert.equal(said(a, 'heads').length, 1)
 })
@@ -180,7 +176,7 @@ t('[DAY-1] an unheard site says nothing of it, and says it later', () => {
   restart(world, a)
   nextDay(world, a)
   assert.equal(said(a, 'digest'), [])
-  happen(world, a, { kind: 'snapshotRequested', request: 'r' })
+  dispatch(world, a, { kind: 'snapshotRequested', request: 'r' })
   assert.ok(a.effects.some((one) => one.kind === 'answer' && one.answer.kind === 'refused'))
   meet(world, a, b)
   pass(world, 61_000)
@@ -190,7 +186,7 @@ t('[DAY-1] an unheard site says nothing of it, and says it later', () => {
 t('whoever asks for dropped entries is told that they were dropped', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const asked = {
-    kind: 'tellHistory',
+    kind: 'sendHistory',
     to: b.name,
     issued: { e: 1, n: 0 },
     received: { e: 1, n: 0 },
@@ -210,7 +206,7 @@ t('whoever asks for dropped entries is told that they were dropped', () => {
 
 function snapshotted(world: World, site: Site): { size: number; text: string } {
   pass(world, untilHeardMs)
-  const effects = happen(world, site, { kind: 'snapshotRequested', request: 's' })
+  const effects = dispatch(world, site, { kind: 'snapshotRequested', request: 's' })
   const stored = effects.find((one) => one.kind === 'storeSnapshot')
   assert.ok(stored)
   return stored as Extract<Effect, { kind: 'storeSnapshot' }>
@@ -229,7 +225,7 @@ t('[LEDGER-15] a snapshot says the state of the book right before it', () => {
 t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const ask = (below: number, snapshot: number): Effect | undefined =>
-    happen(world, a, {
+    dispatch(world, a, {
       kind: 'pruneRequested',
       request: 'p',
       below,
@@ -250,11 +246,13 @@ t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   assert.equal(detail(ask(2, size)), '2')
   assert.equal(view(a).get('pruned', 'own')?.isDone, false)
   // A crash before the entries were gone: they go at the next start.
-  const effects = happen(world, a, { kind: 'started', addresses: [] })
+  const effects = dispatch(world, a, { kind: 'started', addresses: [] })
   assert.ok(effects.some((one) => one.kind === 'dropEntries' && one.below === 2))
-  happen(world, a, { kind: 'entriesDropped', below: 2 })
+  dispatch(world, a, { kind: 'entriesDropped', below: 2 })
   assert.equal(view(a).get('pruned', 'own')?.isDone, true)
   assert.ok(
-    !happen(world, a, { kind: 'started', addresses: [] }).some((one) => one.kind === 'dropEntries'),
+    !dispatch(world, a, { kind: 'started', addresses: [] }).some(
+      (one) => one.kind === 'dropEntries',
+    ),
   )
 })

@@ -5,7 +5,7 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { creditLimit, lastIssued, nextExpected } from '../../../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../../../harness.ts'
-import { carry, federation, happen, pass, view, type Site, type World } from '../pair.ts'
+import { carry, federation, dispatch, pass, view, type Site, type World } from '../pair.ts'
 
 const t = suite('delivery')
 
@@ -14,19 +14,19 @@ function reconnect(world: World, left: Site, right: Site): void {
     [left, right],
     [right, left],
   ] as const) {
-    happen(world, site, { kind: 'peerWentDown', site: other.name })
+    dispatch(world, site, { kind: 'peerWentDown', site: other.name })
     site.out.length = 0
   }
   for (const [site, other] of [
     [left, right],
     [right, left],
   ] as const) {
-    happen(world, site, { kind: 'peerCameUp', site: other.name })
+    dispatch(world, site, { kind: 'peerCameUp', site: other.name })
   }
 }
 
 function grant(world: World, site: Site, to: Site, limit: bigint): void {
-  happen(world, site, {
+  dispatch(world, site, {
     kind: 'creditRequested',
     request: `r${limit}`,
     site: to.name,
@@ -45,7 +45,7 @@ function restore(site: Site, copy: Tables): void {
 
 t('[DELIVER-1] what was said while the connection was down arrives once it is up', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
-  happen(world, a, { kind: 'peerWentDown', site: b.name })
+  dispatch(world, a, { kind: 'peerWentDown', site: b.name })
   grant(world, a, b, 7n)
   grant(world, a, b, 8n)
   a.out.length = 0

@@ -15,7 +15,7 @@ import { receiptsShown } from '../../../sim/site/show-head.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   runAll,
   submitJob,
@@ -139,7 +139,7 @@ t('and on the next connection, when the peer was away', () => {
     [home, host],
     [host, home],
   ] as const) {
-    happen(world, site, { kind: 'peerWentDown', site: other.name })
+    dispatch(world, site, { kind: 'peerWentDown', site: other.name })
     proven(site)
   }
   pass(world, 120_000)
@@ -148,7 +148,7 @@ t('and on the next connection, when the peer was away', () => {
     [home, host],
     [host, home],
   ] as const) {
-    happen(world, site, { kind: 'peerCameUp', site: other.name })
+    dispatch(world, site, { kind: 'peerCameUp', site: other.name })
   }
   carry(world)
   exchange(world, home, host)
@@ -160,7 +160,7 @@ t('what nobody proves in a month is given up', () => {
   const before = wanted(home)
   assert.ok(before > 0)
   world.nowMs += 31 * 86_400_000
-  happen(world, home, { kind: 'woken' })
+  dispatch(world, home, { kind: 'woken' })
   assert.equal(wanted(home), 0)
   assert.equal(view(home).get('counters', 'receipts_given_up'), before)
 })

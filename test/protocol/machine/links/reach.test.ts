@@ -15,7 +15,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   pass,
   renewals,
   tell,
@@ -46,12 +46,12 @@ function circle(): Five {
 }
 
 function part(world: World, site: Site, other: Site): void {
-  happen(world, site, { kind: 'peerWentDown', site: other.name })
+  dispatch(world, site, { kind: 'peerWentDown', site: other.name })
 }
 
 function meet(world: World, left: Site, right: Site): void {
-  happen(world, left, { kind: 'peerCameUp', site: right.name })
-  happen(world, right, { kind: 'peerCameUp', site: left.name })
+  dispatch(world, left, { kind: 'peerCameUp', site: right.name })
+  dispatch(world, right, { kind: 'peerCameUp', site: left.name })
 }
 
 function reached(effects: readonly Effect[]): SiteName[] {
@@ -59,7 +59,7 @@ function reached(effects: readonly Effect[]): SiteName[] {
 }
 
 function grant(world: World, site: Site, to: Site, limit: bigint): Effect[] {
-  return happen(world, site, {
+  return dispatch(world, site, {
     kind: 'creditRequested',
     request: `r${limit}`,
     site: to.name,
@@ -83,7 +83,7 @@ t('[LINK-2] a link that breaks before all is acknowledged is made again', () => 
   meet(world, a, c)
   carry(world)
   grant(world, a, c, 8n)
-  const again = happen(world, a, { kind: 'peerWentDown', site: c.name })
+  const again = dispatch(world, a, { kind: 'peerWentDown', site: c.name })
   assert.equal(reached(again), [c.name])
 })
 
@@ -98,7 +98,7 @@ t('[LINK-2] where no answer came a link is asked for again', () => {
 t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
   const [world, a, , c] = circle()
   const close = (request: string): Effect[] =>
-    happen(world, a, {
+    dispatch(world, a, {
       kind: 'operatorRequested',
       request,
       asked: { verb: 'close', site: c.name, forgive: false },
@@ -107,11 +107,11 @@ t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
     effects.flatMap((one) => (one.kind === 'answer' ? [one.answer.kind] : []))
   const first = close('1')
   assert.equal([reached(first), answerOf(first)], [[c.name], ['refused']])
-  happen(world, a, { kind: 'peerNotReached', site: c.name })
+  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   pass(world, 1_200_000)
   const late = close('2')
   assert.equal([reached(late), answerOf(late)], [[c.name], ['refused']], 'a link failed long ago')
-  happen(world, a, { kind: 'peerNotReached', site: c.name })
+  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   pass(world, 60_000)
   assert.ok(!answerOf(close('3')).includes('refused'))
 })
@@ -124,7 +124,7 @@ t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
   assert.ok(!isAway())
   for (const seconds of [15, 30, 60]) {
     a.effects.length = 0
-    happen(world, a, { kind: 'peerNotReached', site: c.name })
+    dispatch(world, a, { kind: 'peerNotReached', site: c.name })
     assert.ok(isAway())
     pass(world, (seconds - 1) * 1_000)
     assert.ok(!reached(a.effects).includes(c.name), `not within ${seconds} s`)
@@ -132,7 +132,7 @@ t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
     assert.ok(reached(a.effects).includes(c.name))
     assert.ok(!isAway())
   }
-  happen(world, a, { kind: 'peerCameUp', site: c.name })
+  dispatch(world, a, { kind: 'peerCameUp', site: c.name })
   assert.equal(view(a).get('unreached', c.name), undefined)
 })
 
@@ -148,7 +148,7 @@ t('[LINK-4] in a new epoch everybody is linked to once, for the close', () => {
     ),
     [c.name, d.name],
   )
-  happen(world, a, { kind: 'peerNotReached', site: c.name })
+  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   assert.equal(
     reached(
       within(world, a, (turn) => {
@@ -168,11 +168,11 @@ t('[ANNOUNCE-2] [ANNOUNCE-16] a call waits for the link to a stranger', () => {
     records.remove('ledgerCredits', `${c.name}>${a.name}`)
   })
   const job = jobWith({ place: 'remote', sites: [c.name], nonce: 'ab'.repeat(16) })
-  const effects = happen(world, a, { kind: 'jobSubmitted', request: 'r', job })
+  const effects = dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
   assert.equal(reached(effects), [c.name])
   const calls = (): number => a.out.filter(({ message }) => message.kind === 'announce').length
   assert.equal(calls(), 0)
-  happen(world, a, { kind: 'peerCameUp', site: c.name })
+  dispatch(world, a, { kind: 'peerCameUp', site: c.name })
   assert.equal(calls(), 1)
   const kinds = a.out.filter(({ to }) => to === c.name).map(({ message }) => message.kind)
   assert.ok(kinds.indexOf('statements') < kinds.indexOf('announce'), 'our counter goes before it')
@@ -181,14 +181,14 @@ t('[ANNOUNCE-2] [ANNOUNCE-16] a call waits for the link to a stranger', () => {
 t('[ANNOUNCE-2] a round waits for links one window more, and a whole one for their answers', () => {
   const [world, a, , c] = circle()
   const job = jobWith({ place: 'anywhere', sites: [a.name, c.name], nonce: 'ef'.repeat(16) })
-  happen(world, a, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
   carry(world)
   const isOpen = (): boolean =>
     [...view(a).entries('auctions')].some(([, { closedEpochMs }]) => closedEpochMs === 0)
   const { windowMs } = a.self.market
   pass(world, 2 * windowMs - 1)
   assert.ok(isOpen())
-  happen(world, a, { kind: 'peerCameUp', site: c.name })
+  dispatch(world, a, { kind: 'peerCameUp', site: c.name })
   pass(world, windowMs - 1)
   assert.ok(isOpen())
   pass(world, 1)
@@ -198,8 +198,8 @@ t('[ANNOUNCE-2] a round waits for links one window more, and a whole one for the
 t('[ANNOUNCE-2] an auction does not wait for who cannot be reached', () => {
   const [world, a, , c] = circle()
   const job = jobWith({ place: 'remote', sites: [c.name], nonce: 'cd'.repeat(16) })
-  happen(world, a, { kind: 'jobSubmitted', request: 'r', job })
-  happen(world, a, { kind: 'peerNotReached', site: c.name })
+  dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   const [auction] = [...view(a).entries('auctions')].map(([, one]) => one)
   const entry = auction!.entries[c.name]
   assert.equal(entry?.kind === 'unfit' && entry.reason, 'unreachable')

@@ -12,7 +12,7 @@ import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import {
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   submitJob,
@@ -45,10 +45,10 @@ function run(world: World, home: Site, job: string, scheduler: Scheduler): Job {
 
 function advance(world: World, host: Site, tranche: HostTranche, scheduler: Scheduler): void {
   const { id, phase } = tranche
-  if (phase === 'staging') happen(world, host, { kind: 'trancheStaged', tranche: id })
+  if (phase === 'staging') dispatch(world, host, { kind: 'trancheStaged', tranche: id })
   if (phase === 'submitting') {
     const detail = scheduler(tranche, host)
-    happen(
+    dispatch(
       world,
       host,
       detail === undefined
@@ -60,11 +60,11 @@ function advance(world: World, host: Site, tranche: HostTranche, scheduler: Sche
   for (const task of rangesValues(tranche.tasks)) {
     const [startedEpochMs, endedEpochMs] = [world.nowMs - 1_000, world.nowMs]
     const status = { kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs, endedEpochMs }
-    happen(world, host, {
+    dispatch(world, host, {
       kind: 'tasksObserved',
       tasks: [{ tranche: id, task, status: { ...status } as never }],
     })
-    happen(world, host, {
+    dispatch(world, host, {
       kind: 'taskCollected',
       tranche: id,
       task,

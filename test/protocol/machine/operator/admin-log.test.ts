@@ -2,14 +2,14 @@
 
 import { adminLogEntriesMax } from '../../../../protocol/machine/operator/admin-log.ts'
 import { assert, suite } from '../../../harness.ts'
-import { federation, happen, view } from '../pair.ts'
+import { federation, dispatch, view } from '../pair.ts'
 
 const t = suite('acts')
 const dayMs = 86_400_000
 
 t('the oldest go when they are too old, or too many', () => {
   const [world, site] = federation(1)
-  const act = (what: string) => happen(world, site!, { kind: 'acted', who: 'root', what })
+  const act = (what: string) => dispatch(world, site!, { kind: 'acted', who: 'root', what })
   const kept = (): readonly string[] => [...view(site!).entries('acts')].map(([, { what }]) => what)
   act('reload')
   act('drain')

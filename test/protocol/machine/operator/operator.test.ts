@@ -18,7 +18,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -45,7 +45,7 @@ function three(change: Terms = {}): [World, Site, Site, Site] {
 }
 
 function word(world: World, site: Site, said: OperatorRequest): MachineResponse {
-  const effects = happen(world, site, { kind: 'operatorRequested', request: 'r', asked: said })
+  const effects = dispatch(world, site, { kind: 'operatorRequested', request: 'r', asked: said })
   carry(world)
   const answer = effects.find((effect) => effect.kind === 'answer')
   assert.ok(answer, 'it is answered')
@@ -55,8 +55,8 @@ function word(world: World, site: Site, said: OperatorRequest): MachineResponse 
 /** Said now: the number of statements, and the sentence. */
 function does(world: World, site: Site, said: OperatorRequest, statements: number): string {
   const answer = word(world, site, said)
-  assert.equal(answer.kind, 'spoken', JSON.stringify(answer))
-  if (answer.kind !== 'spoken') throw new Error('refused')
+  assert.equal(answer.kind, 'issued', JSON.stringify(answer))
+  if (answer.kind !== 'issued') throw new Error('refused')
   assert.equal(answer.sids.length, statements, answer.detail)
   return answer.detail
 }
@@ -218,8 +218,8 @@ t('a host gives up what it claimed too much; the home then pays by itself', () =
 t('an arbiter rules once; either side brings its word', () => {
   const [world, home, host, third, sid] = overclaimed({ arbiter: 'site-c.example' as never })
   const ruled = word(world, third, { verb: 'rule', hold: sid, amount: credits(7_000) })
-  assert.equal(ruled.kind, 'spoken')
-  const note = ruled.kind === 'spoken' ? ruled.note : ''
+  assert.equal(ruled.kind, 'issued')
+  const note = ruled.kind === 'issued' ? ruled.note : ''
   assert.equal(word(world, third, { verb: 'rule', hold: sid, amount: credits(7_000) }), ruled)
   refuses(
     world,
@@ -229,7 +229,7 @@ t('an arbiter rules once; either side brings its word', () => {
   )
   refuses(world, host, { verb: 'ruling', hold: sid, note: 'x' }, /invalid ruling/)
   const wrong = word(world, home, { verb: 'rule', hold: sid, amount: credits(0) })
-  const forged = wrong.kind === 'spoken' ? wrong.note : ''
+  const forged = wrong.kind === 'issued' ? wrong.note : ''
   refuses(world, host, { verb: 'ruling', hold: sid, note: forged }, /signature/)
   does(world, host, { verb: 'ruling', hold: sid, note }, 1)
   does(world, home, { verb: 'ruling', hold: sid, note }, 0)
@@ -340,19 +340,19 @@ t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', (
       /is connected; close is only for/,
     )
     refuses(world, host, { verb: 'close', site: host.name, forgive }, /not another member/)
-    happen(world, host, { kind: 'peerWentDown', site: home.name })
-    happen(world, home, { kind: 'peerWentDown', site: host.name })
+    dispatch(world, host, { kind: 'peerWentDown', site: home.name })
+    dispatch(world, home, { kind: 'peerWentDown', site: host.name })
     const answer = word(world, host, { verb: 'close', site: home.name, forgive })
-    if (answer.kind !== 'spoken') throw new Error(JSON.stringify(answer))
+    if (answer.kind !== 'issued') throw new Error(JSON.stringify(answer))
     assert.equal(view(host).get('ledgerCredits', `${host.name}>${home.name}`)!.limit, 0n)
     assert.equal(holdAt(host, sid).state, forgive ? 'done' : 'held')
     assert.equal(answer.left.length, forgive ? 0 : 1)
     if (!forgive) assert.match(answer.left[0]!, /0.061 cr claimed but not accepted: use --forgive/)
     const again = word(world, host, { verb: 'close', site: home.name, forgive })
-    assert.equal(again.kind === 'spoken' && again.sids.length, 0, 'the same again says nothing')
+    assert.equal(again.kind === 'issued' && again.sids.length, 0, 'the same again says nothing')
 
     const mine = word(world, home, { verb: 'close', site: host.name, forgive })
-    if (mine.kind !== 'spoken') throw new Error(JSON.stringify(mine))
+    if (mine.kind !== 'issued') throw new Error(JSON.stringify(mine))
     assert.match(mine.left[0]!, /only site-b.example can release it/)
     const job = [...view(home).entries('jobs')][0]![1]
     assert.equal([job.reserved, job.spent], [0n, 0n])
@@ -373,9 +373,9 @@ t('[CLOSE-1] work for a site that is gone ends, and what was not claimed is give
     }),
   )
   assert.equal(account(view(host), host.name, home.name).held, 61_000n)
-  happen(world, host, { kind: 'peerWentDown', site: home.name })
+  dispatch(world, host, { kind: 'peerWentDown', site: home.name })
   const answer = word(world, host, { verb: 'close', site: home.name, forgive: false })
-  assert.equal(answer.kind === 'spoken' && answer.left, [])
+  assert.equal(answer.kind === 'issued' && answer.left, [])
   assert.equal(account(view(host), host.name, home.name).held, 0n)
   assert.equal(
     hostTranches(host).map(({ phase }) => phase),

@@ -13,7 +13,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   meet,
@@ -31,7 +31,7 @@ import {
 const t = suite('relations')
 
 function operate(world: World, site: Site, asked: OperatorRequest): string {
-  const effects = happen(world, site, { kind: 'operatorRequested', request: 'o', asked })
+  const effects = dispatch(world, site, { kind: 'operatorRequested', request: 'o', asked })
   carry(world)
   const answer = effects.find((effect) => effect.kind === 'answer')?.answer
   return answer?.kind === 'refused' ? `refused: ${answer.detail}` : (answer?.kind ?? '')
@@ -39,7 +39,7 @@ function operate(world: World, site: Site, asked: OperatorRequest): string {
 
 function configure(world: World, site: Site, credit: Partial<Site['self']['credit']>): void {
   site.self = { ...site.self, credit: { ...site.self.credit, ...credit } }
-  happen(world, site, { kind: 'configured' })
+  dispatch(world, site, { kind: 'configured' })
   carry(world)
 }
 
@@ -69,7 +69,7 @@ function refusals(host: Site): string {
 function funded(): [World, Site, Site, Site] {
   const [world, home, host, authority] = federation(3)
   pass(world, untilHeardMs)
-  happen(world, home!, {
+  dispatch(world, home!, {
     kind: 'policyRequested',
     request: 'p',
     policy: { witnesses: [authority!.name], quorum: 1, authorities: [authority!.name] },
@@ -82,14 +82,14 @@ function funded(): [World, Site, Site, Site] {
     starts: world.nowMs,
     until: world.nowMs + 86_400_000,
   }
-  happen(world, authority!, { kind: 'grantRequested', request: 'g', grant })
+  dispatch(world, authority!, { kind: 'grantRequested', request: 'g', grant })
   carry(world)
   return [world, home!, host!, authority!]
 }
 
 function prove(world: World, home: Site, host: Site): void {
   const hold = homeTranches(home)[0]!.hold as never
-  happen(world, host, { kind: 'payerReplayed', hold, holds: true, detail: '' })
+  dispatch(world, host, { kind: 'payerReplayed', hold, holds: true, detail: '' })
   carry(world)
 }
 
@@ -135,7 +135,7 @@ t('[GRANT-6] the authority owes the work, and its payment changes no balance', (
     )
   assert.equal([overdue(1), overdue(90)], [[], [before]])
   assert.match(pay(before + 1n, 'too much'), /^refused/)
-  assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['spoken', 'spoken'])
+  assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['issued', 'issued'])
   assert.equal(owed(), before - 100n)
   for (const site of [host, authority]) {
     assert.equal(balanceOf(view(site), host.name, authority.name), 0n)
@@ -147,7 +147,7 @@ t('a reload changes every credit limit except those granted by hand', () => {
   const limits = (): bigint[] =>
     [plain!, listed!, byHand!].map(({ name }) => creditLimit(view(host!), host!.name, name))
   const limit = host!.self.credit.defaultLimit
-  happen(world, host!, { kind: 'creditRequested', request: 'r', site: byHand!.name, limit })
+  dispatch(world, host!, { kind: 'creditRequested', request: 'r', site: byHand!.name, limit })
   const lines = new Map([[listed!.name, microcredits(5n)]])
   configure(world, host!, { defaultLimit: microcredits(7n), limits: lines })
   assert.equal(limits(), [7n, 5n, limit])
@@ -160,7 +160,7 @@ t('a reload changes every credit limit except those granted by hand', () => {
 t('after an upgrade a limit that differs from the config stays', () => {
   const [world, host, plain, other] = federation(3)
   const limit = microcredits(3n)
-  happen(world, host!, { kind: 'creditRequested', request: 'r', site: other!.name, limit })
+  dispatch(world, host!, { kind: 'creditRequested', request: 'r', site: other!.name, limit })
   carry(world)
   host!.tables.delete('creditSources')
   restart(world, host!)
@@ -198,7 +198,7 @@ t('[CLOSE-2] a retired site gets no credit and no work when it comes back', () =
   const retire = { verb: 'retire', site: gone!.name, forgive: false } as const
   assert.match(operate(world, site!, retire), /is connected/)
   restart(world, gone!)
-  assert.equal(operate(world, site!, retire), 'spoken')
+  assert.equal(operate(world, site!, retire), 'issued')
   meet(world, site!, gone!)
   configure(world, site!, { limits: new Map([[gone!.name, microcredits(9n)]]) })
   assert.equal(creditLimit(view(site!), site!.name, gone!.name), 0n)
@@ -218,9 +218,9 @@ t('[SLICE-6] a stranded hold returns to the project only when the authority has 
   const amount = microcredits(41n)
   const stranded = [{ host: host.name, amount }]
   const usage = { allocations: [{ sid, held: amount, spent: amount, stranded }], months: [] }
-  happen(world, authority, { kind: 'usageReported', home: host.name, usage })
+  dispatch(world, authority, { kind: 'usageReported', home: host.name, usage })
   assert.equal(view(authority).get('allocationUsage', sid), undefined, 'only its grantee reports')
-  happen(world, authority, { kind: 'usageReported', home: home.name, usage })
+  dispatch(world, authority, { kind: 'usageReported', home: home.name, usage })
   assert.equal(given(), [1_000_000_000n])
   pass(world, 1_000)
   restart(world, host)

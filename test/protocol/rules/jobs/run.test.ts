@@ -15,11 +15,11 @@ import {
 } from '../../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   submitJob,
@@ -132,12 +132,12 @@ function lose(world: World, host: Site): number {
   let lost = 0
   for (const { id: tranche, tasks, phase } of hostTranches(host)) {
     if (phase !== 'staging') continue
-    happen(world, host, { kind: 'trancheStaged', tranche })
-    happen(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+    dispatch(world, host, { kind: 'trancheStaged', tranche })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
     for (const task of rangesValues(tasks)) {
       const at = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs }
       const status = { kind: 'ended', how: 'lost', exitCode: -1, ...at } as const
-      happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
       lost++
     }
   }
@@ -219,9 +219,9 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
 })
 
 t('[RUN-4] core and GiB seconds are whole, rounded down for each task', () => {
-  const chance = random(1, 'metered')
+  const random = seededRandom(1, 'metered')
   const check = (elapsedMs: number, cores: number, memoryMib: number): void => {
-    const startedMs = chance.int(2 ** 40)
+    const startedMs = random.int(2 ** 40)
     const usage = meteredUsage({ startedMs, endedMs: startedMs + elapsedMs, cores, memoryMib })
     const ms = BigInt(elapsedMs)
     assert.equal(
@@ -240,8 +240,8 @@ t('[RUN-4] core and GiB seconds are whole, rounded down for each task', () => {
   }
   const yearMs = 366 * 86_400_000
   for (let round = 0; round < 2_000; round++) {
-    check(chance.int(10_000_000), chance.between(1, 256), chance.between(1, 2 ** 21))
-    check(chance.int(yearMs), chance.between(1, 65_536), chance.between(1, 2 ** 32))
+    check(random.int(10_000_000), random.between(1, 256), random.between(1, 2 ** 21))
+    check(random.int(yearMs), random.between(1, 65_536), random.between(1, 2 ** 32))
   }
   check(yearMs, 65_536, 2 ** 32)
 })

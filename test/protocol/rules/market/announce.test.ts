@@ -25,13 +25,13 @@ import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
 import { sitesToFill } from '../../../../protocol/rules/market/round-width.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import { must } from '../../../sim/site/identity.ts'
 import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   selfOf,
@@ -289,7 +289,7 @@ t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
   // One or nine free cores are the same, so one of them is left out: no two are equal.
   const offered = all.filter(({ offer }) => offer.cores_free !== 9)
   const sorted = offered.map(keyOf).sort((left, right) => (left < right ? -1 : 1))
-  const draw = random(1, 'candidates')
+  const draw = seededRandom(1, 'candidates')
   for (let round = 0; round < 50; round++) {
     assert.equal(shuffled(offered, draw.int).sort(compareCandidates).map(keyOf), sorted)
   }
@@ -366,7 +366,7 @@ function submitKeeping(
   job: SignedJob,
   keep: (message: Message, from: Site) => boolean,
 ): void {
-  happen(world, at, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, at, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, keep)
 }
 
@@ -386,7 +386,7 @@ t('how a site keeps tasks is in its offer, unless its config says otherwise', ()
   const attributes = [{ name: 'sandbox', value: 'container' }]
   const [world, first, second, third] = federation(3, [{}, {}, { attributes }])
   for (const site of [second!, third!]) {
-    happen(world, site, { kind: 'capacityObserved', capacity: capacity({ more }) })
+    dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ more }) })
   }
   pass(world, 60_000)
   const requirements = 'memory_kept_by == "cgroups" && sandbox == "container"'
@@ -474,7 +474,7 @@ t('[ANNOUNCE-12] a call by gossip may be answered by whom the job does not rule 
   submitKeeping(world, first!, remote({ sites: [third!.name] }), unheard)
   const [note] = calledBy(first!) as [string]
   for (const hearer of [second!, third!]) {
-    happen(world, hearer, { kind: 'callHeard', from: first!.name, note })
+    dispatch(world, hearer, { kind: 'callReceived', from: first!.name, note })
   }
   carry(world)
   assert.equal(standings(first!), { [first!.name]: 'placement', [third!.name]: 'bid' })
@@ -489,7 +489,7 @@ t("[ANNOUNCE-12] whom the job's expression rules out is not asked by gossip eith
   submitKeeping(world, first!, job, unheard)
   pass(world, 1_000, unheard)
   const [note] = calledBy(first!) as [string]
-  happen(world, third!, { kind: 'callHeard', from: first!.name, note })
+  dispatch(world, third!, { kind: 'callReceived', from: first!.name, note })
   carry(world, unheard)
   assert.equal(standings(first!)[third!.name], 'requirements')
   assert.equal(view(first!).get('counters', 'answer_unasked'), 1)
@@ -504,7 +504,7 @@ t('[ANNOUNCE-12] who was not on the shortlist may answer, and win', () => {
   assert.equal(standings(first!)[other.name], 'not_shortlisted')
   pass(world, 1_000, unheard)
   const [note] = calledBy(first!) as [string]
-  happen(world, other, { kind: 'callHeard', from: first!.name, note })
+  dispatch(world, other, { kind: 'callReceived', from: first!.name, note })
   carry(world)
   assert.equal(standings(first!)[other.name], 'bid')
   pass(world, 2_000)

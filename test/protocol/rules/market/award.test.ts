@@ -12,11 +12,11 @@ import {
 } from '../../../../protocol/rules/market/award.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random, type Random } from '../../../sim/random.ts'
+import { seededRandom, type Random } from '../../../sim/random.ts'
 import {
   carry,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -99,7 +99,7 @@ function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
 }
 
 t('[AWARD-1] it is a total order whatever order bids came in, as a slow ranking has it', () => {
-  const draw = random(1, 'ranking')
+  const draw = seededRandom(1, 'ranking')
   for (let round = 0; round < 600; round++) {
     const count = draw.between(1, 6)
     const bids = Array.from({ length: count }, (_, at) =>
@@ -126,7 +126,7 @@ t('[AWARD-1] large prices and times are compared exactly', () => {
 })
 
 t('[AWARD-1] completion is the wait without a free slot, and the walltime at the speed', () => {
-  const draw = random(2, 'completion')
+  const draw = seededRandom(2, 'completion')
   const cases = [
     [1, 1],
     [366 * 86_400, 1],
@@ -204,7 +204,7 @@ function drawBids(draw: Random): RankedBid[] {
 }
 
 t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no less either', () => {
-  const draw = random(3, 'allotting')
+  const draw = seededRandom(3, 'allotting')
   for (let round = 0; round < 3_000; round++) {
     const ranked = rankBids(draw.pick(policies), drawBids(draw))
     const [tasks, budget] = [draw.int(12), draw.int(16)]
@@ -265,7 +265,7 @@ function submitJobKeeping(
   job: ReturnType<typeof jobWith>,
   keep: (message: Message, from: Site) => boolean,
 ): void {
-  happen(world, at, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, at, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, keep)
 }
 

@@ -22,7 +22,7 @@ import {
   capacity,
   carry,
   federation,
-  happen,
+  dispatch,
   hostTranches,
   pass,
   tell,
@@ -333,7 +333,7 @@ t('[BID-1] a scheduler that does not answer is the first reason, and nothing is 
     [false, 'scheduler_unknown'],
     [true, 'cores'],
   ] as const) {
-    happen(world, asked!, { kind: 'capacityObserved', capacity: capacity({ reachable }) })
+    dispatch(world, asked!, { kind: 'capacityObserved', capacity: capacity({ reachable }) })
     asked!.out.length = 0
     announce(world, asker!, asked!, { cores: 99 })
     const said = answer()
@@ -348,7 +348,7 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   const keep = (message: Message, from: Site): boolean =>
     message.kind === 'answer' && heard.push({ from, message }) > 0
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, sites: [second!.name] })
-  happen(world, first!, { kind: 'jobSubmitted', request: 'r', job })
+  dispatch(world, first!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, keep)
   const [good] = heard.map(({ message }) => message)
   if (good?.kind !== 'answer') return assert.fail('expected an answer')

@@ -26,10 +26,10 @@ import {
 } from '../../../../protocol/rules/market/contract.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import {
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -221,18 +221,18 @@ function homeLease(home: Site): number {
 t("[CONTRACT-3] the host's lease never outlives the home's, whatever is lost or late", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
-    const chance = random(seed, 'leases')
+    const random = seededRandom(seed, 'leases')
     const [world, home, host] = federation(2)
     submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
     const first = homeLease(home!)
     const late: Message[] = []
     for (let turn = 0; turn < 60; turn++) {
       pass(world, 2_000, (message) => {
-        const acks = message.kind === 'acks' && chance.chance(800)
+        const acks = message.kind === 'acks' && random.bernoulli(800)
         if (acks) late.push(message)
-        return acks || chance.chance(200)
+        return acks || random.bernoulli(200)
       })
-      while (late.length > 0 && chance.chance(250)) tell(world, home!, host!, late.shift()!)
+      while (late.length > 0 && random.bernoulli(250)) tell(world, home!, host!, late.shift()!)
       const together = view(host!).get('pulsesAnswered', home!.name)?.leaseUntilEpochMs ?? 0
       const ends = Math.max(hostTranches(host!)[0]!.leaseUntilEpochMs, together)
       assert.ok(ends <= world.nowMs || ends <= homeLease(home!), `seed ${seed}, turn ${turn}`)
@@ -271,7 +271,11 @@ t('[CONTRACT-4] what lapsed with nothing to claim is voided once both have heard
   const [{ id } = { id: '' }] = homeTranches(home!)
   pass(world, 120_000, (_, from) => from === host)
   // [ADOPT-3] The task of an open job would be adopted.
-  happen(world, home!, { kind: 'cancelRequested', request: 'c', job: homeTranches(home!)[0]!.job })
+  dispatch(world, home!, {
+    kind: 'cancelRequested',
+    request: 'c',
+    job: homeTranches(home!)[0]!.job,
+  })
   pass(world, 60_000)
   const settled = hostTranches(host!).find((tranche) => tranche.id === id)
   assert.ok(settled === undefined || settled.phase === 'settled')

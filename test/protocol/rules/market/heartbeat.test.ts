@@ -8,11 +8,11 @@ import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { leasedDigest, type Leased } from '../../../../protocol/rules/market/heartbeat.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 import {
   commit,
   federation,
-  happen,
+  dispatch,
   homeTranches,
   hostTranches,
   pass,
@@ -99,18 +99,18 @@ t('[PULSE-1] what an hour costs does not depend on how much runs', () => {
 t("[PULSE-1] the host's lease never outlives the home's, whatever is lost or late", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
-    const chance = random(seed, 'pulses')
+    const random = seededRandom(seed, 'pulses')
     const [world, home, host] = working(2)
     const first = Math.max(...hostTranches(host).map((one) => hostLease(host, one)))
     const late: Message[] = []
     for (let turn = 0; turn < 60; turn++) {
       pass(world, 2_000, (message) => {
         const isAnswer = message.kind === 'pulse_heard' || message.kind === 'acks'
-        const isKept = isAnswer && chance.chance(700)
+        const isKept = isAnswer && random.bernoulli(700)
         if (isKept) late.push(message)
-        return isKept || chance.chance(200)
+        return isKept || random.bernoulli(200)
       })
-      while (late.length > 0 && chance.chance(250)) tell(world, home, host, late.shift()!)
+      while (late.length > 0 && random.bernoulli(250)) tell(world, home, host, late.shift()!)
       for (const tranche of hostTranches(host)) {
         const ends = hostLease(host, tranche)
         const counted = leaseUntil(view(home), view(home).get('homeTranches', tranche.id)!)
@@ -125,7 +125,7 @@ t("[PULSE-1] the host's lease never outlives the home's, whatever is lost or lat
 t('[PULSE-2] a word that was lost is said again after the next pulse', () => {
   const [world, home, host] = working(2)
   const [{ job } = { job: '' }] = homeTranches(home)
-  happen(world, home, { kind: 'cancelRequested', request: 'r', job: job as never })
+  dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: job as never })
   pass(world, 1_000, ({ kind }) => kind === 'acks')
   assert.equal(
     hostTranches(host).map(({ directive }) => directive),

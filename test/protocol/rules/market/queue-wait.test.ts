@@ -3,7 +3,7 @@
 
 import { secondsUntilStart, type HostQueue } from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'
-import { random } from '../../../sim/random.ts'
+import { seededRandom } from '../../../sim/random.ts'
 
 const t = suite('the wait in a queue')
 
@@ -86,16 +86,16 @@ function slowWait(
 
 t('[BID-11] as a second version that looks at every second has it', () => {
   for (let seed = 0; seed < 300; seed++) {
-    const chance = random(seed, 'queue')
+    const random = seededRandom(seed, 'queue')
     const draw = (most: number): Task[] =>
-      Array.from({ length: chance.int(most) }, () => ({
-        cores: chance.between(1, 3),
-        seconds: chance.between(1, 12),
+      Array.from({ length: random.int(most) }, () => ({
+        cores: random.between(1, 3),
+        seconds: random.between(1, 12),
       }))
-    const [free, state] = [chance.int(3), { running: draw(6), waiting: draw(8) }]
+    const [free, state] = [random.int(3), { running: draw(6), waiting: draw(8) }]
     const total = free + state.running.reduce((sum, { cores }) => sum + cores, 0)
     if (total < 3) continue
-    const task = { cores: chance.between(1, 3), seconds: chance.between(1, 12) }
+    const task = { cores: random.between(1, 3), seconds: random.between(1, 12) }
     assert.equal(waitOf(free, state, task), slowWait(free, state, task), `seed ${seed}`)
   }
 })

@@ -5,7 +5,7 @@ import type { DraftResponse } from '../../../../../protocol/api/drafts.ts'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { Button, Dialog, Field, FieldGroup } from '../../shared/controls.tsx'
 import { capitalized, plain } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { linkTo } from '../../shared/route.ts'
 import { apiRequest, currentSigner, Refused } from '../../shared/session.ts'
 import { draftBody } from '../../submit/parsed-draft.ts'
@@ -31,7 +31,7 @@ export function AlterForm({
   job: JobDetail
   send: (options: RequestOptions) => void
   close: () => void
-}): Shown {
+}): Rendered {
   // [RENT-14] Only the notifications of a rental can change.
   const offered = changes.filter(({ option }) => !job.rental || option.startsWith('notify'))
   const [wrong, setErrors] = useState<Readonly<Record<string, string>>>({})
@@ -98,7 +98,7 @@ function Input({
   change: Change
   job: JobDetail
   error: string | undefined
-}): Shown {
+}): Rendered {
   const hint = now?.(job) || (example ?? expected)
   return (
     <Field label={capitalized(label)} error={error && <span role="alert">{plain(error)}</span>}>

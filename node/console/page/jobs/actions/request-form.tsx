@@ -3,7 +3,7 @@
 import type { JobSummary } from '../../../../../protocol/api/jobs.ts'
 import { Button, Dialog, Field } from '../../shared/controls.tsx'
 import { plain, plural } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { actionsFor, signals } from '../available-actions.ts'
 import type { RequestOptions } from '../job-requests.ts'
 import { movedText } from './move-text.ts'
@@ -27,7 +27,7 @@ export function RequestForm({
   tasks: string | undefined
   send: (options: RequestOptions) => void
   close: () => void
-}): Shown {
+}): Rendered {
   const isMove = verb === 'move'
   const label = isMove ? 'Move' : 'Signal'
   const targets = jobs.filter((job) => actionsFor(job).includes('move'))

@@ -3,7 +3,7 @@
 // have the same text and size.
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import type { Block } from './log-text.ts'
 
 interface BlockProps {
@@ -17,7 +17,10 @@ interface BlockProps {
   readonly markEnd: number
 }
 
-export function LogBlock({ isLast, ...props }: BlockProps & { readonly isLast: boolean }): Shown {
+export function LogBlock({
+  isLast,
+  ...props
+}: BlockProps & { readonly isLast: boolean }): Rendered {
   const element = useRef<HTMLSpanElement>(null)
   const [isNear, setNear] = useState(isLast)
   useEffect(() => {
@@ -52,11 +55,11 @@ function linesOf({
   isContinued,
   markStart,
   markEnd,
-}: BlockProps): Shown[] {
+}: BlockProps): Rendered[] {
   let run = -1
   /** Must be called for ascending ranges. */
-  const styled = (from: number, to: number): (Shown | string)[] => {
-    const parts: (Shown | string)[] = []
+  const styled = (from: number, to: number): (Rendered | string)[] => {
+    const parts: (Rendered | string)[] = []
     for (let at = from; at < to;) {
       while ((runs[run + 1]?.start ?? Infinity) <= at) run++
       const end = Math.min(to, runs[run + 1]?.start ?? to)
@@ -66,7 +69,7 @@ function linesOf({
     }
     return parts
   }
-  const lines: Shown[] = []
+  const lines: Rendered[] = []
   for (let from = 0; from < text.length;) {
     const to = text.indexOf('\n', from) + 1 || text.length
     const [start, end] = [Math.max(from, markStart), Math.min(to, markEnd)]

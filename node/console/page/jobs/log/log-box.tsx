@@ -4,7 +4,7 @@
 import type { RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { grouped, plural } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { LogBlock } from './log-block.tsx'
 import type { Found } from './log-find.ts'
 import type { LogReader } from './log-reader.ts'
@@ -33,7 +33,7 @@ export function LogBox({
   term: string
   found: Found | undefined
   isWrapped: boolean
-}): Shown {
+}): Rendered {
   const box = useRef<HTMLPreElement>(null)
   const [paused, toEnd] = usePause(box, log, found)
   const {

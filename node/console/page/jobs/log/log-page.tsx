@@ -7,7 +7,7 @@ import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Ago, Refusal, Typed } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import { capitalized, grouped } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { useResponse } from '../../shared/live.ts'
 import { preferenceOf, setPreference } from '../../shared/preferences.ts'
 import { linkTo, replaceRoute, withQuery, type PageRoute } from '../../shared/route.ts'
@@ -23,7 +23,7 @@ import { bufferBytesMax, endOf, startOf } from './log-text.ts'
 
 const streams = ['stdout', 'stderr'] as const
 
-export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
+export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
   const task = logTask(job, query.get('task'))
   const requested = query.get('stream') ?? ''
   const stream = ['stderr', 'both'].includes(requested) ? requested : 'stdout'
@@ -118,9 +118,9 @@ function FailedSteps({
   job: JobDetail
   task: number
   linkOf: (task: number) => string
-}): Shown {
+}): Rendered {
   const { before, after, label } = stepsFrom(job, task)
-  const step = (to: number | undefined, sign: string, name: string): Shown =>
+  const step = (to: number | undefined, sign: string, name: string): Rendered =>
     to === undefined ? (
       <span class="off" aria-hidden="true">
         {sign}
@@ -139,7 +139,7 @@ function FailedSteps({
 }
 
 /** Shows the state of the task whose output is displayed. */
-function TaskNow({ job, task }: { job: JobDetail; task: string }): Shown {
+function TaskNow({ job, task }: { job: JobDetail; task: string }): Rendered {
   const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${task}`)
   if (error || !value) return <span />
   const [row] = value.taskRows
@@ -172,7 +172,7 @@ function Head({
   isEnded: boolean
   name: string
   save: () => void
-}): Shown {
+}): Rendered {
   const isCut = startOf(text) > 0
   return (
     <>
@@ -244,7 +244,7 @@ function FindBar({
   find: Find
   term: string
   change: (term: string) => void
-}): Shown {
+}): Rendered {
   const press = (event: KeyboardEvent): void => {
     if (event.key === 'Enter' && count > 0) step(event.shiftKey ? -1 : 1)
   }

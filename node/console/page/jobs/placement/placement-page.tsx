@@ -17,7 +17,7 @@ import {
   plural,
   sentence,
 } from '../../shared/format.ts'
-import type { Shown, Tone } from '../../shared/html.ts'
+import type { Rendered, Tone } from '../../shared/html.ts'
 import { Card } from '../../shared/layout.tsx'
 import { useResponse } from '../../shared/live.ts'
 import { Badge, Banner, Empty, Pending } from '../../shared/status.tsx'
@@ -26,7 +26,7 @@ import { policyRows, type PolicyRow } from './policies.ts'
 
 type Round = WhyResponse['rounds'][number]
 
-export function Why({ job }: { job: JobDetail }): Shown {
+export function Why({ job }: { job: JobDetail }): Rendered {
   const { value, error } = useResponse<WhyResponse>(`v1/jobs/${job.job}/why`)
   if (!value) return <Pending error={error} />
   const [last, ...earlier] = value.rounds.toReversed()
@@ -67,7 +67,7 @@ function laterOf({ tasks: { total, waiting } }: JobDetail, { rounds }: WhyRespon
 }
 
 /** Collapses earlier rounds, because a long-pending job has many similar ones. */
-function Earlier({ rounds }: { rounds: readonly Round[] }): Shown {
+function Earlier({ rounds }: { rounds: readonly Round[] }): Rendered {
   const [isOpen, setOpen] = useState(false)
   if (isOpen) {
     return rounds.flatMap((round) => <RoundOf key={round.round} round={round} />)
@@ -127,7 +127,7 @@ const reason: Column<WhyRow> = {
       : noticeSeconds !== undefined && `Interruptible, ${formatDuration(noticeSeconds)} notice`,
 }
 
-function RoundOf({ round }: { round: Round }): Shown {
+function RoundOf({ round }: { round: Round }): Rendered {
   const unnamed = (round.unnamed ?? [])
     .map((one) => `${plural(one.sites, 'other site')}: ${plain(one.reason)}`)
     .join(', ')
@@ -170,7 +170,7 @@ const policyColumns: readonly Column<PolicyRow>[] = [
   },
 ]
 
-function Policies({ round }: { round: Round }): Shown {
+function Policies({ round }: { round: Round }): Rendered {
   const rows = policyRows(round)
   const label = 'The same bids under other policies'
   return rows.length === 0 ? (

@@ -8,7 +8,7 @@ import type { ResultFile } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Button } from '../../shared/controls.tsx'
 import { grouped, plain } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { Refused, requestBytes } from '../../shared/session.ts'
 import { Empty, ErrorState, Loading } from '../../shared/status.tsx'
 import { styledText } from '../log/ansi.ts'
@@ -32,7 +32,7 @@ type Preview =
   | { readonly kind: 'none'; readonly reason: string }
   | { readonly kind: 'failed'; readonly message: string }
 
-export function ResultView({ path, file }: { path: string; file: ResultFile }): Shown {
+export function ResultView({ path, file }: { path: string; file: ResultFile }): Rendered {
   const [preview, setPreview] = useState<Preview>()
   const [attempt, setAttempt] = useState(0)
   useEffect(() => {
@@ -72,7 +72,7 @@ export function ResultView({ path, file }: { path: string; file: ResultFile }): 
   )
 }
 
-function Drawing({ image, name }: { image: HTMLImageElement; name: string }): Shown {
+function Drawing({ image, name }: { image: HTMLImageElement; name: string }): Rendered {
   const canvas = useRef<HTMLCanvasElement>(null)
   useLayoutEffect(() => {
     const element = canvas.current!
@@ -95,7 +95,7 @@ function TextView({
   text: string
   table?: DelimitedTable
   file: ResultFile
-}): Shown {
+}): Rendered {
   const [isText, setText] = useState(false)
   const name = plain(file.path)
   const shown = isText ? undefined : table
@@ -134,7 +134,7 @@ function TextView({
   )
 }
 
-function TableView({ table: { rows }, name }: { table: DelimitedTable; name: string }): Shown {
+function TableView({ table: { rows }, name }: { table: DelimitedTable; name: string }): Rendered {
   const [header = [], ...body] = rows
   const columns = Array.from({ length: Math.max(...rows.map(({ length }) => length)) }, (_, at) =>
     body.every((row) => /^([-+]?[\d.,]+(e[-+]?\d+)?|NaN|NA)?$/i.test(row[at] ?? ''))

@@ -12,7 +12,7 @@ import {
 import { Refusal, Table, Typed, type Column } from '../../shared/components.tsx'
 import { Button, LinkButton } from '../../shared/controls.tsx'
 import { plain, plural } from '../../shared/format.ts'
-import type { Shown } from '../../shared/html.ts'
+import type { Rendered } from '../../shared/html.ts'
 import { Icon } from '../../shared/icon.tsx'
 import { Card } from '../../shared/layout.tsx'
 import { useResponse } from '../../shared/live.ts'
@@ -21,7 +21,7 @@ import { download, Refused } from '../../shared/session.ts'
 import { Empty, Pending } from '../../shared/status.tsx'
 import { ResultView } from './result-view.tsx'
 
-export function Results({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Shown {
+export function Results({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
   const from = Number(query.get('from') ?? 0) || ''
   const { value, error } = useResponse<ResultsPage>(
     withQuery(`v1/view/jobs/${job.job}/results`, { from }),
@@ -136,7 +136,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
   )
 }
 
-function FromTask({ job, from }: { job: string; from: number | '' }): Shown {
+function FromTask({ job, from }: { job: string; from: number | '' }): Rendered {
   const go = (event: Event): void => {
     const { value } = event.target as HTMLInputElement
     location.hash = linkTo(`jobs/${job}/results`, { from: value })
@@ -149,7 +149,7 @@ function FromTask({ job, from }: { job: string; from: number | '' }): Shown {
 }
 
 /** Lists the files that are at the job's `out_to` URL, and not at this site. */
-function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[] }): Shown {
+function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[] }): Rendered {
   if (!job.uploads) return <span />
   return (
     <>
@@ -249,7 +249,7 @@ function File({
   file: ResultFile
   name: string
   actions: FileActions
-}): Shown {
+}): Rendered {
   return (
     <>
       <a href={actions.linkOf(file.path)}>{plain(name)}</a>{' '}

@@ -12,7 +12,7 @@ export interface Process {
   after(fn: () => void): Timer
   every(fn: () => void): Timer
   /** Runs one pending step, and then all code that was waiting for it. */
-  step(chance: Random): Promise<void>
+  step(random: Random): Promise<void>
   kill(): void
 }
 
@@ -46,12 +46,12 @@ export function createProcess(name: string): Process {
           }
         })
       }),
-    async step(chance) {
+    async step(random) {
       // A periodic rename ends a replaced leader, so frequent ones would hide what it can still do.
-      const steps = periodic.size > 0 && chance.chance(40) ? periodic : pending
+      const steps = periodic.size > 0 && random.bernoulli(40) ? periodic : pending
       if (!isAlive || steps.size === 0) return
       try {
-        chance.pick([...steps])()
+        random.pick([...steps])()
       } catch (error) {
         if (!(error instanceof Exited)) throw error
       }

@@ -16,7 +16,7 @@ import {
 } from '../../../../../node/site/failover/token-name.ts'
 import type { Store } from '../../../../../node/store/level.ts'
 import { messageOf } from '../../../../../node/system/failure.ts'
-import { random, type Random } from '../../../../sim/random.ts'
+import { seededRandom, type Random } from '../../../../sim/random.ts'
 import { createDatabase } from './database.ts'
 import { createFileSystem, type FileSystem, type Lines } from './file-system.ts'
 import { modelPorts, type Faults } from './ports.ts'
@@ -35,7 +35,7 @@ export interface Violation {
 }
 
 interface World {
-  readonly chance: Random
+  readonly random: Random
   readonly files: FileSystem
   readonly transcript: string[]
   /** The commits with which each generation started. */
@@ -57,7 +57,7 @@ const bursts = [1, 2, 3, 5, 8, 20, 50, 80, 120]
 const noFaults: Faults = { staleness: () => 0, fails: () => false }
 
 export async function runModel(seed: number, run: number): Promise<Outcome> {
-  const world = createWorld(random(seed, `failover ${run}`))
+  const world = createWorld(seededRandom(seed, `failover ${run}`))
   await runWithFaults(world)
   const hasRecovered = await recover(world)
   const { transcript, leaders, exposed } = world
@@ -70,36 +70,36 @@ export async function runModel(seed: number, run: number): Promise<Outcome> {
   }
 }
 
-function createWorld(chance: Random): World {
+function createWorld(random: Random): World {
   const files = createFileSystem()
   createDatabase(files, databaseOf(0), 'first')
   files.create(leaderDirectory)
   files.create(`${leaderDirectory}/${formatToken(firstToken)}`)
   const exposed: Exposed[] = [{ how: 'read', generation: 0, ids: ['first'] }]
-  return { chance, files, transcript: [], leaders: new Map(), exposed }
+  return { random, files, transcript: [], leaders: new Map(), exposed }
 }
 
 async function runWithFaults(world: World): Promise<void> {
-  const { chance } = world
+  const { random } = world
   const [stale, failing, dying] = [
     [0, 100, 400],
     [0, 2, 10],
     [0, 30, 150],
-  ].map((rates) => chance.pick(rates))
+  ].map((rates) => random.pick(rates))
   const faults: Faults = {
-    staleness: () => (chance.chance(stale!) ? chance.pick([1, 1, 2, 3, 10]) : 0),
-    fails: () => chance.chance(failing!),
+    staleness: () => (random.bernoulli(stale!) ? random.pick([1, 1, 2, 3, 10]) : 0),
+    fails: () => random.bernoulli(failing!),
   }
   let started = 0
   const start = (): Process => startDaemon(world, `p${++started}`, faults)
   const processes = [start(), start(), start()]
   for (let steps = 0; steps < stepsWithFaults;) {
-    const at = chance.int(processes.length)
+    const at = random.int(processes.length)
     const process = processes[at]!
-    for (let left = chance.pick(bursts); left > 0 && process.isAlive(); left--, steps++) {
-      await process.step(chance)
+    for (let left = random.pick(bursts); left > 0 && process.isAlive(); left--, steps++) {
+      await process.step(random)
     }
-    if (process.isAlive() && chance.chance(dying!)) {
+    if (process.isAlive() && random.bernoulli(dying!)) {
       world.transcript.push(`${process.name} dies`)
       process.kill()
     }
@@ -112,7 +112,7 @@ async function recover(world: World): Promise<boolean> {
   const before = world.leaders.size
   const process = startDaemon(world, 'last', noFaults)
   for (let steps = 0; steps < stepsToRecover && process.isAlive(); steps++) {
-    await process.step(world.chance)
+    await process.step(world.random)
     if (world.leaders.size > before) return true
   }
   return false
@@ -130,11 +130,11 @@ function startDaemon(world: World, name: string, faults: Faults): Process {
 }
 
 async function runDaemon(world: World, process: Process, ports: FailoverPorts): Promise<void> {
-  const { chance } = world
+  const { random } = world
   const token = await takeToken(ports, {
     site: 'a.example',
     holder: process.name,
-    afterSeconds: chance.between(1, 5),
+    afterSeconds: random.between(1, 5),
     ifLed: 'wait',
   })
   const { generation } = token.current()
@@ -150,10 +150,10 @@ async function runDaemon(world: World, process: Process, ports: FailoverPorts): 
     world.leaders.set(generation, ids)
     expose('read', ids)
     // As in the daemon, reads run outside the loop that commits, and may outlast it.
-    for (let readers = chance.int(4); readers > 0; readers--) {
-      keepReading(store, chance, (read) => expose('read', read)).catch(() => undefined)
+    for (let readers = random.int(4); readers > 0; readers--) {
+      keepReading(store, random, (read) => expose('read', read)).catch(() => undefined)
     }
-    for (let left = chance.between(1, 12); left > 0; left--) {
+    for (let left = random.between(1, 12); left > 0; left--) {
       const id = `${process.name}/${left}`
       await store.commit([{ table: 'ids', key: id, value: true }])
       expose('acknowledged', [id])
@@ -164,10 +164,10 @@ async function runDaemon(world: World, process: Process, ports: FailoverPorts): 
   }
 }
 
-async function keepReading(store: Store, chance: Random, use: (ids: Lines) => void): Promise<void> {
+async function keepReading(store: Store, random: Random, use: (ids: Lines) => void): Promise<void> {
   for (;;) {
     const ids: string[] = []
-    if (chance.chance(500)) ids.push(...((await store.get('ids', '')) as Lines))
+    if (random.bernoulli(500)) ids.push(...((await store.get('ids', '')) as Lines))
     else for await (const [id] of store.range('ids', '', '~')) ids.push(id)
     use(ids)
   }

@@ -5,7 +5,7 @@ export class Breach extends Error {
   override readonly name = 'Breach'
 }
 
-export function demand(condition: boolean, what: string): asserts condition {
+export function requireThat(condition: boolean, what: string): asserts condition {
   if (!condition) throw new Breach(what)
 }
 
