@@ -4,8 +4,8 @@
 import { Readable } from 'node:stream'
 import { divUp } from '../../protocol/base/units.ts'
 import type { OutputWrite } from '../../protocol/rules/jobs/data/tickets.ts'
-import { inParallel } from '../staging/parallel.ts'
 import { clock } from '../system/clock.ts'
+import { inParallel } from '../system/parallel.ts'
 import {
   DataError,
   type HttpClient,

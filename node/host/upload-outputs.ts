@@ -17,8 +17,8 @@ import { DataError } from '../data/interface.ts'
 import { createSha256 } from '../data/sha256.ts'
 import { uploadFile } from '../data/upload.ts'
 import { fileChanged, readRange, type ExternalFile } from '../staging/external-files.ts'
-import { inParallel } from '../staging/parallel.ts'
 import { codeOf, Failure, messageOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
 import type { HostParts, Work } from './host-work.ts'
 
 export interface TaskUpload {

@@ -10,11 +10,11 @@ import {
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
 import { setDirectoryModes } from './directory-modes.ts'
 import { modeOf, type EarlyCopies } from './early-copies.ts'
-import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
 
 interface PlaceOptions {

@@ -9,8 +9,8 @@ import { chmod, opendir, rename, rmdir, unlink, type FileHandle } from 'node:fs/
 import { toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
 import { codeOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
 import { below, openDirectory, pathOf } from './confined.ts'
-import { inParallel } from './parallel.ts'
 
 const depthMax = 32
 /** A directory that is not empty after this many passes is still being written to. */

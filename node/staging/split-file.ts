@@ -11,8 +11,9 @@ import {
   chunksPerTreeMax,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
+import { inParallel } from '../system/parallel.ts'
+import type { BufferPool } from './buffer-pool.ts'
 import { readAll } from './confined.ts'
-import { inParallel, type BufferPool } from './parallel.ts'
 import { StagingError } from './staging-error.ts'
 
 /** Up to this size, allocating a buffer is cheaper than waiting for one from the pool. */

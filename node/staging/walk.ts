@@ -11,8 +11,8 @@ import { limits } from '../../protocol/base/limits.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
 import { below, openAny, openFollowing, pathOf, realPathOf, reopenWithin } from './confined.ts'
-import { inParallel } from './parallel.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
 export interface Problem {
