@@ -2,6 +2,7 @@
 // arguments. The script is static, except that it queries the daemon for job ids, with a one-second
 // timeout.
 
+import { singleQuoted } from '../protocol/base/shell-word.ts'
 import type { OptionSpec } from './base/arguments.ts'
 import type { Command, Context } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
@@ -53,10 +54,6 @@ function groupedNames(rows: readonly CommandSyntax[]): readonly (readonly [strin
   )
 }
 
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`
-}
-
 function bash(rows: readonly CommandSyntax[]): string {
   const names = rows.map(({ name }) => name).join(' ')
   const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
@@ -64,19 +61,19 @@ function bash(rows: readonly CommandSyntax[]): string {
     const valued = all.filter(([, { kind }]) => kind !== 'flag').flatMap(forms)
     const pattern = [name, ...aliases].join('|')
     return (
-      `    ${pattern}) options=${quoted(all.flatMap(forms).join(' '))}\n` +
-      `      valued=${quoted(` ${valued.join(' ')} `)} words=${quoted(words.join(' '))}${
+      `    ${pattern}) options=${singleQuoted(all.flatMap(forms).join(' '))}\n` +
+      `      valued=${singleQuoted(` ${valued.join(' ')} `)} words=${singleQuoted(words.join(' '))}${
         takesJobs ? ' jobs=1' : ''
       } ;;`
     )
   })
   const groups = groupedNames(rows).map(
-    ([pair, command]) => `    ${quoted(pair)}) command=${command} first=3 ;;`,
+    ([pair, command]) => `    ${singleQuoted(pair)}) command=${command} first=3 ;;`,
   )
   return `# Completes gridnode in bash. If there is no match, bash completes file names.
 _gridnode() {
   local word=\${COMP_WORDS[COMP_CWORD]} before=\${COMP_WORDS[COMP_CWORD - 1]}
-  local options='--help --version' valued=' ' words=${quoted(names)} jobs=
+  local options='--help --version' valued=' ' words=${singleQuoted(names)} jobs=
   local command=\${COMP_WORDS[1]} first=2
   COMPREPLY=()
   ((COMP_CWORD > 2)) && case "$command \${COMP_WORDS[2]}" in
@@ -116,13 +113,14 @@ function zsh(rows: readonly CommandSyntax[]): string {
     if (words.length > 0) specs.push(`1:word:(${words.join(' ')})`)
     specs.push(takesJobs ? '*:job:_gridnode_jobs' : '*:file:_files')
     const pattern = [name, ...aliases].join('|')
-    return `    ${pattern}) _arguments ${specs.map(quoted).join(' \\\n      ')} ;;`
+    return `    ${pattern}) _arguments ${specs.map(singleQuoted).join(' \\\n      ')} ;;`
   })
   const names = rows.map(
-    ({ name, summary }) => `    ${quoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`,
+    ({ name, summary }) => `    ${singleQuoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`,
   )
   const groups = groupedNames(rows).map(
-    ([pair, command]) => `    ${quoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`,
+    ([pair, command]) =>
+      `    ${singleQuoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`,
   )
   return `#compdef gridnode
 # Completes gridnode in zsh.

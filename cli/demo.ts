@@ -4,6 +4,7 @@
 import { mkdtempSync, realpathSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { quotedWord } from '../protocol/base/shell-word.ts'
 import { parseArguments, type OptionTable } from './base/arguments.ts'
 import { exitCodes, failure, messageOf, usageFailure } from './base/failure.ts'
 import type { Terminal } from './base/terminal.ts'
@@ -13,7 +14,7 @@ import { detectInvocation, type Invocation } from './demo/invocation.ts'
 import { showKeptSites, showNextSteps } from './demo/next-steps.ts'
 import { isAlive } from './demo/process-identity.ts'
 import { killAndRemove, openProcesses, stopAndRemove, type Processes } from './demo/processes.ts'
-import { openScreen, shellQuote, type Screen } from './demo/screen.ts'
+import { openScreen, type Screen } from './demo/screen.ts'
 import { abandonedDemos, directoryPrefix, readState } from './demo/state-file.ts'
 import { runTour } from './demo/tour.ts'
 import { offerBrowser } from './demo/web-console.ts'
@@ -133,7 +134,7 @@ async function reportAbandoned(
 ): Promise<void> {
   for (const directory of abandonedDemos(parent)) {
     await screen.line('note: an earlier demo was killed before it could clean up. To remove it:')
-    await screen.line(`  ${demo} --stop ${shellQuote(directory)}\n`)
+    await screen.line(`  ${demo} --stop ${quotedWord(directory)}\n`)
   }
 }
 

@@ -23,6 +23,7 @@ import { decodeRequest } from './staging/frames.ts'
 import { serve } from './staging/serve.ts'
 import { loadTree } from './staging/stored-tree.ts'
 import type { Workspace } from './staging/workspace.ts'
+import { BoundedMap } from './system/bounded-map.ts'
 
 export interface ServingParts {
   readonly loop: Loop
@@ -59,14 +60,13 @@ export interface Serving {
 }
 
 export function openServing(parts: ServingParts): Serving {
-  const trees = new Map<Hash, ReadonlySet<Hash>>()
+  const trees = new BoundedMap<Hash, ReadonlySet<Hash>>(cachedTreesMax)
   const chunksIn = async (tree: Hash): Promise<ReadonlySet<Hash>> => {
     const known = trees.get(tree)
     if (known) return known
     const { manifest, packing } = await loadTree(parts.store, tree)
     const set = new Set([...chunksOf(manifest).keys(), ...packing])
     trees.set(tree, set)
-    if (trees.size > cachedTreesMax) trees.delete(trees.keys().next().value!)
     return set
   }
   const handlers: RequestHandler[] = []

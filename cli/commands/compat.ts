@@ -4,7 +4,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { shellWord } from '../../protocol/base/shell-word.ts'
+import { shellWord, singleQuoted } from '../../protocol/base/shell-word.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText } from '../base/output.ts'
@@ -108,14 +108,13 @@ function requireOurs(path: string): void {
 
 function launcherText(site: string, as: string): string {
   const program = fileURLToPath(new URL('../gridnode', import.meta.url))
-  const quote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`
   // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
   const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
   return (
-    `#!${shell}\n${mark}\ngn_site=${quote(site)}\n` +
+    `#!${shell}\n${mark}\ngn_site=${singleQuoted(site)}\n` +
     // --dir would override a token.
-    `[ -z "$GRIDNODE_TOKEN$GRIDNODE_TOKEN_FILE" ] || exec ${quote(program)} compat --as ${as} -- "$@"\n` +
-    `exec ${quote(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`
+    `[ -z "$GRIDNODE_TOKEN$GRIDNODE_TOKEN_FILE" ] || exec ${singleQuoted(program)} compat --as ${as} -- "$@"\n` +
+    `exec ${singleQuoted(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`
   )
 }
 

@@ -2,11 +2,12 @@
 
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { userVariables } from './demo-user.ts'
 import { home, type Demo } from './federation.ts'
 import type { Invocation } from './invocation.ts'
 import { program } from './processes.ts'
-import { shellQuote, type Screen } from './screen.ts'
+import { type Screen } from './screen.ts'
 import { serveConsole } from './web-console.ts'
 
 type Suggestion = readonly [command: string, description: string]
@@ -39,7 +40,7 @@ export async function showKeptSites(demo: Demo, invocation: Invocation): Promise
   await screen.line('The sites are still running. This login link works once, within 5 minutes:')
   await screen.line(`\n    ${bold(link)}\n`)
   await screen.line(`To submit jobs at ${home}, or to get a new link with 'gridnode open':`)
-  await screen.line(`  ${cyan(`. ${shellQuote(writeEnvironment(directory))}`)}`)
+  await screen.line(`  ${cyan(`. ${quotedWord(writeEnvironment(directory))}`)}`)
   await screen.detail.line()
   await showSuggestions(screen, [
     ['gridnode status', 'list jobs; gridnode status JOB shows one'],
@@ -47,12 +48,12 @@ export async function showKeptSites(demo: Demo, invocation: Invocation): Promise
     ['gridnode submit --wait --place remote -- date', 'run a job at another site'],
     ["gridnode offers --where 'speed_permille > 1000'", 'list the fast sites'],
     ['gridnode ledger entries', `list the statements that ${home} has signed or received`],
-    [`gridnode peers --dir ${shellQuote(join(directory, 'birch'))}`, 'list the peers of birch'],
-    [`tail -f ${shellQuote(join(directory, `${home}.log`))}`, "follow the daemon's log"],
+    [`gridnode peers --dir ${quotedWord(join(directory, 'birch'))}`, 'list the peers of birch'],
+    [`tail -f ${quotedWord(join(directory, `${home}.log`))}`, "follow the daemon's log"],
   ])
   const where = invocation.demo.startsWith('npm') ? ' (run in this checkout)' : ''
   await screen.line(`To stop the sites and delete their files${where}:`)
-  await screen.line(`  ${cyan(`${invocation.demo} --stop ${shellQuote(directory)}`)}`)
+  await screen.line(`  ${cyan(`${invocation.demo} --stop ${quotedWord(directory)}`)}`)
 }
 
 /** Writes a shell script that selects the home site and the demo user and extends the PATH. */
@@ -60,9 +61,9 @@ function writeEnvironment(directory: string): string {
   const path = join(directory, 'env')
   const variables = { GRIDNODE_DIR: join(directory, home), ...userVariables(directory) }
   const lines = Object.entries(variables).map(
-    ([name, value]) => `export ${name}=${shellQuote(value)}`,
+    ([name, value]) => `export ${name}=${quotedWord(value)}`,
   )
-  lines.push(`export PATH=${shellQuote(dirname(program))}:"$PATH"`)
+  lines.push(`export PATH=${quotedWord(dirname(program))}:"$PATH"`)
   writeFileSync(path, `${lines.join('\n')}\n`, { mode: 0o600 })
   return path
 }

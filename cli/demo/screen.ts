@@ -1,6 +1,7 @@
 // Prints the demo to one stream, in 80 columns: numbered sections, paragraphs, and commands as a
 // user would type them. The default output is a summary; `--verbose` adds the details.
 
+import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { wrap } from '../base/command.ts'
 import { styleFor, type Style } from '../base/output.ts'
 import type { Sink, Terminal } from '../base/terminal.ts'
@@ -76,8 +77,8 @@ function formatCommand(args: readonly string[]): string {
   const groups: string[] = []
   let afterOption = false
   for (const arg of args) {
-    if (afterOption && !arg.startsWith('-')) groups.push(`${groups.pop() ?? ''} ${shellQuote(arg)}`)
-    else groups.push(shellQuote(arg))
+    if (afterOption && !arg.startsWith('-')) groups.push(`${groups.pop() ?? ''} ${quotedWord(arg)}`)
+    else groups.push(quotedWord(arg))
     afterOption = arg.startsWith('--') && arg !== '--' && !afterOption
   }
   const lines: string[] = []
@@ -89,9 +90,4 @@ function formatCommand(args: readonly string[]): string {
     } else line += ` ${group}`
   }
   return [...lines, line].join('\n')
-}
-
-/** Quotes a string so that it can be pasted into a shell. */
-export function shellQuote(text: string): string {
-  return /^[A-Za-z0-9_./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }

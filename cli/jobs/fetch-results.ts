@@ -5,6 +5,7 @@
 import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { inParallel } from '../../node/system/parallel.ts'
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
 import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -82,28 +83,22 @@ export async function fetchResults(
       first !== undefined && !more && isSmall(first)
     const bundles = inBundles(groups.filter(isLone).flat())
     const queue = [...bundles, ...groups.filter((group) => !isLone(group))]
-    const workers = Array.from({ length: concurrentFetches }, async () => {
-      for (let next = queue.shift(); next; next = queue.shift()) {
-        const location = { directory, signal: stop.signal }
-        if (bundles.includes(next) && (await fetchSmall(job, next, location))) {
-          onBytes(next.reduce((sum, file) => sum + file.sizeBytes, 0))
-          continue
-        }
-        for (const file of next) {
-          const target = join(directory, file.target)
-          await fetchFile(job, file, {
-            directory,
-            target,
-            signal: stop.signal,
-            onBytes,
-          })
-        }
+    await inParallel(queue, concurrentFetches, async (next) => {
+      const location = { directory, signal: stop.signal }
+      if (bundles.includes(next) && (await fetchSmall(job, next, location))) {
+        onBytes(next.reduce((sum, file) => sum + file.sizeBytes, 0))
+        return
+      }
+      for (const file of next) {
+        const target = join(directory, file.target)
+        await fetchFile(job, file, {
+          directory,
+          target,
+          signal: stop.signal,
+          onBytes,
+        })
       }
     })
-    // After a failure, the other workers finish their current file and stop.
-    for (const worker of workers) worker.catch(() => queue.splice(0))
-    const ended = await Promise.allSettled(workers)
-    for (const one of ended) if (one.status === 'rejected') throw one.reason
     for (const { target, modifiedEpochUs: time } of files) {
       if (time !== undefined) await utimes(join(directory, target), utimeOf(time), utimeOf(time))
     }

@@ -3,6 +3,7 @@
 import type { ActsPage } from '../../protocol/api/console.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
+import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
@@ -51,17 +52,13 @@ export function logAdminAction(
   args: readonly unknown[],
   entry?: number,
 ): void {
-  const what = args.map((word) => quoted(String(word))).join(' ')
+  const what = args.map((word) => quotedWord(String(word))).join(' ')
   loop.push({
     kind: 'acted',
     who,
     what: clip(what, whatBytesMax),
     ...(entry !== undefined && { entry }),
   })
-}
-
-function quoted(word: string): string {
-  return /^[\p{L}\p{N}_./:@%+=,-]+$/u.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 /** Sort keys of the admin log. A leading `-` reverses the order. */

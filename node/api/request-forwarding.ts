@@ -13,6 +13,7 @@ import type { Network } from '../net/interface.ts'
 import { jobRequestPrefix } from '../serving.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
 
 interface SiteParts {
   readonly self: LinkContext['self']
@@ -61,14 +62,12 @@ export async function searchMembers(parts: ForwardingParts, note: string): Reply
   }
   const sites = [...up.slice(0, locateMax), ...far]
   let found: AskResponse | undefined
-  const next = async (): Promise<void> => {
-    for (let site = sites.shift(); site && !found; site = sites.shift()) {
-      const response = await forward(parts, site, { note, args: {} }, locateTimeoutMs)
-      if (response.ok) found = response.value
-    }
-  }
+  await inParallel(sites, locateConcurrency, async (site) => {
+    if (found) return
+    const response = await forward(parts, site, { note, args: {} }, locateTimeoutMs)
+    if (response.ok) found = response.value
+  })
   const queried = sites.length
-  await Promise.all(Array.from({ length: locateConcurrency }, next))
   if (found) return ok(found)
   const skipped =
     queried < others.length ? `; ${others.length - queried} other sites were not queried` : ''

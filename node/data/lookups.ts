@@ -6,6 +6,7 @@
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { openRate } from '../net/rate.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { openHttpClient } from './client.ts'
 import { DataError, type AddressPolicy, type HttpClient } from './interface.ts'
@@ -39,7 +40,9 @@ const runningMax = 128
 /** Each lookup has its own connections, which end with it. */
 export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
   const rate = openRate(perMinute, usersMax)
-  const cache = new Map<string, { readonly result: Lookup<unknown>; untilMs: number }>()
+  const cache = new BoundedMap<string, { readonly result: Lookup<unknown>; untilMs: number }>(
+    cacheSizeMax,
+  )
   /** The user of each lookup in progress. */
   const running: string[] = []
 
@@ -66,9 +69,7 @@ export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
       (outcome) => finish(outcome.ok),
       () => finish(false),
     )
-    cache.delete(key)
-    cache.set(key, entry)
-    if (cache.size > cacheSizeMax) cache.delete(cache.keys().next().value!)
+    cache.refresh(key, entry)
     return result
   }
 

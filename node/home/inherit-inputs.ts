@@ -47,6 +47,7 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadTree, storeTree } from '../staging/stored-tree.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
 import { openAppends, type OutputFile } from './inherit-appends.ts'
@@ -291,7 +292,7 @@ async function concatenate(
 function openTreeCache(
   store: ChunkStore,
 ): Record<'of' | 'merged', (tree: Hash | '') => Promise<Manifest>> {
-  const cache = new Map<string, Manifest>()
+  const cache = new BoundedMap<string, Manifest>(cachedTreesMax)
   const load = async (tree: Hash | '', hasSources: boolean): Promise<Manifest> => {
     if (tree === '') return emptyManifest
     const key = `${tree} ${hasSources}`
@@ -301,7 +302,6 @@ function openTreeCache(
     const sources = hasSources ? await inheritedSources(store, manifest) : []
     const files = withPlaceholders(withoutDataDirectory(manifest), sources)
     cache.set(key, files)
-    if (cache.size > cachedTreesMax) cache.delete(cache.keys().next().value!)
     return files
   }
   return { of: (tree) => load(tree, false), merged: (tree) => load(tree, true) }

@@ -12,6 +12,7 @@ import {
 } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { loadTree, treeRefused } from '../staging/stored-tree.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 
 export interface SourceIndex {
   /** The SHA-256 of the list. */
@@ -26,7 +27,7 @@ export type SourceIndexes = (tree: Hash, path: string) => Promise<SourceIndex | 
 const cachedIndexesMax = 16
 
 export function openSourceIndexes(store: ChunkStore): SourceIndexes {
-  const cache = new Map<string, Promise<SourceIndex | undefined>>()
+  const cache = new BoundedMap<string, Promise<SourceIndex | undefined>>(cachedIndexesMax)
   return (tree, path) => {
     const key = `${tree} ${path}`
     const index =
@@ -35,9 +36,7 @@ export function openSourceIndexes(store: ChunkStore): SourceIndexes {
         cache.delete(key)
         throw error
       })
-    cache.delete(key)
-    cache.set(key, index)
-    if (cache.size > cachedIndexesMax) cache.delete(cache.keys().next().value!)
+    cache.refresh(key, index)
     return index
   }
 }

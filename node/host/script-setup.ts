@@ -5,9 +5,9 @@
 // Functions are set last, because dash removes them from the environment of the programs it starts.
 
 import { basename } from 'node:path'
+import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { quote } from '../scheduler/processes/quote.ts'
 import { submitFiles, submitSetup } from './children/task-commands.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
@@ -80,7 +80,7 @@ const whoamiSetup = `printf '#!/bin/sh\\necho "$USER"\\n' >.gridnode/bin/whoami 
 
 /** An image may lack env(1), so it is used there only for names that a shell cannot set. */
 function execLines({ special, hasImage }: TaskEnvironment): string[] {
-  const words = [...special].map(([name, value]) => quote(`${name}=${value}`)).join(' ')
+  const words = [...special].map(([name, value]) => quotedWord(`${name}=${value}`)).join(' ')
   if (words === '') return ['exec "$@"']
   if (!hasImage) return [`exec /usr/bin/env ${words} "$@"`]
   if (![...special.keys()].every(isPlainName)) return [`exec env ${words} "$@"`]
@@ -95,13 +95,13 @@ function variableLines(environment: TaskEnvironment): string[] {
       : []),
     ...[...defaults].map(
       ([name, value]) => `if [ -z "\${${name}+set}" ]; then
-  export ${name}=${quote(value)}
-elif [ "$${name}" != ${quote(value)} ]; then
+  export ${name}=${quotedWord(value)}
+elif [ "$${name}" != ${quotedWord(value)} ]; then
   echo "gridnode: ${name} keeps the value of the allocation: $${name}" >&2
 fi`,
     ),
     ...[...fallbacks].map(
-      ([name, entries]) => `for gn_entry in ${entries.map(quote).join(' ')}; do
+      ([name, entries]) => `for gn_entry in ${entries.map(quotedWord).join(' ')}; do
   [ ! -e "$gn_entry" ] || export ${name}="\${${name}:+$${name}:}$gn_entry"
 done`,
     ),
@@ -127,7 +127,7 @@ exec "$@"`
 function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
   if (modules.length === 0) return []
   const words = [loading, 'gridnode-modules', ownPath.join(':'), modules.join(' ')]
-  return [`set -- bash --norc -c ${words.map(quote).join(' ')} "$@"`]
+  return [`set -- bash --norc -c ${words.map(quotedWord).join(' ')} "$@"`]
 }
 
 /** zsh does not import functions, but every zsh reads `$ZDOTDIR/.zshenv`. */

@@ -17,6 +17,7 @@ import {
 } from '../../protocol/rules/jobs/data/tickets.ts'
 import { DataError, type HttpClient, type TicketSource } from '../data/interface.ts'
 import { manifestAccept, parseChallenge, requestPullToken } from '../data/registry-token.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { Failure, messageOf } from '../system/failure.ts'
 
@@ -192,7 +193,10 @@ function openAnonymousTokens(
   client: HttpClient,
   stopping: AbortSignal,
 ): (url: string, options: Parameters<TicketSource>[0]) => ReturnType<TicketSource> {
-  const cache = new Map<string, { headers: Promise<Record<string, string>>; expiresMs: number }>()
+  const cache = new BoundedMap<
+    string,
+    { headers: Promise<Record<string, string>>; expiresMs: number }
+  >(cachedTokensMax)
   return async (url, { isRejected, signal }) => {
     const [, origin, repository] = /^(.+?)\/v2\/(.+)\/(?:blobs|manifests)\/[^/]+$/.exec(url) ?? []
     if (!repository) return { url, headers: {} }
@@ -217,7 +221,6 @@ function openAnonymousTokens(
         ),
       }
       cache.set(key, (cached = entry))
-      if (cache.size > cachedTokensMax) cache.delete(cache.keys().next().value!)
     }
     return { url, headers: await untilAborted(cached.headers, signal) }
   }

@@ -1,4 +1,4 @@
-// Binds an HTTP server to a Unix socket or a TCP address.
+// Binds an HTTP server to a Unix socket or a TCP address, and stops it.
 //
 // Invariant: a socket appears atomically with its mode set, and never replaces that of a running
 // daemon. A leader replaces it regardless, because its predecessor may be frozen [FAILOVER-11].
@@ -6,10 +6,11 @@
 import { once } from 'node:events'
 import { chmodSync, renameSync, rmSync, statSync } from 'node:fs'
 import type { Server } from 'node:http'
-import { connect } from 'node:net'
+import { connect, type AddressInfo } from 'node:net'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { hasGeneration, temporaryName } from '../system/generation.ts'
+import type { Logger } from '../system/logger.ts'
 
 /** Binds to a temporary name, sets the mode, and renames the socket. */
 export async function listen(server: Server, path: string, mode: number): Promise<void> {
@@ -59,6 +60,46 @@ export async function listenAt(
     server.close()
     throw new Problem('socket', `cannot listen on ${host} port ${port}: ${messageOf(cause)}`, cause)
   }
+}
+
+export interface OptionalListener {
+  readonly port: number
+  /** Gives requests `stopMs` to finish, then closes their connections. Idempotent. */
+  stop(): Promise<void>
+}
+
+/**
+ * Starts a server that the config key `key` enables, to serve `what`.
+ *
+ * @throws Problem `system`
+ */
+export async function serveAt(
+  server: Server,
+  { host, port }: { readonly host: string; readonly port: number },
+  { what, key, stopMs, logger }: { what: string; key: string; stopMs: number; logger: Logger },
+): Promise<OptionalListener> {
+  try {
+    server.listen(port, host)
+    await once(server, 'listening')
+  } catch (cause) {
+    throw new Problem(
+      'system',
+      `cannot serve ${what} on ${host} port ${port}: ${messageOf(cause)}; set ${key} to another ` +
+        'address, or remove it',
+      cause,
+    )
+  }
+  server.on('error', (error) => logger.error(`cannot serve ${what}`, { error }))
+  const stop = async (): Promise<void> => {
+    const closed = once(server, 'close')
+    server.close()
+    server.closeIdleConnections()
+    const timer = clock.after(stopMs, () => server.closeAllConnections())
+    await closed
+    timer.stop()
+  }
+  let stopped: Promise<void> | undefined
+  return { port: (server.address() as AddressInfo).port, stop: () => (stopped ??= stop()) }
 }
 
 /**

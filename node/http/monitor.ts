@@ -4,15 +4,12 @@
 // request are bounded. If a token is configured, it is required. No request causes a scheduler
 // query.
 
-import { once } from 'node:events'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import { clock } from '../system/clock.ts'
 import { openCounters } from '../system/counters.ts'
-import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
+import { serveAt } from './listen.ts'
 
 export interface MonitorOptions {
   /** Port 0 selects a free port. */
@@ -73,24 +70,13 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
         send(request, response, result)
       })
   })
-  try {
-    server.listen(listen.port, listen.host)
-    await once(server, 'listening')
-  } catch (cause) {
-    throw new Problem(
-      'system',
-      `cannot serve metrics on ${listen.host} port ${listen.port}: ${messageOf(cause)}; choose ` +
-        'another address for metrics.listen, or remove it',
-      cause,
-    )
-  }
-  server.on('error', (error) => logger.error('cannot serve metrics', { error }))
-  let stopped: Promise<void> | undefined
-  return {
-    port: (server.address() as AddressInfo).port,
-    counters: counters.all,
-    stop: () => (stopped ??= stop(server)),
-  }
+  const listener = await serveAt(server, listen, {
+    what: 'metrics',
+    key: 'metrics.listen',
+    stopMs,
+    logger,
+  })
+  return { ...listener, counters: counters.all }
 }
 
 async function handleRequest(
@@ -140,13 +126,4 @@ function send(request: IncomingMessage, response: ServerResponse, result: Monito
     ...(request.method !== 'GET' && request.method !== 'HEAD' && { connection: 'close' }),
   })
   response.end(request.method === 'HEAD' ? undefined : body)
-}
-
-async function stop(server: Server): Promise<void> {
-  const closed = once(server, 'close')
-  server.close()
-  server.closeIdleConnections()
-  const timer = clock.after(stopMs, () => server.closeAllConnections())
-  await closed
-  timer.stop()
 }

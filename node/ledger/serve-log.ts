@@ -5,15 +5,14 @@
 // duration and concurrent reads are bounded. Tiles are immutable and may be cached indefinitely; a
 // checkpoint must be revalidated. After `stop`, no connection is open.
 
-import { once } from 'node:events'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import { serveAt } from '../http/listen.ts'
 import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
-import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
 import type { LiveLog, LogFile } from './live-log.ts'
@@ -101,24 +100,13 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
   server.on('request', (request, response) => void serveOne(shared, request, response))
   server.on('checkContinue', (request, response) => void serveOne(shared, request, response))
   server.on('checkExpectation', (request, response) => void serveOne(shared, request, response))
-  try {
-    server.listen(listen.port, listen.host)
-    await once(server, 'listening')
-  } catch (cause) {
-    throw new Problem(
-      'system',
-      `cannot serve the ledger on ${listen.host} port ${listen.port}: ${messageOf(cause)}; set ` +
-        'ledger.listen to another address, or remove it',
-      cause,
-    )
-  }
-  server.on('error', (error) => logger.error('cannot serve the ledger', { error }))
-  let stopped: Promise<void> | undefined
-  return {
-    port: (server.address() as AddressInfo).port,
-    counters: shared.counters.all,
-    stop: () => (stopped ??= stop(server, bounds)),
-  }
+  const listener = await serveAt(server, listen, {
+    what: 'the ledger',
+    key: 'ledger.listen',
+    stopMs: bounds.stopMs,
+    logger,
+  })
+  return { ...listener, counters: shared.counters.all }
 }
 
 async function serveOne(
@@ -232,13 +220,4 @@ function send(
   }
   shared.counters.add('log_http_bytes', body.length)
   response.end(body)
-}
-
-async function stop(server: Server, { stopMs }: LogServerBounds): Promise<void> {
-  const closed = once(server, 'close')
-  server.close()
-  server.closeIdleConnections()
-  const timer = clock.after(stopMs, () => server.closeAllConnections())
-  await closed
-  timer.stop()
 }

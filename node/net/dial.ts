@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream'
 import type { Connection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { limits } from '../../protocol/base/limits.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { failure } from './failure.ts'
 import type { RouteFailure } from './interface.ts'
@@ -100,8 +101,8 @@ export function openDialer(
   { streams, proxy, relays }: DialerParts = {},
 ): Dialer {
   const slots = openSlots(bounds.dialsAtOnce)
-  const lastWorking = new Map<string, Route>()
-  const failures = new Map<string, RouteFailure>()
+  const lastWorking = new BoundedMap<string, Route>(limits.sitesMax)
+  const failures = new BoundedMap<string, RouteFailure>(limits.sitesMax)
   const dialedRoutes = new WeakMap<Connection, Route>()
   const channelRoutes = new WeakMap<Connection, Route>()
   const relayedChannels = new Map<string, number>()
@@ -141,9 +142,9 @@ export function openDialer(
   function noteFailure({ id }: Target, route: Route, error: unknown): void {
     const code = codeOf(error)
     if (code === 'no_tunnel' || code === 'proxy') {
-      remember(failures, id, { code, message: messageOf(error) })
+      failures.refresh(id, { code, message: messageOf(error) })
     } else if (route.kind === 'relay' && (failures.get(id)?.code ?? 'relay') === 'relay') {
-      remember(failures, id, { code: 'relay', message: `${keyOf(route)}: ${messageOf(error)}` })
+      failures.refresh(id, { code: 'relay', message: `${keyOf(route)}: ${messageOf(error)}` })
     }
   }
 
@@ -162,7 +163,7 @@ export function openDialer(
       discard: (connection) => connection.abort(failure('aborted', 'another route was faster')),
     })
     dialedRoutes.set(result, route)
-    remember(lastWorking, peer.id, route)
+    lastWorking.refresh(peer.id, route)
     failures.delete(peer.id)
     return result
   }
@@ -227,7 +228,7 @@ export function openDialer(
     noteLink({ id }, connection) {
       failures.delete(id)
       const route = routeOf(connection)
-      if (route) remember(lastWorking, id, route)
+      if (route) lastWorking.refresh(id, route)
       else if (lastWorking.get(id)?.kind === 'relay') lastWorking.delete(id)
     },
     failureOf: (id) => failures.get(id),
@@ -239,13 +240,6 @@ const handshakeStarted = 'upgrader:encrypt-outbound-connection'
 function directRoutes({ addresses, url }: Target): DirectRoute[] {
   const routes = addresses.map((address): DirectRoute => ({ kind: 'address', address }))
   return url ? [...routes, { kind: 'url', url }] : routes
-}
-
-/** Sets an entry, and evicts the oldest one beyond the number of possible members. */
-function remember<Value>(entries: Map<string, Value>, id: string, value: Value): void {
-  entries.delete(id)
-  entries.set(id, value)
-  if (entries.size > limits.sitesMax) entries.delete(entries.keys().next().value!)
 }
 
 interface Slots {

@@ -7,6 +7,7 @@
 
 import { openRate } from '../net/rate.ts'
 import { sourceOf } from '../system/address-source.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 
 export interface GatewayBounds {
@@ -62,7 +63,7 @@ export function openConnections(bounds: GatewayBounds, onDrop: () => void): Conn
   const users = new Map<Connection, string>()
   const countByUser = new Map<string, number>()
   /** Sources that have authenticated, least recent first. */
-  const knownSources = new Set<string>()
+  const knownSources = new BoundedMap<string, true>(sourcesMax)
   const perSource = openRate(bounds.perSourcePerMinute, sourcesMax)
   const total = openRate(bounds.totalPerMinute, 1)
 
@@ -115,9 +116,7 @@ export function openConnections(bounds: GatewayBounds, onDrop: () => void): Conn
       countByUser.set(user, count + 1)
       // Refunds the connection.
       perSource.allow(source, -1)
-      knownSources.delete(source)
-      knownSources.add(source)
-      if (knownSources.size > sourcesMax) knownSources.delete(knownSources.values().next().value!)
+      knownSources.refresh(source, true)
       return true
     },
     stop() {

@@ -11,6 +11,7 @@ import {
   unpackRoot,
   type Manifest,
 } from '../../protocol/rules/jobs/manifest.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { StagingError } from './staging-error.ts'
 
@@ -18,7 +19,7 @@ import { StagingError } from './staging-error.ts'
  * Caches the chunk lists of recently stored trees, but only small ones, such as typical task
  * results.
  */
-const recent = new WeakMap<ChunkStore, Map<Hash, readonly Hash[]>>()
+const recent = new WeakMap<ChunkStore, BoundedMap<Hash, readonly Hash[]>>()
 const recentTreesMax = 1_000
 const recentChunksMax = 64
 
@@ -59,11 +60,8 @@ export async function storePacked(
 function noteStored(store: ChunkStore, treeHash: Hash, all: readonly Hash[]): void {
   if (all.length > recentChunksMax) return
   let trees = recent.get(store)
-  if (!trees) recent.set(store, (trees = new Map<Hash, readonly Hash[]>()))
-  trees.delete(treeHash)
-  trees.set(treeHash, all)
-  const [oldest] = trees.keys()
-  if (trees.size > recentTreesMax && oldest !== undefined) trees.delete(oldest)
+  if (!trees) recent.set(store, (trees = new BoundedMap<Hash, readonly Hash[]>(recentTreesMax)))
+  trees.refresh(treeHash, all)
 }
 
 /**

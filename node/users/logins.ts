@@ -21,6 +21,7 @@ import type { Loop } from '../loop/loop.ts'
 import { refusalOf } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import type { LoginLinks } from './login-links.ts'
@@ -135,7 +136,7 @@ export function openLogins({
   const isHttps = url.startsWith('https:')
   const codes = new Map<string, Code>()
   const sessions = new Map<string, Grant & { readonly key: string }>()
-  const resumable = new Map<string, Ticket>()
+  const resumable = new BoundedMap<string, Ticket>(ticketsMax)
   const tickets = new Map<string, Ticket>()
   users.onRemoved((user) => {
     for (const [hash, code] of codes) if (code.user === user) codes.delete(hash)
@@ -426,7 +427,6 @@ export function openLogins({
       tickets.delete(ticket)
       if (!found || found.untilEpochMs < now || !isCurrent(found.viewer)) return undefined
       if (!isResumed && resumablePath.test(found.path)) {
-        if (resumable.size >= ticketsMax) resumable.delete(resumable.keys().next().value!)
         resumable.set(ticket, { ...found, untilEpochMs: now + resumeMs })
       }
       return found

@@ -5,6 +5,7 @@
 // Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
 // files.
 
+import { inParallel } from '../../../node/system/parallel.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
@@ -108,13 +109,8 @@ async function rescanDirectory(
     // Files are still being written; retry in the next round.
     if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return false
   }
-  const left = [...rescans]
   let isCurrent = now !== undefined
-  await Promise.all(
-    Array.from({ length: concurrentRequests }, async () => {
-      for (let rescan = left.shift(); rescan; rescan = left.shift()) await begin(rescan)
-    }),
-  )
+  await inParallel(rescans, concurrentRequests, begin)
   return isCurrent
 
   async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {

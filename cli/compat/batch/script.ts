@@ -5,6 +5,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { basename, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
+import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import {
   formatDirectiveError,
@@ -242,7 +243,7 @@ function scriptOf({ terminal }: Context, conventions: Conventions, line: Directi
  */
 function lsfArgument(word: string): string {
   if (word !== '' && !/[\s"'\\()`]/.test(word) && !word.startsWith('$')) return word
-  return `'${word.replaceAll("'", "'\\''")}'`
+  return singleQuoted(word)
 }
 
 /** Looks for the script in the submission directory, and then on PATH. */

@@ -5,6 +5,7 @@ import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import {
@@ -294,7 +295,7 @@ function startingIn(
   { root, directory }: { readonly root: string; readonly directory: string },
 ): string {
   if (root === directory) return script
-  const quoted = `'${directory.replaceAll("'", "'\\''")}'`
+  const quoted = singleQuoted(directory)
   const [first = '', ...rest] = script.split('\n')
   const change = `cd ${quoted} || exit 1`
   if (/^#!.*\b(sh|bash|dash|ksh|zsh)\b/.test(first)) return [first, change, ...rest].join('\n')

@@ -2,6 +2,7 @@
 // of tab-separated fields on standard input; the response is a line that starts with an error
 // number. The client side is in session.h.
 
+import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
@@ -21,7 +22,7 @@ import { readTemplate } from './template.ts'
 /** Ids of the session's jobs that have not been reaped. */
 type Open = Set<string>
 /** Ids of jobs that the client has waited for or disposed of. The oldest are evicted. */
-type Reaped = Set<string>
+type Reaped = Map<string, true>
 const reapedMax = 1_000_000
 
 /** A job's tasks by task number. The key is undefined for a non-array job. */
@@ -60,7 +61,11 @@ const controlErrors = {
 /** @param dialect the syntax of native specifications */
 export function drmaaSession(dialect: Dialect): (context: Context) => Promise<number> {
   return async (context) => {
-    const [open, reaped, over]: [Open, Reaped, FinishedJobs] = [new Set(), new Set(), new Map()]
+    const [open, reaped, over]: [Open, Reaped, FinishedJobs] = [
+      new Set(),
+      new BoundedMap(reapedMax),
+      new BoundedMap(finishedMax),
+    ]
     const reported = new Set<string>()
     for await (const line of linesOf(context)) {
       const [call = '', ...fields] = line.split('\t').map(decoded)
@@ -190,8 +195,7 @@ async function wait(
 
 function reap({ open, reaped }: SessionRequest, id: string): void {
   open.delete(id)
-  reaped.add(id)
-  if (reaped.size > reapedMax) reaped.delete(reaped.values().next().value!)
+  reaped.set(id, true)
 }
 
 async function synchronize(
@@ -255,7 +259,6 @@ async function tasksOf(
     const tasks = Map.groupBy(own, ({ row, task }) => (row.array ? task : undefined))
     byJob.set(job, tasks)
     if (own.every(({ state }) => endedStates.has(state))) over.set(job, tasks)
-    if (over.size > finishedMax) over.delete(over.keys().next().value!)
   }
   return requested.map(({ id, named }) => {
     const own = named && byJob.get(named.job)

@@ -7,6 +7,7 @@
 // bash functions requires bash.
 
 import { dirname, relative, resolve } from 'node:path'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { endRecordName } from '../batch/records.ts'
 
 export const indexPlaceholder = '$drmaa_incr_ph$'
@@ -40,11 +41,11 @@ export function taskScript(task: TaskCommand): string {
     `trap 'echo aborted >"$gn_record"' EXIT`,
     ...inputSteps(task),
     ...(subdirectory === '' ? [] : [`cd ${withIndex(`./${subdirectory}`)} || exit`]),
-    `set -- ${args.map(quoted).join(' ')}`,
+    `set -- ${args.map(quotedWord).join(' ')}`,
     ...(command.includes('/')
       ? []
-      : [`[ ! -f ${quoted(command)} ] || gn_exec ${quoted(`./${command}`)} "$@"`]),
-    `gn_exec ${quoted(command)} "$@"`,
+      : [`[ ! -f ${quotedWord(command)} ] || gn_exec ${quotedWord(`./${command}`)} "$@"`]),
+    `gn_exec ${quotedWord(command)} "$@"`,
   ]
   return `#!${task.hasFunctions ? '/bin/bash -p' : '/bin/sh'}
 ${moduleLine}
@@ -109,16 +110,12 @@ function inputSteps({ input, directory, subdirectory, tasks }: TaskCommand): rea
     tasks.length > inputsNamedMax
       ? [aboveIndex(path)]
       : tasks.map((number) => path.replaceAll(indexPlaceholder, String(number)))
-  return [`: ${named.map(quoted).join(' ')}`, opens]
+  return [`: ${named.map(quotedWord).join(' ')}`, opens]
 }
 
 function withIndex(path: string): string {
   return path
     .split(indexPlaceholder)
-    .map((part) => (part === '' ? '' : quoted(part)))
+    .map((part) => (part === '' ? '' : quotedWord(part)))
     .join('"$GRIDNODE_TASK_ID"')
-}
-
-function quoted(word: string): string {
-  return /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

@@ -3,6 +3,7 @@
 
 import { lstatSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
+import { inParallel } from '../../../node/system/parallel.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -56,27 +57,22 @@ export async function listShare(
   const cache = await openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
-  let next = 0
-  const worker = async (): Promise<void> => {
-    for (let file = listed[next++]; file; file = listed[next++]) {
-      const [path, listedStats] = file
-      const name = nameOf(path)
-      const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
-      if (!hashed) continue
-      const { hashes, stats } = hashed
-      const sizeBytes = Number(stats.size)
-      hashes.forEach((hash, index) => {
-        const start = index * limits.chunkBytes
-        const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
-        if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
-      })
-      const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
-      const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
-      const mode = fileModeOf(Number(stats.mode))
-      files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
-    }
-  }
-  await Promise.all(Array.from({ length: concurrentFiles }, worker))
+  await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
+    const name = nameOf(path)
+    const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
+    if (!hashed) return
+    const { hashes, stats } = hashed
+    const sizeBytes = Number(stats.size)
+    hashes.forEach((hash, index) => {
+      const start = index * limits.chunkBytes
+      const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
+      if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
+    })
+    const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
+    const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
+    const mode = fileModeOf(Number(stats.mode))
+    files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
+  })
   await cache.save()
   for (const [path, text] of share.generated) {
     const content = Buffer.from(text)

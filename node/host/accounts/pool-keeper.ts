@@ -18,6 +18,7 @@ import type { Loop } from '../../loop/loop.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Driver, LocalAccount } from '../../scheduler/driver.ts'
 import type { AccountJob } from '../../scheduler/job-account.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -59,7 +60,7 @@ export class PoolKeeper {
   /** By `operation/account`. */
   readonly #faults = new Map<string, PoolFault>()
   /** By the scheduler's job ID, oldest first. */
-  readonly #strays = new Map<string, StrayJobRow>()
+  readonly #strays = new BoundedMap<string, StrayJobRow>(straysMax)
   #inspection: Timer | undefined
 
   constructor(parts: PoolKeeperParts) {
@@ -288,7 +289,6 @@ export class PoolKeeper {
   #remember(record: HistoryRecord, state: StrayJobRow['state']): void {
     const { localId = '', account = '', home, user, epochMs } = record
     this.#strays.set(localId, { localId, account, home, user, epochMs, state })
-    if (this.#strays.size > straysMax) this.#strays.delete(this.#strays.keys().next().value!)
   }
 
   /** Also records the holders that an upgrade has adopted. */

@@ -1,8 +1,8 @@
 // Generates the shell code that gives a task `gridnode` and the batch commands of `gridnode compat`
 // [CHILD-2], or commands that explain how to get them. Pure.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { quote } from '../../scheduler/processes/quote.ts'
 import { noSubmission } from '../foreign-scripts/own-job.ts'
 
 /** The commands with which a task submits jobs, or those that its script calls in vain. */
@@ -56,8 +56,8 @@ if [ -r "$gn_own/commands" ]; then
 fi
 export GRIDNODE_TOKEN_FILE="\${GRIDNODE_TOKEN_FILE:-$gn_own/${tokenName}}"
 export XDG_CONFIG_HOME="$gn_own/config" XDG_STATE_HOME="$gn_own/state"
-${nodeDirectory === undefined ? '' : `PATH=$PATH:${quote(nodeDirectory)}`}
-[ "$gn_command" != gridnode ] || exec ${quote(path)} "$@"
+${nodeDirectory === undefined ? '' : `PATH=$PATH:${quotedWord(nodeDirectory)}`}
+[ "$gn_command" != gridnode ] || exec ${quotedWord(path)} "$@"
 exec "$gn_own/compat/$gn_command" "$@"
 `
   return [[dispatcherName, dispatcher]]
@@ -70,7 +70,7 @@ export function submitSetup(commands: SubmitCommands): string {
     return `for gn_name in ${commands.names.join(' ')}; do
   [ $gn_name != gridnode ] || ! command -v gridnode >/dev/null || continue
   mkdir -p .gridnode/bin
-  printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' $gn_name ${quote(quote(noSubmission))} \\
+  printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' $gn_name ${quotedWord(quotedWord(noSubmission))} \\
     >.gridnode/bin/$gn_name
   chmod 700 .gridnode/bin/$gn_name
 done

@@ -5,8 +5,8 @@
 // has finished.
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { quote } from '../../scheduler/processes/quote.ts'
 import type { OwnCommands } from './own-commands.ts'
 import { gridEngineCommands, lsfCommands, pbsCommands } from './own-job-others.ts'
 import { slurmCommands } from './own-job-slurm.ts'
@@ -83,13 +83,13 @@ requeue() {
   [ -z "$gn_no_requeue" ] || fail "$gn_no_requeue"
   end_job requeued
 }
-command_submit() { fail ${quote(noSubmission)}; }`
+command_submit() { fail ${quotedWord(noSubmission)}; }`
 
 /** Shell code that rejects submissions, for a task without a preface on a host with a scheduler. */
 export const refuseSubmissions = `mkdir -p .gridnode/bin
 for gn_name in ${submitCommands.join(' ')}; do
   ! command -v $gn_name >/dev/null || printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' \\
-    $gn_name ${quote(quote(noSubmission))} >.gridnode/bin/$gn_name
+    $gn_name ${quotedWord(quotedWord(noSubmission))} >.gridnode/bin/$gn_name
 done
 chmod -R 700 .gridnode/bin
 PATH=$PWD/.gridnode/bin:$PATH`
@@ -114,7 +114,7 @@ export function ownJobCommands(own: OwnJob): string {
     restarts: String(restarts ?? 0),
     no_requeue: requeueBlocker(own),
   }
-  const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quote(value)}`)
+  const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quotedWord(value)}`)
   const handlers = [
     ...submitCommands.map((name) => `${name}:submit`),
     ...names.map((name) => `${name}:${name}`),

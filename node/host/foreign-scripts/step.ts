@@ -3,8 +3,8 @@
 // task's view and with its own job id. The program enters the view and restores the job's id
 // [VAR-5].
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { viewProgram } from '../../scheduler/batch/view.ts'
-import { quote } from '../../scheduler/processes/quote.ts'
 
 /**
  * Falls back to a file in the current directory if the command is not on the PATH, as srun does.
@@ -50,7 +50,7 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   PATH=$gn_path
   # bash -c reads ~/.bashrc if its input is a socket.
   [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
-  exec $gn_shell -c ${quote(viewProgram)} gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
+  exec $gn_shell -c ${quotedWord(viewProgram)} gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
 fi
 cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp; }
 shift

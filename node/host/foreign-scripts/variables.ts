@@ -4,6 +4,7 @@
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
+import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { aprunProgram } from './aprun.ts'
@@ -131,10 +132,6 @@ function signalSetup(
 
 /** A variable and its value in shell syntax; literal values are single-quoted. */
 type Assigned = readonly [name: string, value: string]
-
-function quoted(text: string | number): string {
-  return `'${String(text).replaceAll("'", "'\\''")}'`
-}
 
 /** Grid Engine, PBS and LSF variables that lack the usual prefix. */
 const plainNames =
@@ -287,12 +284,12 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
   return [
     ['SLURM_JOB_ID', id],
     ['SLURM_JOBID', id],
-    ['SLURM_JOB_NAME', quoted(document.name)],
-    ['SLURM_JOB_USER', quoted(document.user)],
-    ['SLURM_CLUSTER_NAME', quoted(site)],
-    ['SLURM_JOB_PARTITION', quoted(document.queue ?? 'gridnode')],
-    ['SLURM_JOB_ACCOUNT', quoted(document.project ?? '')],
-    ['SLURM_SUBMIT_HOST', quoted(home)],
+    ['SLURM_JOB_NAME', singleQuoted(document.name)],
+    ['SLURM_JOB_USER', singleQuoted(document.user)],
+    ['SLURM_CLUSTER_NAME', singleQuoted(site)],
+    ['SLURM_JOB_PARTITION', singleQuoted(document.queue ?? 'gridnode')],
+    ['SLURM_JOB_ACCOUNT', singleQuoted(document.project ?? '')],
+    ['SLURM_SUBMIT_HOST', singleQuoted(home)],
     ['SLURM_SUBMIT_DIR', '"$PWD"'],
     ['SLURM_JOB_NODELIST', '"$gn_names"'],
     ['SLURM_NODELIST', '"$SLURM_JOB_NODELIST"'],
@@ -322,7 +319,7 @@ function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque')
   const isArray = document.array === 1
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
-  const queue = quoted(document.queue ?? 'gridnode')
+  const queue = singleQuoted(document.queue ?? 'gridnode')
   const own: Assigned[] =
     flavor === 'torque'
       ? [
@@ -337,7 +334,7 @@ function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque')
           ...(isArray
             ? [
                 ['PBS_ARRAY_INDEX', String(task)] as const,
-                ['PBS_ARRAY_ID', quoted(`${id}[]`)] as const,
+                ['PBS_ARRAY_ID', singleQuoted(`${id}[]`)] as const,
                 ['PBS_ARRAYID', String(task)] as const,
               ]
             : []),
@@ -345,14 +342,14 @@ function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque')
           ['OMP_NUM_THREADS', cores],
         ]
   return [
-    ['PBS_JOBID', quoted(isArray ? `${id}[${task}]` : id)],
-    ['PBS_JOBNAME', quoted(document.name)],
+    ['PBS_JOBID', singleQuoted(isArray ? `${id}[${task}]` : id)],
+    ['PBS_JOBNAME', singleQuoted(document.name)],
     ['PBS_ENVIRONMENT', 'PBS_BATCH'],
     ['PBS_QUEUE', queue],
     ['PBS_O_QUEUE', queue],
-    ['PBS_O_HOST', quoted(home)],
+    ['PBS_O_HOST', singleQuoted(home)],
     ['PBS_O_WORKDIR', '"$PWD"'],
-    ['PBS_O_LOGNAME', quoted(document.user)],
+    ['PBS_O_LOGNAME', singleQuoted(document.user)],
     ['PBS_O_HOME', '"$HOME"'],
     ['PBS_O_PATH', '"$PATH"'],
     ['PBS_O_SHELL', '"$SHELL"'],
@@ -374,7 +371,7 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
   const isArray = document.array === 1
   return [
     ['LSB_JOBID', id],
-    ['LSB_BATCH_JID', quoted(isArray ? `${id}[${task}]` : id)],
+    ['LSB_BATCH_JID', singleQuoted(isArray ? `${id}[${task}]` : id)],
     ['LSB_JOBINDEX', isArray ? String(task) : '0'],
     ...(isArray
       ? [
@@ -382,12 +379,12 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
           ['LSB_JOBINDEX_END', String(arrayOf(tasks).last)] as const,
         ]
       : []),
-    ['LSB_JOBNAME', quoted(isArray ? `${document.name}[${task}]` : document.name)],
-    ['LSB_QUEUE', quoted(document.queue ?? 'gridnode')],
-    ['LSB_PROJECT_NAME', quoted(document.project ?? 'default')],
-    ['LSB_SUB_HOST', quoted(home)],
-    ['LSB_SUB_USER', quoted(document.user)],
-    ['LSB_EXEC_CLUSTER', quoted(site)],
+    ['LSB_JOBNAME', singleQuoted(isArray ? `${document.name}[${task}]` : document.name)],
+    ['LSB_QUEUE', singleQuoted(document.queue ?? 'gridnode')],
+    ['LSB_PROJECT_NAME', singleQuoted(document.project ?? 'default')],
+    ['LSB_SUB_HOST', singleQuoted(home)],
+    ['LSB_SUB_USER', singleQuoted(document.user)],
+    ['LSB_EXEC_CLUSTER', singleQuoted(site)],
     ['LS_SUBCWD', '"$PWD"'],
     ['LS_JOBPID', '$$'],
     ['LSB_DJOB_NUMPROC', '$gn_all'],
@@ -402,12 +399,12 @@ function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): 
   const isArray = document.array === 1
   const { first, last, step } = arrayOf(tasks)
   const ofArray = (value: number): string => (isArray ? String(value) : 'undefined')
-  const queue = quoted(document.queue ?? 'gridnode')
+  const queue = singleQuoted(document.queue ?? 'gridnode')
   const line = `{ print $1, $2, "${document.queue ?? 'gridnode'}@" $1, "UNDEFINED" }`
   return [
     ['JOB_ID', decimalOf(job)],
-    ['JOB_NAME', quoted(document.name)],
-    ['REQUEST', quoted(document.name)],
+    ['JOB_NAME', singleQuoted(document.name)],
+    ['REQUEST', singleQuoted(document.name)],
     ['JOB_SCRIPT', '"$PWD/.gridnode/script"'],
     ['SGE_TASK_ID', ofArray(task)],
     ['SGE_TASK_FIRST', ofArray(first)],
@@ -423,8 +420,8 @@ function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): 
     ['PE_HOSTFILE', nodeFile(line, 'pe')],
     ['SGE_O_WORKDIR', '"$PWD"'],
     ['SGE_CWD_PATH', '"$PWD"'],
-    ['SGE_O_HOST', quoted(home)],
-    ['SGE_O_LOGNAME', quoted(document.user)],
+    ['SGE_O_HOST', singleQuoted(home)],
+    ['SGE_O_LOGNAME', singleQuoted(document.user)],
     ['SGE_O_HOME', '"$HOME"'],
     ['SGE_O_PATH', '"$PATH"'],
     ['SGE_O_SHELL', '"$SHELL"'],

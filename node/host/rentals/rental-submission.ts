@@ -4,12 +4,12 @@
 // daemon is down. Pure.
 
 import { join } from 'node:path'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { HostContract } from '../../../protocol/machine/model/host-records.ts'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { peersWaitSecondsMax } from '../../../protocol/rules/jobs/peers.ts'
 import type { Submission } from '../../scheduler/driver.ts'
 import { workingDirectoryOf } from '../../scheduler/processes/image-mounts.ts'
-import { quote } from '../../scheduler/processes/quote.ts'
 import { taskSignals } from '../../scheduler/processes/signal-shield.ts'
 import { endWarnings } from './end-warnings.ts'
 
@@ -47,7 +47,7 @@ export function asRental(submission: Submission, terms: Terms): Submission {
 function program(terms: Terms, start: number): string {
   const waitSeconds = Math.min(peersWaitSecondsMax, Math.ceil(terms.walltimeSeconds / 4))
   const warnings = endWarnings(terms).map(
-    ({ epochMs, message }) => `warn ${Math.floor(epochMs / 1_000)} ${quote(message)}`,
+    ({ epochMs, message }) => `warn ${Math.floor(epochMs / 1_000)} ${quotedWord(message)}`,
   )
   return `(
 PATH=/usr/bin:/bin:$PATH

@@ -1,9 +1,9 @@
 // Gives a process in a task a terminal, with `script` (util-linux), and changes the terminal's size.
 // The host's programs provide the terminal, because an image may lack them.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { TaskEntry } from '../../scheduler/driver.ts'
 import { run } from '../../scheduler/processes/exec.ts'
-import { quote } from '../../scheduler/processes/quote.ts'
 
 /** 0 means that the size is unknown. */
 export interface TerminalSize {
@@ -70,7 +70,7 @@ export function openTerminal(
   return {
     wrap(command) {
       const size = applied === '' ? '' : `stty ${applied} 2>/dev/null; `
-      const line = `${printDevice}; ${size}exec ${command.map(quote).join(' ')}`
+      const line = `${printDevice}; ${size}exec ${command.map(quotedWord).join(' ')}`
       return ['script', '-qefc', line, '/dev/null']
     },
     onOutput(bytes) {

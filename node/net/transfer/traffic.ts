@@ -2,6 +2,7 @@
 // the limit, whatever their transport. Messages and requests do not count.
 
 import { limits } from '../../../protocol/base/limits.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
 import type { MeasuredTransfer, PeerTransfers } from '../interface.ts'
 import type { NetBounds } from '../limits.ts'
@@ -36,7 +37,7 @@ const burstMs = 50
 export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']): Traffic {
   /** The monotonic time until which the bandwidth is used. */
   const usedUntilMs = { received: -Infinity, sent: -Infinity }
-  const measured = new Map<string, PeerTransfers>()
+  const measured = new BoundedMap<string, PeerTransfers>(limits.sitesMax)
 
   /** Returns the time to wait before these bytes may pass. */
   function charge(direction: keyof PeerTransfers, bytes: number): number {
@@ -54,9 +55,7 @@ export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']):
 
   function record({ peer, direction, transport }: TrafficSource, bytesPerSecond: number): void {
     const known = measured.get(peer)
-    measured.delete(peer)
-    measured.set(peer, { ...known, [direction]: { ...transport(), bytesPerSecond } })
-    if (measured.size > limits.sitesMax) measured.delete(measured.keys().next().value!)
+    measured.refresh(peer, { ...known, [direction]: { ...transport(), bytesPerSecond } })
   }
 
   return {

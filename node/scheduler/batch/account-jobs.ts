@@ -9,7 +9,6 @@ import type { AccountJob, LocalAccount } from '../job-account.ts'
 import { jobIdsOf, type Scheduler, type Session } from './tranches.ts'
 
 const idsPerCommand = 500
-const forgottenMax = 10_000
 
 export async function listAccountJobs(
   scheduler: Scheduler,
@@ -53,12 +52,6 @@ export async function cancelAccountJobs(
     const operands = jobs.slice(at, at + idsPerCommand).map(({ operand }) => operand)
     await shell.run({ argv: [dialect.accountJobs.cancelProgram, ...operands], account }, signal)
   }
-}
-
-/** The scheduler may list a job for some time after its tasks have ended. */
-export function noteForgotten({ forgotten }: Session, jobId: string): void {
-  forgotten.add(jobId)
-  if (forgotten.size > forgottenMax) forgotten.delete(forgotten.values().next().value!)
 }
 
 /** Returns the lines of a listing that are job IDs, such as `12` or `12[].server`. */

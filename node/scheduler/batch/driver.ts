@@ -10,6 +10,7 @@ import { mkdirSync, watch } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
 import {
   SchedulerFailure,
@@ -32,7 +33,7 @@ import type { AccountJobs } from '../job-account.ts'
 import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
 import { trancheStore } from '../tranche-store.ts'
-import { cancelAccountJobs, listAccountJobs, noteForgotten } from './account-jobs.ts'
+import { cancelAccountJobs, listAccountJobs } from './account-jobs.ts'
 import {
   applicablePositions,
   appliesToPhase,
@@ -144,7 +145,7 @@ export class BatchDriver implements Driver {
       store,
       tranches: new Map(),
       submitting: new Map(),
-      forgotten: new Set(),
+      forgotten: new BoundedMap(10_000),
       sequence: 0,
       capacity: undefined,
       hints: undefined,
@@ -399,7 +400,8 @@ export class BatchDriver implements Driver {
       await this.#reservations?.unreserve(tag, signal ?? forgetSignal(session))
     }
     await this.#dialect.containers?.removeScript(tag)
-    if (tranche?.jobId !== undefined) noteForgotten(session, tranche.jobId)
+    // The scheduler may list a job for some time after its tasks have ended.
+    if (tranche?.jobId !== undefined) session.forgotten.set(tranche.jobId, true)
     session.store.remove(tag)
     session.tranches.delete(tag)
   }

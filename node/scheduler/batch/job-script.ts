@@ -5,10 +5,10 @@
 // records how the task finished. If time remains, it then starts another task of the tranche that
 // no job has claimed.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
-import { quote } from '../processes/quote.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
 import { startWait } from './rentals/start-wait.ts'
@@ -120,7 +120,7 @@ export function batchScript(
 ${unblockSigchld}
 ${cleanup}${dialect.identity.join('\n')}
 ${taskLookup(submission)}
-hint() { { true >${quote(hintPath)}; } 2>/dev/null || :; }
+hint() { { true >${quotedWord(hintPath)}; } 2>/dev/null || :; }
 make_own() { [ -d "$own" ] || mkdir "$own" || [ -d "$own" ]; }
 create() {
   set -C
@@ -170,7 +170,7 @@ run() {
   (
   set -- $limit
   task_variables
-  exec "$@" ${taskArguments(submission).map(quote).join(' ')}
+  exec "$@" ${taskArguments(submission).map(quotedWord).join(' ')}
   ) </dev/null >>"$own/stdout" 2>>"$own/stderr" &
   child=$! term_sent=
   group=$child
@@ -229,7 +229,7 @@ finish "$code"
 /** Sets `$task_path`, unless the directory that an earlier task of the job created still exists. */
 function pathPreparation(setup: string): string {
   return `[ -d "\${task_path%%:*}" ] ||
-  task_path=$(task_path=; task_variables; eval ${quote(setup)} 2>>"$own/stderr"; printf %s "$PATH")`
+  task_path=$(task_path=; task_variables; eval ${quotedWord(setup)} 2>>"$own/stderr"; printf %s "$PATH")`
 }
 
 /** Delays the exit after the task was killed externally, because the script may be killed next. */
@@ -298,14 +298,14 @@ function taskLookup({ tag, tasks }: Submission): string {
 ${tasks
   .map(
     ({ taskIndex, directory }, position) =>
-      `  ${position}) GRIDNODE_TASK_ID=${taskIndex} rest=${quote(directory.slice(root.length))} ;;`,
+      `  ${position}) GRIDNODE_TASK_ID=${taskIndex} rest=${quotedWord(directory.slice(root.length))} ;;`,
   )
   .join('\n')}
   *) return 1 ;;
   esac`
   return `place() {
 ${found}
-  directory=${quote(root)}$rest own=${quote(root)}$rest/.gridnode
+  directory=${quotedWord(root)}$rest own=${quotedWord(root)}$rest/.gridnode
   base=$own/${tag} placed=$1
 }`
 }
@@ -405,7 +405,7 @@ watcher=$!`
 function exports(submission: Submission): string {
   return Object.entries(taskStart(submission, 0).variables)
     .filter(([name]) => name !== 'GRIDNODE_TASK_ID')
-    .map(([name, value]) => `export ${name}=${quote(value)}`)
+    .map(([name, value]) => `export ${name}=${quotedWord(value)}`)
     .join('\n')
 }
 

@@ -46,7 +46,7 @@ export interface Session {
   readonly tranches: Map<string, Tranche>
   readonly submitting: Map<string, Promise<Outcome<{ readonly localId: string }, SubmitRefusal>>>
   /** The job IDs of the most recently forgotten tranches. */
-  readonly forgotten: Set<string>
+  readonly forgotten: Map<string, true>
   sequence: number
   /** Most recently queried capacity. */
   capacity: Capacity | undefined

@@ -9,10 +9,10 @@
 // (signal-shield.ts).
 
 import { normalize } from 'node:path'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { Submission, TaskMount } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
-import { quote } from '../processes/quote.ts'
 import { maskArguments, mountArguments, outerMounts, taskMounts } from '../processes/root-mounts.ts'
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
@@ -39,7 +39,7 @@ export function viewArguments(
   if (seenAt === undefined) return []
   const seen = normalize(seenAt).replace(/(?<=.)\/$/, '')
   // The steps of a task use the same variable when they enter the view.
-  const exported = `export GRIDNODE_VIEW=${quote(viewSettings(seen, paths))}\n`
+  const exported = `export GRIDNODE_VIEW=${quotedWord(viewSettings(seen, paths))}\n`
   return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt]
 }
 
@@ -66,9 +66,9 @@ function viewSettings(
     gn_copies: pathsOf('task'),
     gn_originals: pathsOf('original'),
   }
-  const word = (text: string): string => text.split(here).map(quote).join('"$gn_here"')
+  const word = (text: string): string => text.split(here).map(quotedWord).join('"$gn_here"')
   return Object.entries(lists)
-    .map(([name, words]) => `${name}=${quote(words.map(word).join(' '))}`)
+    .map(([name, words]) => `${name}=${quotedWord(words.map(word).join(' '))}`)
     .join(' ')
 }
 

@@ -7,12 +7,12 @@
 
 import { mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
 import type { Submission } from '../driver.ts'
 import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
-import { quote } from '../processes/quote.ts'
 import {
   sandboxArguments,
   streamArguments,
@@ -266,7 +266,7 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
  */
 function shellText(argv: readonly string[], directory: string): string {
   const quoted = (text: string): string =>
-    text.split(dirname(directory)).map(quote).join('"${directory%/*}"')
+    text.split(dirname(directory)).map(quotedWord).join('"${directory%/*}"')
   return argv.map((word) => word.split(directory).map(quoted).join('"$directory"')).join(' ')
 }
 

@@ -5,11 +5,11 @@
 // does not look for directives.
 
 import { clip } from '../../../protocol/base/clip.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { decimalCredits } from '../../../protocol/base/units.ts'
 import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { changedFilesPattern } from '../../../protocol/rules/jobs/output-names.ts'
 import type { EndedHow, EndedTask, Submission, SubmitRefusal, TaskStatus } from '../driver.ts'
-import { quote } from '../processes/quote.ts'
 import { checkSubmission, taskEnvironment } from '../tranche-store.ts'
 import type { Detail } from './responses.ts'
 
@@ -105,18 +105,20 @@ export function jobRequest(
 /** Returns the shell script that runs the task. Trees of the API have no links, so it creates them. */
 export function runScript(submission: Submission, taskIndex: number, links: readonly Link[]) {
   const { PATH: path, ...variables } = taskEnvironment(submission, taskIndex)
-  const assignments = Object.entries(variables).map(([name, value]) => quote(`${name}=${value}`))
+  const assignments = Object.entries(variables).map(([name, value]) =>
+    quotedWord(`${name}=${value}`),
+  )
   return [
     `cd ${taskDirectory} || exit 126`,
-    ...links.map((link) => `ln -sn -- ${quote(link.target)} ${quote(link.path)}`),
+    ...links.map((link) => `ln -sn -- ${quotedWord(link.target)} ${quotedWord(link.path)}`),
     // A checkpoint has the output of earlier runs.
     '[ ! -f .gridnode/stdout ] || cat .gridnode/stdout',
     '[ ! -f .gridnode/stderr ] || cat .gridnode/stderr >&2',
     'export GRIDNODE_REMOTE_SITE="$GRIDNODE_SITE"',
     'unset GRIDNODE_RESTART_COUNT',
     `export ${assignments.join(' ')}`,
-    ...(path ? [`PATH=${quote(path)}:$PATH`] : []),
-    `exec ${submission.command.map(quote).join(' ')}`,
+    ...(path ? [`PATH=${quotedWord(path)}:$PATH`] : []),
+    `exec ${submission.command.map(quotedWord).join(' ')}`,
     '',
   ].join('\n')
 }

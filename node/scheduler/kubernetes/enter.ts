@@ -4,7 +4,7 @@
 // therefore runs in a separate session, detects that kubectl was killed as EOF on its input, and
 // terminates the process with a second call.
 
-import { quote } from '../processes/quote.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { scriptPath } from './pod-script.ts'
 
 /** kubectl appends this message to the command's own stderr, whose last line may be incomplete. */
@@ -13,7 +13,7 @@ const exitMessageFilter = `/^${exitMessage}/d; s/${exitMessage}//`
 
 /** @param exec `kubectl exec` with its options and the pod's name */
 export function enterArguments(exec: readonly string[]): string[] {
-  const kubectl = exec.map(quote).join(' ')
+  const kubectl = exec.map(quotedWord).join(' ')
   const lastStage = `read -r code || timeout 30 ${kubectl} -- /bin/sh ${scriptPath} leave "$1"
 exit "\${code:-137}"`
   const program = `read -r visit </proc/sys/kernel/random/uuid
@@ -22,7 +22,7 @@ exec 3>&1
   {
     ${kubectl} --stdin -- /bin/sh ${scriptPath} enter "$visit" "$@" 2>&1 >&3 3>&- 4>&-
     echo "$?" >&4
-  } | sed -u ${quote(exitMessageFilter)} >&2 3>&- 4>&-
-} 4>&1 | setsid sh -c ${quote(lastStage)} gridnode-leave "$visit" >/dev/null 2>&1 3>&-`
+  } | sed -u ${quotedWord(exitMessageFilter)} >&2 3>&- 4>&-
+} 4>&1 | setsid sh -c ${quotedWord(lastStage)} gridnode-leave "$visit" >/dev/null 2>&1 3>&-`
   return ['/bin/sh', '-c', program, 'gridnode-visit']
 }

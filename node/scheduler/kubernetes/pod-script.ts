@@ -5,10 +5,10 @@
 // mkdir, mv and rm. As the first process of its PID namespace, it reaches all processes of the task
 // with `kill -1`, and the task cannot kill or stop it.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-script.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
-import { quote } from '../processes/quote.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 
 /** Paths in the container. */
@@ -35,10 +35,10 @@ export const containerCommand = [
  */
 export function podScript(submission: Submission, graceSeconds: number, path = taskPath): string {
   const { tag, resources, command, pathSetup } = submission
-  const directory = quote(submission.seenAt ?? path)
+  const directory = quotedWord(submission.seenAt ?? path)
   // The variables are prefixed, because those of the image and the job share their namespace.
   return `# gridnode tranche ${tag}
-gn_own=${quote(path)}/.gridnode gn_base=${quote(path)}/.gridnode/${tag}
+gn_own=${quotedWord(path)}/.gridnode gn_base=${quotedWord(path)}/.gridnode/${tag}
 gn_position=$JOB_COMPLETION_INDEX
 gn_prepare() {
   cd ${directory} || exit ${noDirectoryCode}
@@ -84,8 +84,8 @@ gn_signals="$(command -v env) --default-signal=INT,QUIT"
 $gn_signals /bin/sh -c : 2>/dev/null || gn_signals=
 (
   gn_prepare
-  ${pathSetup === undefined ? '' : `eval ${quote(pathSetup)}`}
-  exec $gn_session $gn_signals /bin/sh -c 'exec "$@"' gridnode ${command.map(quote).join(' ')}
+  ${pathSetup === undefined ? '' : `eval ${quotedWord(pathSetup)}`}
+  exec $gn_session $gn_signals /bin/sh -c 'exec "$@"' gridnode ${command.map(quotedWord).join(' ')}
 ) </dev/null >>"$gn_own/stdout" 2>>"$gn_own/stderr" &
 gn_child=$! gn_nap=
 # Only this form of kill accepts -1 in both dash and BusyBox.
@@ -181,6 +181,6 @@ function taskIdLookup({ tasks }: Submission): string {
 function exports(submission: Submission): string {
   return Object.entries(taskEnvironment(submission, 0))
     .filter(([name]) => name !== 'GRIDNODE_TASK_ID')
-    .map(([name, value]) => `  export ${name}=${quote(value)}`)
+    .map(([name, value]) => `  export ${name}=${quotedWord(value)}`)
     .join('\n')
 }

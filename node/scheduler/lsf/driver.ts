@@ -6,6 +6,7 @@
 // because bsub would parse every line that starts with #BSUB in a script on standard input.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
@@ -34,7 +35,6 @@ import {
   type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
-import { quote } from '../processes/quote.ts'
 import {
   hostFields,
   hostGpuFields,
@@ -274,7 +274,7 @@ export function submitArguments(
     ...withAccount(config.extraArguments, '-P', submission),
     // LSF joins the arguments and passes them to a shell.
     '/bin/sh',
-    quote(script.path),
+    quotedWord(script.path),
   ]
 }
 

@@ -2,6 +2,7 @@
 // or with bubblewrap alone [IMAGE-3], or with Apptainer [IMAGE-4]. An image is not a security
 // boundary; the sandbox and the account determine what a task can access.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Submission, TaskImage } from '../driver.ts'
 import {
@@ -11,7 +12,6 @@ import {
   unsetHostSoftware,
 } from './image-entry.ts'
 import { imageMounts, workingDirectoryOf } from './image-mounts.ts'
-import { quote } from './quote.ts'
 import { checkSeenAt, sandboxImageRoot, type SandboxOptions } from './sandbox.ts'
 import { restoreTaskSignals, taskSignals } from './signal-shield.ts'
 import type { RenamedVariables } from './task-variables.ts'
@@ -72,7 +72,7 @@ ${image.runtime === 'apptainer' ? withApptainer(submission, image) : withBubblew
 function withBubblewrap(submission: Submission, image: TaskImage): string {
   const task = { ...submission, image, directory: here }
   const mounts = imageMounts(task, { root: '/tmp', isSandboxed: false })
-  return `set -- /tmp ${quote(workingDirectoryOf(submission))} "$@"
+  return `set -- /tmp ${quotedWord(workingDirectoryOf(submission))} "$@"
 ${selectChangeRoot}
 ${restoreTaskSignals}
 trap '' ${taskSignals.join(' ')}
@@ -100,5 +100,5 @@ exec apptainer -s exec $gn_gpu ${shellText([...options, image.root])} "$@"`
 }
 
 function shellText(argv: readonly string[]): string {
-  return argv.map((word) => word.split(here).map(quote).join('"$gn_here"')).join(' ')
+  return argv.map((word) => word.split(here).map(quotedWord).join('"$gn_here"')).join(' ')
 }

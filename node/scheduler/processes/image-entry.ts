@@ -4,8 +4,8 @@
 // Invariant: the first program of the image starts after the account has changed, in a user
 // namespace of its own, and without capabilities.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { TaskImage } from '../driver.ts'
-import { quote } from './quote.ts'
 import { renamedVariables, type RenamedVariables } from './task-variables.ts'
 
 /** Root is not mapped: the mapping requires a capability, and would grant all of them inside. */
@@ -112,9 +112,9 @@ export function imageVariables(
 
 /** Shell code that prepends a working prefix of `changeRootArguments` to the positional parameters. */
 export const selectChangeRoot = `case $(unshare --help 2>/dev/null) in
-*--map-current-user*) set -- ${changeRootArguments[0]!.map(quote).join(' ')} "$@" ;;
+*--map-current-user*) set -- ${changeRootArguments[0]!.map(quotedWord).join(' ')} "$@" ;;
 *)
   gn_tool=$(command -v /usr/libexec/platform-python || command -v /usr/bin/python3) ||
     { echo 'gridnode: the task cannot start: ${noChangeRootMessage}' >&2; exit 125; }
-  set -- "$gn_tool" ${changeRootArguments[1]!.slice(1).map(quote).join(' ')} "$@" ;;
+  set -- "$gn_tool" ${changeRootArguments[1]!.slice(1).map(quotedWord).join(' ')} "$@" ;;
 esac`

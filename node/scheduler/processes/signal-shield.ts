@@ -5,7 +5,7 @@
 // A shell cannot restore a signal that was ignored when it started. env(1) can, since coreutils
 // 8.31. Older systems use the system Python, which is always present on RHEL 8.
 
-import { quote } from './quote.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 
 /**
  * Python ignores PIPE and XFSZ, and may set LC_CTYPE. The command inherits neither change: the
@@ -52,7 +52,7 @@ export const taskSignals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM'
  */
 export const restoreTaskSignals = `${restoringArguments(taskSignals)
   .map(([program, ...args]) => {
-    const command = `"$gn_tool" ${args.map(quote).join(' ')}`
+    const command = `"$gn_tool" ${args.map(quotedWord).join(' ')}`
     return `if gn_tool=$(command -v ${program}) && ${command} true 2>/dev/null
 then set -- ${command} "$@"`
   })

@@ -11,8 +11,8 @@
 // Durations come from /proc/uptime and timestamps from the records' modification times, so a clock
 // change cannot lengthen a task and no process is needed to read the time.
 
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { findByOpenFile, type ProcessInfo } from './process-table.ts'
-import { quote } from './quote.ts'
 
 // The supervisor reads its program and its requests as a single script, because dash reads scripts
 // in blocks whereas read(1) makes a system call per byte. The command runs in the foreground,
@@ -110,7 +110,7 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
   const { GRIDNODE_TRANCHE: _tag, GRIDNODE_TASK_ID: _task, ...variables } = settings.variables
   const assigned = Object.entries(variables)
     .filter(([name]) => !isShellReserved(name))
-    .map(([name, value]) => `${name}=${quote(value)}`)
+    .map(([name, value]) => `${name}=${quotedWord(value)}`)
   const [name = '', ...args] = [...byEnv(variables), ...settings.command]
   const argv = [
     'GRIDNODE_TRANCHE=$tag GRIDNODE_TASK_ID=$task',
@@ -118,7 +118,7 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
     '$1',
     wrapper,
     '"$program"',
-    ...args.map(quote),
+    ...args.map(quotedWord),
   ]
   return (
     assignments({
@@ -143,7 +143,7 @@ function avoidBuiltin(name: string, path: string): string {
   if (name.includes('/')) return ''
   const directories = [...path.split(':').filter((one) => one.startsWith('/')), '/usr/bin']
   return `if PATH=/dev/null command -v -- "$program" >/dev/null; then
-  for program in ${directories.map((one) => quote(`${one}/${name}`)).join(' ')}; do
+  for program in ${directories.map((one) => quotedWord(`${one}/${name}`)).join(' ')}; do
     [ ! -x "$program" ] || break
   done
 fi
@@ -157,7 +157,7 @@ export function nextTask({ tag, taskIndex, directory }: SupervisedTask): string 
 
 function assignments(variables: Readonly<Record<string, string>>): string {
   return Object.entries(variables)
-    .map(([name, value]) => `${name}=${quote(value)}\n`)
+    .map(([name, value]) => `${name}=${quotedWord(value)}\n`)
     .join('')
 }
 

@@ -5,8 +5,8 @@
 // root, and a job account gains no privileges from the rule.
 
 import { existsSync } from 'node:fs'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { LocalAccount } from '../driver.ts'
-import { quote } from './quote.ts'
 
 /** Locates a program that runs with privileges in a sandbox, where a job's root may cover part of PATH. */
 function systemProgram(name: string): string {
@@ -28,7 +28,7 @@ const asAccount = [
 
 /** Variables stay in the environment, because sudo logs its arguments. */
 const asDaemon = `user=$1; shift
-sudo -n -E -u "$user" -- /bin/sh -c ${quote(asAccount)} gridnode-job "$$ $PPID" "$PATH" "$@"
+sudo -n -E -u "$user" -- /bin/sh -c ${quotedWord(asAccount)} gridnode-job "$$ $PPID" "$PATH" "$@"
 exit $?`
 
 export function usesSudo(): boolean {

@@ -5,6 +5,7 @@
 // detected.
 
 import type { Hash } from '../../../protocol/base/ids.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 
 /** The state of a file when its hash was verified. */
 export interface ChunkFile {
@@ -23,13 +24,10 @@ const checkedMax = 10_000
 
 export function openCheckedChunks(now: () => number): CheckedChunks {
   /** Oldest first. */
-  const checked = new Map<Hash, ChunkFile & { readonly atMs: number }>()
+  const checked = new BoundedMap<Hash, ChunkFile & { readonly atMs: number }>(checkedMax)
   return {
     add(hash, { ino, mtimeMs, ctimeMs }) {
-      checked.delete(hash)
-      checked.set(hash, { ino, mtimeMs, ctimeMs, atMs: now() })
-      const [oldest] = checked.keys()
-      if (checked.size > checkedMax && oldest) checked.delete(oldest)
+      checked.refresh(hash, { ino, mtimeMs, ctimeMs, atMs: now() })
     },
     has(hash, { ino, mtimeMs, ctimeMs }) {
       const known = checked.get(hash)

@@ -10,6 +10,7 @@ import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import { finishedKind } from '../../../protocol/machine/model/archive-records.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { get, resident } from '../../loop/tables.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { keysSpokenFor } from './archived-jobs.ts'
 import { newestFirst } from './lists/job-order.ts'
 
@@ -64,7 +65,7 @@ const listsMax = 64
 const writtenMax = 4_096
 
 export function openCachedLists(tables: Tables): CachedLists {
-  const lists = new Map<string, CachedList>()
+  const lists = new BoundedMap<string, CachedList>(listsMax)
   /** The change journal: jobs as they were before each write, starting at position `first`. */
   const written: { readonly id: string; readonly old: Job | undefined }[] = []
   let first = 0
@@ -141,10 +142,7 @@ export function openCachedLists(tables: Tables): CachedLists {
       }
       cached.at = first + written.length
       recent.clear()
-      // The least recently used list is first in the map.
-      lists.delete(name)
-      lists.set(name, cached)
-      if (lists.size > listsMax) lists.delete(lists.keys().next().value!)
+      lists.refresh(name, cached)
       return cached.jobs
     },
   }

@@ -11,6 +11,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { numbersOf } from './job-view.ts'
 
 const readMax = 1_000
@@ -50,7 +51,7 @@ interface CachedEstimate {
  * Cache of recent estimates. Open pages poll every second, but the estimate has a resolution of
  * minutes.
  */
-const cache = new WeakMap<Tables, Map<JobId, CachedEstimate>>()
+const cache = new WeakMap<Tables, BoundedMap<JobId, CachedEstimate>>()
 const cacheSizeMax = 256
 const cacheMs = 10_000
 
@@ -59,15 +60,13 @@ function endOf(
   id: JobId,
   { left, nowMs }: { readonly left: number; readonly nowMs: number },
 ): CachedEstimate['end'] {
-  const recent = cache.get(tables) ?? new Map<JobId, CachedEstimate>()
+  const recent = cache.get(tables) ?? new BoundedMap<JobId, CachedEstimate>(cacheSizeMax)
   cache.set(tables, recent)
   const known = recent.get(id)
   if (known && Math.abs(nowMs - known.atMs) < cacheMs) return known.end
   const leftMs = timeLeft(runsOf(tables, id), { left, nowMs })
   const end = leftMs === undefined ? {} : { endsAboutEpochMs: aboutTime(nowMs, leftMs) }
-  recent.delete(id)
-  recent.set(id, { atMs: nowMs, end })
-  if (recent.size > cacheSizeMax) recent.delete(recent.keys().next().value!)
+  recent.refresh(id, { atMs: nowMs, end })
   return end
 }
 

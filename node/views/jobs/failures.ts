@@ -11,6 +11,7 @@ import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { fileBytes } from './job-streams.ts'
 
 const groupsMax = 10
@@ -25,7 +26,7 @@ const cachedMax = 4_096
 /**
  * Keyed by the hash of a result tree, so an entry never becomes stale. The console polls open jobs.
  */
-const cache = new Map<Hash, LogTail | undefined>()
+const cache = new BoundedMap<Hash, LogTail | undefined>(cachedMax)
 
 /** Adds `failures` for the failed tasks among the job's rows, the largest group first. */
 export async function withFailures<Detail extends JobDetail>(
@@ -79,7 +80,6 @@ async function cachedTail(
     const lines = lastLinesOf(Buffer.concat(parts).toString())
     if (lines.length > 0) tail = { stream, lines }
   }
-  if (cache.size >= cachedMax) cache.delete(cache.keys().next().value!)
   cache.set(tree, tail)
   return tail
 }

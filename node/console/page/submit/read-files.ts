@@ -1,6 +1,7 @@
 // Splits input files into chunks and hashes them, as the command line does. Results are cached, so
 // a file that was read when dropped is not read again on submission or after an interrupted upload.
 
+import { inParallel } from '../../../system/parallel.ts'
 import { hex, sha256 } from '../shared/notes.ts'
 import type { DroppedFile } from './dropped.ts'
 
@@ -53,15 +54,12 @@ export async function readAll(
   take: (file: DroppedFile, read: Read) => void,
   signal?: AbortSignal,
 ): Promise<void> {
-  const groups = groupsOf(files)
   const cached = { bytes: 0 }
-  const work = async (): Promise<void> => {
-    for (let group = groups.pop(); group && !signal?.aborted; group = groups.pop()) {
-      const read = await readGroup(group, cached)
-      for (const [at, file] of group.entries()) take(file, read[at]!)
-    }
-  }
-  await Promise.all(Array.from({ length: concurrency }, work))
+  await inParallel(groupsOf(files).toReversed(), concurrency, async (group) => {
+    if (signal?.aborted) return
+    const read = await readGroup(group, cached)
+    for (const [at, file] of group.entries()) take(file, read[at]!)
+  })
 }
 
 /**

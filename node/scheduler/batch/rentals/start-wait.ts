@@ -1,9 +1,9 @@
 // Generates the part of the job script that waits for the start of a rental [RENT-10]. It runs before
 // the script creates the start record. Pure.
 
+import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import type { Submission } from '../../driver.ts'
 import { recordAddresses } from '../../processes/node-addresses.ts'
-import { quote } from '../../processes/quote.ts'
 import { startSecondOf, utc } from './timing.ts'
 
 /** Exit code of a job that started after its rental had ended. It writes no start record. */
@@ -20,7 +20,7 @@ export function startWait(
   timeZone: string | undefined,
 ): string {
   if (startsEpochMs === undefined) return ''
-  const restoreZone = timeZone === undefined ? 'unset TZ' : `TZ=${quote(timeZone)}`
+  const restoreZone = timeZone === undefined ? 'unset TZ' : `TZ=${quotedWord(timeZone)}`
   return `[ "$TZ" != ${utc.TZ} ] || ${restoreZone}
 ${recordAddresses}
 while early=$((${startSecondOf(startsEpochMs)} - $(date +%s))) && [ "$early" -gt 0 ]; do

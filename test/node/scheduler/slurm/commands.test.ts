@@ -7,13 +7,13 @@ import { formatIndexes } from '../../../../node/scheduler/batch/indexes.ts'
 import { batchScript, claimedElsewhereCode } from '../../../../node/scheduler/batch/job-script.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { run } from '../../../../node/scheduler/processes/exec.ts'
-import { quote } from '../../../../node/scheduler/processes/quote.ts'
 import { readEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import {
   cancelArguments,
   slurmScript,
   submitArguments,
 } from '../../../../node/scheduler/slurm/commands.ts'
+import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
 const t = suite('slurm commands')
@@ -108,7 +108,7 @@ t('names array indexes shortly', () => {
 
 t('quotes any word for a shell', async () => {
   const words = ["it's", '$HOME `id` "x"', 'a\nb', '', '*', '-n', '~', '\\', "''"]
-  const script = `printf '%s|' ${words.map(quote).join(' ')}`
+  const script = `printf '%s|' ${words.map(quotedWord).join(' ')}`
   const { stdout } = await run(['sh', '-c', script], { timeoutMs })
   assert.equal(stdout, words.map((word) => `${word}|`).join(''))
 })
