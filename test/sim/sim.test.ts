@@ -107,6 +107,10 @@ t('[FAILOVER-10] takeovers keep the laws', () => {
   assert.ok(world.lines.some((line) => line.includes('a standby took over')))
 })
 
+t('[QUEUE-8] [AWARD-4] no job overtakes an array that fills a host, or by a late fallback', () => {
+  for (const seed of [98_869_838, 98_879_839]) run(profileOf(seed, { kind: 'queues' }))
+})
+
 t('[LAW-9] full sites serve three users in order, and tasks leave a site in maintenance', () => {
   const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
     run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [

@@ -22,7 +22,7 @@ import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { completePlan, wantsPlan } from './job-plan.ts'
 import { lateBids, slowTransfer } from './locality/late-starters.ts'
 import { ownPrice } from './prices/local-price.ts'
-import { backlogExclusion, withinOrder } from './queue/rounds.ts'
+import { backlogExclusion, hasTurn, withinOrder } from './queue/rounds.ts'
 import {
   atOnceLeft,
   budgetLeft,
@@ -53,7 +53,8 @@ export function awardNext(turn: Turn, contract: HomeContract, reason: string): v
   const job = turn.view.get('jobs', contract.job)
   if (!key || !auction || !job) return
   setEntry(turn, key, contract.host, { kind: 'withdrew', reason })
-  if (job.state.kind === 'open' && !auction.told && !job.rental) award(turn, key, job)
+  if (job.state.kind !== 'open' || auction.told || job.rental) return
+  if (hasTurn(turn, job)) award(turn, key, job)
 }
 
 /** Returns the number of tasks awarded. */

@@ -9,6 +9,7 @@ import type { JobClass, SiteState, TaskSize } from '../../model/queue-records.ts
 import { auctionKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 import { auctionRequestFor } from '../auction-request.ts'
+import { openContracts } from '../records.ts'
 import { siteJudge } from '../shortlist.ts'
 import { backlogKey, backlogOf, overdueMs } from './backlog.ts'
 import { exclude, hasRefused, isExcluded, siteStateOf } from './parking.ts'
@@ -174,7 +175,7 @@ export function blockerAt(pass: Pass, host: Host, size: TaskSize): JobId | undef
     const contender = pass.contenders[host.examined]!
     const { jobClass, job, isActive } = contender
     const kind = jobClass.gpus > 0 ? 1 : 0
-    const cores = isActive ? 0 : blockedFrom(pass, host, jobClass)
+    const cores = isActive ? 0 : blockedFrom(pass, host, contender)
     if (!isActive && cores >= (host.blockers[kind]?.cores ?? Infinity)) continue
     if (jobClass.declinedBy?.includes(host.site) || !isEligible(pass, contender, host)) continue
     if (isActive) {
@@ -190,11 +191,21 @@ export function blockerAt(pass: Pass, host: Host, size: TaskSize): JobId | undef
 }
 
 /** Returns the least cores of a task that may not be queued at the site before the class. */
-function blockedFrom(pass: Pass, host: Host, jobClass: JobClass): number {
+function blockedFrom(pass: Pass, host: Host, { jobClass, job }: Contender): number {
   if (hasRefused(host.state, jobClass.family, jobClass)) return Infinity
   // Narrow tasks would keep the queue full, and a wide task would never enter it.
   if (hasRefused(host.state, 'queue', jobClass) && freeSlotsAt(host, jobClass) === 0) return 0
   // Overdue tasks may be stuck at a limit of their account, which does not apply to other users.
   const overdue = pass.overdue.get(backlogKey(host.site, jobClass.user)) ?? 0
-  return backlogOf(pass.turn, host.site, jobClass.user) > overdue ? jobClass.cores : Infinity
+  const queued = backlogOf(pass.turn, host.site, jobClass.user)
+  const hasPlace = queued === 0 ? occupiesHost(pass, host, job, jobClass) : queued > overdue
+  return hasPlace ? jobClass.cores : Infinity
+}
+
+/** Such an array gets no further contract, and sends its next task when one of its own ends. */
+function occupiesHost({ turn }: Pass, host: Host, job: Job, { cores }: TaskSize): boolean {
+  const tasks = openContracts(turn, job)
+    .filter((contract) => contract.host === host.site)
+    .reduce((sum, { outstanding }) => sum + outstanding, 0)
+  return tasks > 0 && (tasks + 1) * cores > host.offer.cores_total
 }

@@ -33,6 +33,13 @@ export function withinOrder(turn: Turn, job: Job, bid: Bid): Bid {
   }
 }
 
+/** [AWARD-4] Once its round has released the slots, a job competes with the pending jobs again. */
+export function hasTurn({ view }: Turn, job: Job): boolean {
+  if (view.get('openRounds', job.id)) return true
+  for (const [, { first }] of view.entries('jobClasses')) if (first !== job.id) return false
+  return true
+}
+
 type Outcome = Pick<Auction, 'entries' | 'unnamed' | 'hasMoreSites'>
 
 /** [QUEUE-10] Records which sites lack capacity for tasks of this size. */
