@@ -16,9 +16,10 @@ export const orders: Readonly<Record<string, string>> = {
     'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
     'model',
   'protocol/scripts':
-    'explain-rows | interpreter | site-defaults | site-templates → ' +
+    'explain-rows | interpreter | site-defaults | site-templates | dependencies → ' +
     'job-document → node-selection | container-calls → script-modules → script-warnings | directives → ' +
-    'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
+    'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
+    'option-layers | job-times | work-directory | data-names → options',
   node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → remote-api → api → notify | monitoring | users → ' +
