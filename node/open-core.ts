@@ -176,7 +176,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const outbox = openOutbox({ tables, network, store: chunks, counters: attachmentCounters })
   const shared = { site, loop, network, store: chunks, inbox, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
-  const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
+  const bidder = opened.add(openBidder({ loop, logger }, config.bidder), (one) => one.stop())
   const noticesQueued = new Listeners()
   const pollRequested = new Listeners()
   const submitted = new Listeners()
@@ -243,7 +243,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())
   current.reloaded.add(() => {
-    bidder.use(current.config.market.bidder)
+    bidder.use(current.config.bidder)
     driver.trackQueues?.(queuesIn(current.config.prices))
     watch.poll()
   })

@@ -114,7 +114,7 @@ export function checkConfigUsable(
   directory: string,
 ): string | undefined {
   const {
-    market: { bidder },
+    bidder,
     notify: { run, mail },
   } = config
   const programs = { 'market.bidder': bidder, 'notify.run': run, 'notify.mail': mail }

@@ -14,6 +14,7 @@ import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
 import { mebibyte, type Microcredits } from '../../protocol/base/units.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules.ts'
@@ -61,14 +62,7 @@ export interface Config {
   readonly taskProgram: string
   /** Whether the site finishes its current tasks and accepts no new ones. */
   readonly draining: boolean
-  readonly tariff: {
-    readonly taskMicrocredits: Microcredits
-    readonly coreHourMicrocredits: Microcredits
-    readonly gibHourMicrocredits: Microcredits
-    readonly gpuHourMicrocredits: Microcredits
-    /** Prices rise linearly with the load, from 1000 (idle) to this value (full). */
-    readonly loadFactorPermilleMax: number
-  }
+  readonly tariff: Self['tariff']
   readonly polling: Polling
   readonly guests: GuestRules | undefined
   /** Undefined if the site offers no rentals. */
@@ -77,33 +71,11 @@ export interface Config {
   readonly rentalAddress: string
   /** Price rules that take precedence over the tariff. */
   readonly prices: HostPrices
-  readonly market: {
-    readonly windowMs: number
-    readonly bidValiditySeconds: number
-    /** Time allowed for a host to respond to an award. */
-    readonly awardWithinSeconds: number
-    readonly leaseSeconds: number
-    readonly acceptWithinSeconds: number
-    /** Interval between a host's claims for a running tranche. */
-    readonly interimSeconds: number
-    readonly exposurePermille: number
-    readonly autoAcceptPermille: number
-    /** '' for none. */
-    readonly arbiter: SiteName | ''
-    readonly shortlistSites: number
-    /** Tasks accepted beyond the free slots, in thousandths of the core count. */
-    readonly queueAheadPermille: number
-    /** Path of the pricing program; '' for none. */
-    readonly bidder: string
-    readonly bidderFails: 'refuse' | 'posted'
-    readonly offerHeartbeatMs: number
-    readonly offerValiditySeconds: number
-  }
-  readonly credit: {
-    readonly defaultLimitMicrocredits: Microcredits
-    readonly limitsMicrocredits: ReadonlyMap<SiteName, Microcredits>
-    readonly allocationsMicrocredits: ReadonlyMap<string, Microcredits>
-  }
+  readonly market: Self['market']
+  readonly offers: Self['offers']
+  /** `market.bidder`, the path of the pricing program; '' for none. */
+  readonly bidder: string
+  readonly credit: Self['credit']
   readonly billing: BillingRules
   readonly ledger: {
     /** Address at which the ledger is served publicly over HTTP. */
@@ -147,7 +119,7 @@ export interface Config {
   readonly failover: FailoverConfig
   readonly limits: {
     readonly jobsOpenMax: number
-    readonly defaultBudgetMicrocreditsMax: Microcredits
+    readonly defaultBudgetMax: Microcredits
     readonly apiConnectionsMax: number
     readonly consoleConnectionsMax: number
   }
@@ -189,6 +161,8 @@ export class ConfigProblem extends Problem {
 }
 
 const configBytesMax = 1024 * 1024
+const roundRetryMsMin = 2_000
+const roundRetryMsMax = 60_000
 
 /** Hints for the required keys, shown when one is missing. */
 const required: Readonly<Record<string, string>> = {
@@ -372,6 +346,7 @@ function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[]
 function build(read: ConfigRead): Config {
   const { api, tariff, market, credit, staging, log } = read
   const { relay_rate: relayBytesPerSecondMax, via, ...network } = read.network
+  const scheduler = buildScheduler(read.scheduler)
   return {
     site: { name: read.site.name },
     network: {
@@ -383,15 +358,16 @@ function build(read: ConfigRead): Config {
     api: { socketMode: api.socket_mode, remote: api.remote, shared: api.shared },
     console: buildConsole(read.console, read.api.socket_mode),
     signOn: buildSignOn(read.sign_on),
-    scheduler: buildScheduler(read.scheduler),
+    scheduler,
     taskProgram: read.scheduler.program ?? '',
     draining: read.scheduler.draining!,
     tariff: {
-      taskMicrocredits: tariff.task,
-      coreHourMicrocredits: tariff.core_hour,
-      gibHourMicrocredits: tariff.gib_hour,
-      gpuHourMicrocredits: tariff.gpu_hour,
-      loadFactorPermilleMax: tariff.load_factor_max,
+      task: tariff.task,
+      coreHour: tariff.core_hour,
+      gibHour: tariff.gib_hour,
+      gpuHour: tariff.gpu_hour,
+      speedPermille: scheduler.speedPermille,
+      loadFactorMaxPermille: tariff.load_factor_max,
     },
     polling: buildPolling(read.scheduler),
     guests: buildGuests(read),
@@ -400,25 +376,26 @@ function build(read: ConfigRead): Config {
     prices: buildPrices(read),
     market: {
       windowMs: market.window,
-      bidValiditySeconds: market.bid_validity,
+      bidValidSeconds: market.bid_validity,
       awardWithinSeconds: market.award_within,
       leaseSeconds: market.lease,
-      acceptWithinSeconds: market.accept_within,
+      acceptSeconds: market.accept_within,
       interimSeconds: market.interim,
       exposurePermille: market.exposure,
-      autoAcceptPermille: market.auto_accept,
+      autoPermille: market.auto_accept,
       arbiter: market.arbiter,
       shortlistSites: market.shortlist,
       queueAheadPermille: market.queue_ahead,
-      bidder: market.bidder,
-      bidderFails: market.bidder_fails,
-      offerHeartbeatMs: market.offer_heartbeat,
-      offerValiditySeconds: market.offer_validity,
+      bidderFails: market.bidder === '' ? undefined : market.bidder_fails,
+      roundRetryMsMin,
+      roundRetryMsMax,
     },
+    offers: { validSeconds: market.offer_validity, heartbeatMs: market.offer_heartbeat },
+    bidder: market.bidder,
     credit: {
-      defaultLimitMicrocredits: credit.default_limit,
-      allocationsMicrocredits: new Map(credit.allocations),
-      limitsMicrocredits: new Map(credit.limits as readonly (readonly [SiteName, Microcredits])[]),
+      defaultLimit: credit.default_limit,
+      limits: new Map(credit.limits as readonly (readonly [SiteName, Microcredits])[]),
+      allocations: new Map(credit.allocations),
     },
     billing: buildBilling(read.billing),
     ledger: {
@@ -454,7 +431,7 @@ function build(read: ConfigRead): Config {
     failover: { afterSeconds: read.failover.after },
     limits: {
       jobsOpenMax: read.limits.jobs_open,
-      defaultBudgetMicrocreditsMax: read.limits.default_budget,
+      defaultBudgetMax: read.limits.default_budget,
       apiConnectionsMax: read.limits.api_connections,
       consoleConnectionsMax: read.limits.console_connections,
     },

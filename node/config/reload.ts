@@ -52,7 +52,7 @@ export function openReload(parts: Reloading, text: string): Reload {
       const now = { ...self, ...settingsOf(config) }
       loop.configure(now)
       apply(config, restart, now)
-      const { bidder } = config.market
+      const { bidder } = config
       return ok({ live, restart, ...(bidder !== '' && { programs: [bidder] }) })
     } catch (error) {
       return refuse({ detail: messageOf(error) })

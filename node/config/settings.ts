@@ -1,5 +1,5 @@
-// Derives the state machine's settings from the config: prices, market, credit, offers, accounts
-// and queues.
+// Selects the state machine's settings from the config, and derives those that depend on several
+// sections or on this machine.
 
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -7,9 +7,6 @@ import type { UnisolatedUse } from '../../protocol/rules/jobs/users/account-map.
 import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
 import { dataRulesOf } from './data.ts'
-
-const roundRetryMsMin = 2_000
-const roundRetryMsMax = 60_000
 
 /** The settings that the administrator configures and can reload while the daemon runs. */
 export type Settings = Omit<
@@ -19,47 +16,21 @@ export type Settings = Omit<
 
 export function settingsOf(config: Config): Settings {
   return {
-    tariff: {
-      task: config.tariff.taskMicrocredits,
-      coreHour: config.tariff.coreHourMicrocredits,
-      gibHour: config.tariff.gibHourMicrocredits,
-      gpuHour: config.tariff.gpuHourMicrocredits,
-      speedPermille: config.scheduler.speedPermille,
-      loadFactorMaxPermille: config.tariff.loadFactorPermilleMax,
-    },
+    tariff: config.tariff,
+    prices: config.prices,
     guests: config.guests,
     rentals: config.rentals,
-    prices: config.prices,
-    data: dataRulesOf(config.data),
-    market: {
-      windowMs: config.market.windowMs,
-      bidValidSeconds: config.market.bidValiditySeconds,
-      leaseSeconds: config.market.leaseSeconds,
-      acceptSeconds: config.market.acceptWithinSeconds,
-      interimSeconds: config.market.interimSeconds,
-      exposurePermille: config.market.exposurePermille,
-      autoPermille: config.market.autoAcceptPermille,
-      arbiter: config.market.arbiter,
-      awardWithinSeconds: config.market.awardWithinSeconds,
-      shortlistSites: config.market.shortlistSites,
-      queueAheadPermille: config.market.queueAheadPermille,
-      bidderFails: config.market.bidder === '' ? undefined : config.market.bidderFails,
-      roundRetryMsMin,
-      roundRetryMsMax,
-    },
-    credit: {
-      defaultLimit: config.credit.defaultLimitMicrocredits,
-      limits: config.credit.limitsMicrocredits,
-      allocations: config.credit.allocationsMicrocredits,
-    },
-    offers: {
-      validSeconds: config.market.offerValiditySeconds,
-      heartbeatMs: config.market.offerHeartbeatMs,
-    },
-    jobsOpenMax: config.limits.jobsOpenMax,
-    defaultBudgetMax: config.limits.defaultBudgetMicrocreditsMax,
-    usageRecords: config.ledger.usageRecords,
+    market: config.market,
+    offers: config.offers,
+    credit: config.credit,
     billing: config.billing,
+    draining: config.draining,
+    queues: config.queues,
+    people: config.people,
+    data: dataRulesOf(config.data),
+    jobsOpenMax: config.limits.jobsOpenMax,
+    defaultBudgetMax: config.limits.defaultBudgetMax,
+    usageRecords: config.ledger.usageRecords,
     tellsOwners:
       config.notify.run !== '' ||
       (config.notify.mail !== '' && config.notify.mailDomains.length > 0),
@@ -71,10 +42,7 @@ export function settingsOf(config: Config): Settings {
     ),
     keepResultsSeconds: config.staging.keepResultsSeconds,
     resultsMibMax: Math.floor(resultBytesMax(config) / 2 ** 20),
-    draining: config.draining,
     accounts: { ...config.accounts, unisolated: unisolatedUse(config) },
-    queues: config.queues,
-    people: config.people,
   }
 }
 

@@ -46,7 +46,7 @@ t('has a default for all but the name and the addresses', () => {
   })
   assert.equal(config.market.windowMs, 1_000)
   assert.equal(config.market.queueAheadPermille, 1_000)
-  assert.equal(config.credit.defaultLimitMicrocredits, 0n)
+  assert.equal(config.credit.defaultLimit, 0n)
   assert.equal(config.api.socketMode, 0o600)
 })
 
@@ -77,8 +77,8 @@ t('the file that init writes says every key, with the value it has by default', 
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
   const limitsOf = ({ credit, limits, scheduler }: typeof written) => [
-    credit.defaultLimitMicrocredits,
-    limits.defaultBudgetMicrocreditsMax,
+    credit.defaultLimit,
+    limits.defaultBudgetMax,
     scheduler.kind === 'embedded' && scheduler.walltimeSecondsMax,
   ]
   assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
@@ -179,12 +179,12 @@ spool_max = "512MiB"
     bubblewrap: false,
     speedPermille: 1_250,
   })
-  assert.equal(config.tariff.taskMicrocredits, 1n)
-  assert.equal(config.tariff.coreHourMicrocredits, 12_500_000n)
-  assert.equal(config.tariff.loadFactorPermilleMax, 3_000)
+  assert.equal(config.tariff.task, 1n)
+  assert.equal(config.tariff.coreHour, 12_500_000n)
+  assert.equal(config.tariff.loadFactorMaxPermille, 3_000)
   assert.equal(config.market.windowMs, 250)
   assert.equal(config.market.leaseSeconds, 5_400)
-  assert.equal([...config.credit.limitsMicrocredits], [['site-b.example', 1_000_000_000n]])
+  assert.equal([...config.credit.limits], [['site-b.example', 1_000_000_000n]])
   assert.equal(
     [...config.attributes],
     [
@@ -428,9 +428,9 @@ t('init can set any key', () => {
   }
   const config = read(configText({ ...choices, set }, machine))
   assert.equal(config.market.windowMs, 200)
-  assert.equal(config.tariff.coreHourMicrocredits, 3_000_000n)
+  assert.equal(config.tariff.coreHour, 3_000_000n)
   assert.equal([...config.attributes], [['arch', 'arm64']])
-  assert.equal([...config.credit.limitsMicrocredits], [['site-b.example', 7_000_000n]])
+  assert.equal([...config.credit.limits], [['site-b.example', 7_000_000n]])
   assert.equal(config.scheduler.speedPermille, 1_500)
   assert.equal(config.api.socketMode, 0o660)
   const nothing = { ...choices, set: { nothing: '1' } }
