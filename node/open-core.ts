@@ -7,6 +7,7 @@ import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
+import { traitsOf } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { isTaskTokenRequest } from '../protocol/rules/jobs/users/task-token.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
@@ -15,6 +16,7 @@ import { openOutbox } from './attachments/outbox.ts'
 import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
 import { resultBytesMax } from './config/settings.ts'
+import { taskProgramOf } from './config/task-program.ts'
 import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
 import { openProjectSlices } from './home/project-slices.ts'
@@ -24,11 +26,7 @@ import { openTicketService, type TicketService } from './home/ticket-service.ts'
 import { PoolKeeper } from './host/accounts/pool-keeper.ts'
 import { withHistory } from './host/accounts/recording-driver.ts'
 import { openBidder } from './host/bidder.ts'
-import {
-  openTaskSubmission,
-  taskProgramOf,
-  type TaskSubmission,
-} from './host/children/task-submission.ts'
+import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { watchPlatform } from './host/platform/watch-platform.ts'
@@ -49,7 +47,7 @@ import { get, viewOf } from './loop/tables.ts'
 import { openWatchers, type Watchers } from './loop/watchers.ts'
 import { openTally, type Tally } from './monitoring/tally.ts'
 import type { Network } from './net/interface.ts'
-import { checkConfigUsable, driverFor } from './open-driver.ts'
+import { checkConfigUsable, openDriver } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
 import type { Storage, StorageParts } from './open-storage.ts'
 import { perform, type PerformParts } from './perform.ts'
@@ -324,7 +322,7 @@ async function startDriver(
     isOffered: () => current.config.rentals !== undefined,
   }
   const measured = measuredDriver(
-    driverFor(config, directory, rentals, self.federation),
+    openDriver(config, { directory, rentals, federation: self.federation }),
     measures.scheduler,
   )
   const driver = opened.add(
@@ -423,7 +421,6 @@ function openWatch(
   loop: Loop,
   { data, jobsSpace }: Pick<Core, 'data' | 'jobsSpace'>,
 ): Watch {
-  const { scheduler } = config
   const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
   const platform = watchPlatform({ current, logger, onChange: () => watch.poll() })
   current.reloaded.add(() => platform.expire())
@@ -432,13 +429,10 @@ function openWatch(
     driver,
     loop,
     logger,
-    walltimeSecondsMax:
-      scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     allowsChildren: taskProgramOf(config) !== undefined,
     spoolBytesFree: () => space.bytesFree(),
     jobsSpace,
-    // The other federation cannot read this site's cache.
-    ...(scheduler.kind !== 'federation' && { dataCapacity: () => data.capacity() }),
+    ...(traitsOf(driver.kind).images !== 'none' && { dataCapacity: () => data.capacity() }),
     ...config.polling,
   })
   return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }

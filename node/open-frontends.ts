@@ -18,7 +18,6 @@ import { sourceLookups } from './data/lookups.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
-import { openClusterWatch } from './monitoring/cluster-watch.ts'
 import { openSiteHealth, type SiteHealth } from './monitoring/site-health.ts'
 import { openSiteMetrics, serveMetrics } from './monitoring/site-metrics.ts'
 import { openStandbyWatch } from './monitoring/standby-watch.ts'
@@ -104,7 +103,6 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     standby,
     pool: core.pool,
     jobsSpace: core.jobsSpace,
-    cluster: opened.add(openClusterWatch(current.config, directory), (one) => one.stop()),
     directory,
     self,
     loop,

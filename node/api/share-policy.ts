@@ -5,6 +5,7 @@ import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountFor } from '../../protocol/rules/jobs/users/account-map.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Services } from './services.ts'
@@ -37,9 +38,9 @@ export function sharePolicy(
 }
 
 function homeAccessOf({ tables, info }: Pick<Services, 'tables' | 'info'>): HomeAccess {
-  const { scheduler } = info()
-  if (['none', 'kubernetes', 'federation'].includes(scheduler)) return 'none'
+  const { seesSiteFiles, sandbox } = traitsOf(info().scheduler)
+  if (!seesSiteFiles) return 'none'
   const data = get(tables, 'capacity', 'own')?.data
   if (data && !data.hasRoots) return 'plain'
-  return scheduler === 'embedded' ? 'sandbox' : 'view'
+  return sandbox === 'driver' ? 'sandbox' : 'view'
 }

@@ -10,6 +10,10 @@ import {
   microcreditsMax,
   type Microcredits,
 } from '../../protocol/base/units.ts'
+import {
+  traitsOf,
+  type SchedulerKind,
+} from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import {
   defaultRowName,
@@ -21,7 +25,6 @@ import {
 import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey } from './fields.ts'
 import { buildZone, hoursField, type ZoneRead } from './queues.ts'
-import type { SchedulerKind } from './scheduler.ts'
 
 const yearSeconds = 366 * 86_400
 const noticeSecondsDefault = 120
@@ -221,17 +224,10 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
   }
 }
 
-const withoutQueues: Partial<Record<SchedulerKind, string>> = {
-  embedded: 'the embedded executor',
-  htcondor: 'HTCondor',
-  kubernetes: 'Kubernetes',
-  federation: 'a gateway site',
-  none: 'a site without a scheduler',
-}
-
 /** Yields the price list errors that the schemas of individual keys cannot detect. */
 export function* priceIssues(read: PricesRead): Iterable<readonly [readonly string[], string]> {
   const { rows, hoursPerRow, homesPerRow, bytes } = priceLimits
+  const { title, hasQueues, allowsInterruptible } = traitsOf(read.scheduler.kind ?? 'embedded')
   for (const [name, row] of read.price) {
     if (name === defaultRowName) {
       yield [['price', name], 'this name is reserved for [tariff]; choose another']
@@ -245,12 +241,11 @@ export function* priceIssues(read: PricesRead): Iterable<readonly [readonly stri
         'this key requires for = "interruptible" in the same section',
       ]
     }
-    if (row.for === 'interruptible' && read.scheduler.kind === 'kubernetes') {
-      yield [['price', name, 'for'], 'a Kubernetes site cannot run interruptible tasks']
+    if (row.for === 'interruptible' && !allowsInterruptible) {
+      yield [['price', name, 'for'], `a ${title} site cannot run interruptible tasks`]
     }
-    const noQueues = withoutQueues[read.scheduler.kind ?? 'embedded']
-    if (row.queue !== undefined && noQueues !== undefined) {
-      yield [['price', name, 'queue'], `${noQueues} has no queues`]
+    if (row.queue !== undefined && !hasQueues) {
+      yield [['price', name, 'queue'], `${title} has no queues`]
     }
     for (const [what, max] of [
       ['hours', hoursPerRow],

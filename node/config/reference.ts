@@ -2,12 +2,16 @@
 // schemas that parse the config. `gridnode help config` prints it.
 
 import * as v from 'valibot'
+import {
+  schedulerKinds,
+  traitsOf,
+  type SchedulerKind,
+} from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { isReloadable } from './changes.ts'
 import { datasetSchema } from './data.ts'
 import type { KeyNotes, Machine } from './fields.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
-import { schedulerKinds, type SchedulerKind } from './scheduler.ts'
 import { schemaFor } from './schema.ts'
 import { projectSchema, userSchema } from './users.ts'
 
@@ -132,9 +136,10 @@ export function wrapped(text: string, margin: string, columns: number): string {
 /** Lists the schedulers that support the key, such as `slurm, lsf`. Returns '' if all do. */
 export function kindsText({ kinds }: ConfigKey): string {
   if (kinds === undefined) return ''
-  const batch = schedulerKinds.filter(
-    (kind) => !['embedded', 'kubernetes', 'federation', 'none'].includes(kind),
-  )
+  const batch = schedulerKinds.filter((kind) => {
+    const { tasksRun, login } = traitsOf(kind)
+    return tasksRun === 'cluster' && login === 'host'
+  })
   if (!batch.every((kind) => kinds.includes(kind))) return kinds.join(', ')
   return ['batch schedulers', ...kinds.filter((kind) => !batch.includes(kind))].join(', ')
 }

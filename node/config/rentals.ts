@@ -2,7 +2,8 @@
 
 import * as v from 'valibot'
 import { formatDuration } from '../../protocol/base/units.ts'
-import { withoutReservations, type RentalRules } from '../../protocol/rules/market/bookings.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import { isAddressSetting } from '../system/published-address.ts'
 import * as fields from './fields.ts'
 import { key } from './fields.ts'
@@ -70,18 +71,14 @@ export function* rentalIssues({
     yield [['rentals', 'ahead'], `expected more than rentals.soonest (${soonest}), got ${ahead}`]
   }
   if (rentals.cores === 0) return
-  const name = withoutReservations[kind]
+  const { title, rentals: support } = traitsOf(kind)
   const hasQueue = price.some(([, row]) => row.for === 'rentals' && row.queue !== undefined)
-  if (kind === 'none' || kind === 'htcondor') {
-    yield [['rentals', 'cores'], `${name ?? 'a site without a scheduler'} cannot rent out cores`]
-  } else if (kind === 'kubernetes') {
-    yield [['rentals', 'cores'], 'Kubernetes cannot rent out cores']
-  } else if (kind === 'federation') {
-    yield [['rentals', 'cores'], 'a gateway site cannot rent out cores']
-  } else if (name !== undefined && !hasQueue) {
+  if (support === 'none') {
+    yield [['rentals', 'cores'], `${title} cannot rent out cores`]
+  } else if (support === 'queue' && !hasQueue) {
     yield [
       ['rentals', 'cores'],
-      `${name} makes no reservations here; name a queue in a price row with for = "rentals"`,
+      `${title} makes no reservations here; name a queue in a price row with for = "rentals"`,
     ]
   }
 }

@@ -2,6 +2,8 @@
 // and in the files of individual kinds, are the only source of their documentation.
 
 import * as v from 'valibot'
+import { unreachable } from '../../protocol/base/assert.ts'
+import { schedulerKinds } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
 import type { GridEngineConfig } from '../scheduler/grid-engine/driver.ts'
 import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
@@ -78,20 +80,6 @@ export type SchedulerConfig =
   | OtherConfig
   | GatewaySiteConfig
   | NoSchedulerConfig
-
-export const schedulerKinds = [
-  'embedded',
-  'slurm',
-  'grid-engine',
-  'pbs',
-  'torque',
-  'lsf',
-  'htcondor',
-  'kubernetes',
-  'federation',
-  'none',
-] as const
-export type SchedulerKind = (typeof schedulerKinds)[number]
 
 const kindDescription =
   'Batch scheduler that runs the jobs. "embedded" runs them directly on this machine. With ' +
@@ -293,7 +281,8 @@ const kubernetesSchema = v.object({
  * Returns the schema for a scheduler kind. An unknown kind gets the embedded schema, which reports
  * it as invalid.
  */
-export function schedulerSchema(kind: unknown, machine: Machine) {
+export function schedulerSchema(given: unknown, machine: Machine) {
+  const kind = schedulerKinds.find((one) => one === given) ?? 'embedded'
   switch (kind) {
     case 'slurm':
       return slurmSchema
@@ -312,8 +301,10 @@ export function schedulerSchema(kind: unknown, machine: Machine) {
       return v.object({ ...shared, ...federationKeys })
     case 'none':
       return v.object(shared)
-    default:
+    case 'embedded':
       return embeddedSchema(machine)
+    default:
+      return unreachable(kind)
   }
 }
 

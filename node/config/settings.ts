@@ -3,10 +3,11 @@
 
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { UnisolatedUse } from '../../protocol/rules/jobs/users/account-map.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
 import { dataRulesOf } from './data.ts'
+import { unisolatedUse } from './isolation.ts'
 
 /** The settings that the administrator configures and can reload while the daemon runs. */
 export type Settings = Omit<
@@ -46,14 +47,6 @@ export function settingsOf(config: Config): Settings {
   }
 }
 
-/** Returns which tasks may run under the daemon's account without a sandbox. */
-export function unisolatedUse({ accounts, scheduler, api }: Config): UnisolatedUse {
-  const isOff = scheduler.kind === 'embedded' && scheduler.sandbox === 'none'
-  if (accounts.shared !== false || isOff || scheduler.kind === 'federation') return 'all'
-  // Only the daemon's own account can submit through a private socket.
-  return (api.socketMode & 0o077) === 0 ? 'own' : 'none'
-}
-
 /**
  * One task may fill half of the spool, so that the results of two can always be collected
  * concurrently.
@@ -67,7 +60,7 @@ export function resultBytesMax(config: Config): number {
  * cluster's values. The kernel and CPU of this machine say nothing about those of a pod.
  */
 function ownMachine({ scheduler }: Config): (readonly [string, string])[] {
-  const hasPods = scheduler.kind === 'kubernetes'
+  const hasPods = traitsOf(scheduler.kind).sandbox === 'pod'
   const model = hasPods ? '' : (cpus()[0]?.model.trim() ?? '')
   return [
     ['os', platform()],

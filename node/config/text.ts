@@ -1,11 +1,11 @@
 // Generates the config file that init writes. Every key appears with its description. Defaults are
 // commented out, so that an upgrade can change a default that the administrator did not set.
 
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { Problem } from '../system/failure.ts'
 import { configFileName } from './config.ts'
 import type { Machine } from './fields.ts'
 import { configKeys, kindsText, wrapped, type ConfigKey } from './reference.ts'
-import type { SchedulerKind } from './scheduler.ts'
 import { machineTimeZone } from './time-zone.ts'
 
 export interface InitialConfig {

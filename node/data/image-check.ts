@@ -4,7 +4,7 @@
 import { lstat, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TaskImage } from '../scheduler/driver.ts'
-import { defaultImagePath } from '../scheduler/processes/image-entry.ts'
+import { defaultImagePath, prefacePrograms } from '../scheduler/processes/image-entry.ts'
 import { workingDirectoryOf } from '../scheduler/processes/image-mounts.ts'
 import { lastLine } from './unpack-sandbox.ts'
 
@@ -15,17 +15,6 @@ export interface ImageJob {
   readonly seenAt?: string | undefined
 }
 
-export const prefacePrograms = [
-  'awk',
-  'cat',
-  'chmod',
-  'date',
-  'env',
-  'grep',
-  'mkdir',
-  'sed',
-  'uname',
-]
 /** The kernel's limit. */
 const linksMax = 40
 

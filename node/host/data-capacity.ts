@@ -4,6 +4,7 @@
 import { access, constants, realpath, stat } from 'node:fs/promises'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { containerPrograms } from '../../protocol/rules/jobs/container-program.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Config } from '../config/config.ts'
 import { probeImages, type ImageSupport } from '../data/image-support.ts'
@@ -43,9 +44,10 @@ export function openDataObserver(
 ): DataObserver {
   const probes = new WeakMap<Config, Promise<Probed>>()
   const checkDirectory = directoryChecker(podVolume)
-  const hasPods = driver.kind === 'kubernetes'
+  const traits = traitsOf(driver.kind)
+  const hasPods = traits.images === 'pulled'
   const probed = (config: Config): Promise<Probed> => {
-    const site = { isEmbedded: driver.kind === 'embedded', hasBubblewrap: driver.abilities.seenAt }
+    const site = { isEmbedded: traits.sandbox === 'driver', hasBubblewrap: driver.abilities.seenAt }
     const probe =
       probes.get(config) ??
       Promise.all([

@@ -1,5 +1,6 @@
 // Caches the login environments of a host's accounts, because a login shell may take seconds.
 
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Driver, LocalAccount } from '../scheduler/driver.ts'
 import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { clock } from '../system/clock.ts'
@@ -26,12 +27,11 @@ export async function hostLogin(
   { driver, logger }: { readonly driver: Driver; readonly logger: Logger },
   account: LocalAccount | undefined,
 ): Promise<Omit<TaskHost, 'isHome'>> {
-  // A pod has none of this machine's software.
-  if (driver.kind === 'kubernetes') {
-    return { login: new Map(), isSandboxed: true, hasDefaultImage: true }
-  }
+  const source = traitsOf(driver.kind).login
+  // An image has none of this machine's software.
+  if (source === 'image') return { login: new Map(), isSandboxed: true, hasDefaultImage: true }
   // [FED-3] The host in the other federation adds its own login.
-  if (driver.kind === 'federation') return { login: new Map(), isSandboxed: true }
+  if (source === 'none') return { login: new Map(), isSandboxed: true }
   const isSandboxed = driver.isolation?.sandbox === 'bubblewrap'
   const cache = caches.get(driver) ?? new Map<string, Cached>()
   caches.set(driver, cache)

@@ -11,6 +11,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { requiredCpuFeatures } from '../../protocol/rules/jobs/platform/cpu-features.ts'
 import { platformOf } from '../../protocol/rules/jobs/platform/platform-term.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Inbox } from '../attachments/inbox.ts'
 import type { Outbox } from '../attachments/outbox.ts'
@@ -152,7 +153,7 @@ async function prepareTasks(
   if (work.contract.account) await parts.pool.prepare(work.contract.account, signal)
   // The first job of an account runs a login shell, which overlaps with the transfer.
   void hostLogin(parts, account)
-  const isBatchHost = isBatch(parts.driver)
+  const isBatchHost = traitsOf(parts.driver.kind).hasSchedulerCommands
   const copies = workspace.earlyCopies(id)
   try {
     const inputs = await fetchInputs(parts, work, { account, mayDownload, signal }, copies)
@@ -221,7 +222,7 @@ async function environmentFor(
   { tranche, document }: Work,
   account: LocalAccount | undefined,
 ): Promise<TaskEnvironment> {
-  const isHome = tranche.home === parts.site && parts.driver.kind !== 'federation'
+  const isHome = tranche.home === parts.site && !isForwarded(parts.driver)
   const environment = taskEnvironmentOf(document, { ...(await hostLogin(parts, account)), isHome })
   const program = tranche.maySubmit && parts.taskSubmission.program
   const submitCommands = program
@@ -230,9 +231,8 @@ async function environmentFor(
   return { ...environment, submitCommands, ...(account && { mayLackHome: true }) }
 }
 
-/** Returns whether tasks could call the commands of this site's scheduler. */
-function isBatch({ kind }: Driver): boolean {
-  return kind !== 'embedded' && kind !== 'federation'
+function isForwarded({ kind }: Driver): boolean {
+  return traitsOf(kind).tasksRun === 'forwarded'
 }
 
 /** A checkpoint may need files that match no output pattern [RUN-12]. */
@@ -252,7 +252,7 @@ function commandOf(
   const args = scriptArguments(document, environment)
   const bare = isBareCommand(document, environment)
   const withScript = [`./.gridnode/${startName(document)}`, ...args]
-  if (!isBatch(driver)) return { command: bare ? args : withScript }
+  if (!traitsOf(driver.kind).hasSchedulerCommands) return { command: bare ? args : withScript }
   // Under a batch scheduler, either the script or `pathSetup` rejects submissions.
   if (!sharesCommands(document, environment)) return { command: withScript }
   return { command: bare ? args : withScript, pathSetup: refuseSubmissions }
@@ -296,7 +296,7 @@ export async function submitTranche(
       ...(contract.queue !== undefined && { queue: contract.queue }),
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
       ...(await mountsOf(parts, work)),
-      ...(parts.driver.kind === 'federation' && forOtherFederation(work)),
+      ...(isForwarded(parts.driver) && forOtherFederation(work)),
       owner: { user: document.user, home: tranche.home },
       origin: { job: work.job, project: document.project ?? '' },
       ...(assignedEpochMs !== undefined && { assignedEpochMs }),

@@ -14,6 +14,7 @@ import type {
 } from '../../protocol/machine/model/tables.ts'
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Polling } from '../config/polling.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -32,12 +33,13 @@ import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import type { PlatformWatch } from './platform/watch-platform.ts'
 
+/** The walltime limit of a queue that has none. */
+const unlimitedSeconds = Number.MAX_SAFE_INTEGER
+
 export interface WatchOptions extends Polling {
   readonly driver: Driver
   readonly loop: Loop
   readonly logger: Logger
-  /** Maximum walltime, in addition to any limit of the scheduler. */
-  readonly walltimeSecondsMax: number
   /** [CHILD-1] Whether tasks have a `gridnode` that reaches this site. */
   readonly allowsChildren?: boolean
   spoolBytesFree(): Promise<number>
@@ -119,7 +121,10 @@ function extendedCapacity(
 function isolationAttributes({ kind, isolation, abilities }: Driver): CapacityMore['attributes'] {
   const byScheduler = abilities.memoryEnforced ? 'scheduler' : 'none'
   return [
-    { name: 'sandbox', value: kind === 'kubernetes' ? 'pod' : (isolation?.sandbox ?? 'none') },
+    {
+      name: 'sandbox',
+      value: traitsOf(kind).sandbox === 'pod' ? 'pod' : (isolation?.sandbox ?? 'none'),
+    },
     { name: 'memory_kept_by', value: isolation?.memoryKeptBy ?? byScheduler },
     ...(isolation ? limitAttributes(isolation) : []),
   ]
@@ -283,7 +288,7 @@ export function watchScheduler(options: WatchOptions): Watch {
   const queueCapacityOf = ({ name, capacity }: NamedQueue): QueueCapacityRecord | undefined => {
     const queue = capacity.queues.find((one) => one.name === name)
     if (!queue || queue.coresTotal === 0) return undefined
-    const together = largestTasks([queue], options.walltimeSecondsMax)
+    const together = largestTasks([queue], unlimitedSeconds)
     return {
       name,
       coresTotal: queue.coresTotal,
@@ -292,7 +297,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       memoryMibFree: Math.floor(capacity.memoryBytesFree / 2 ** 20),
       coresPerTaskMax: queue.coresPerNodeMax,
       memoryMibPerTaskMax: Math.floor(queue.memoryBytesPerNodeMax / 2 ** 20),
-      walltimeSecondsMax: Math.min(options.walltimeSecondsMax, queue.walltimeSecondsMax),
+      walltimeSecondsMax: Math.min(unlimitedSeconds, queue.walltimeSecondsMax),
       nodesTotal: capacity.nodesTotal ?? 1,
       gpusTotal: capacity.gpusTotal ?? 0,
       gpusFree: capacity.gpusFree ?? 0,
@@ -311,7 +316,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     ]
     const largest = (pick: (queue: Capacity['queues'][number]) => number): number =>
       queues.reduce((max, queue) => Math.max(max, pick(queue)), 0)
-    const together = largestTasks(queues, options.walltimeSecondsMax)
+    const together = largestTasks(queues, unlimitedSeconds)
     return {
       observedEpochMs: clock.now(),
       coresTotal: capacity.coresTotal,
@@ -323,7 +328,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       coresPerTaskMax: largest((queue) => queue.coresPerNodeMax),
       memoryMibPerTaskMax: Math.floor(largest((queue) => queue.memoryBytesPerNodeMax) / 2 ** 20),
       walltimeSecondsMax: Math.min(
-        options.walltimeSecondsMax,
+        unlimitedSeconds,
         largest((queue) => queue.walltimeSecondsMax),
       ),
       spoolBytesFree,

@@ -6,6 +6,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { RouteStatus } from '../net/interface.ts'
+import type { DriverFindings } from '../scheduler/driver.ts'
 
 type HealthSelf =
   | 'site'
@@ -15,7 +16,6 @@ type HealthSelf =
   | 'keepResultsSeconds'
   | 'billing'
   | 'accounts'
-import type { RemoteAccount } from '../scheduler/driver.ts'
 
 export interface HealthFacts {
   readonly tables: Tables
@@ -26,17 +26,9 @@ export interface HealthFacts {
   readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
   /** How tasks can reach the site's keys, unless the config accepts that. */
   readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
-  /** Why the scheduler's reservations cannot be created or deleted. */
-  readonly reservationFault?: Pick<Finding, 'text' | 'todo' | 'sinceEpochMs'> | undefined
+  readonly driverFindings?: DriverFindings | undefined
   /** Why the scheduler does not keep the terms of an interruptible price. */
   readonly preemptionFault?: Pick<Finding, 'text' | 'todo'> | undefined
-  /** Why the Kubernetes cluster cannot run the site's tasks. */
-  readonly clusterFault?: (Pick<Finding, 'text' | 'todo'> & { readonly count?: number }) | undefined
-  /** What the test pod has not confirmed. */
-  readonly clusterNote?: Pick<Finding, 'text' | 'todo'> | undefined
-  readonly isGatewaySite?: boolean
-  /** Present at a gateway site that has reached the other federation. */
-  readonly remoteAccount?: RemoteAccount | undefined
   /** One message for each job account that cannot be used. */
   readonly accountErrors?: readonly string[]
   /** Why pool accounts are not cleaned. */

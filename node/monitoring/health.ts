@@ -20,6 +20,7 @@ import { creditLimit, exposure } from '../../protocol/rules/ledger/ledger.ts'
 import { policyOf } from '../../protocol/rules/ledger/tables.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
+import type { DriverCheck, DriverFinding as Found } from '../scheduler/driver.ts'
 import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
@@ -27,7 +28,6 @@ import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
-import { checkFederation, reportFederationCosts } from './federation-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { overdueDebts } from './overdue-debts.ts'
 import { checkRoutes } from './route-findings.ts'
@@ -37,7 +37,9 @@ interface CheckInput extends HealthFacts {
   readonly peers: readonly PeerRow[]
 }
 
-type Found = Pick<Finding, 'text' | 'todo'> & Partial<Pick<Finding, 'count' | 'sinceEpochMs'>>
+type Check = (input: CheckInput) => Found | undefined
+/** Only the checks of drivers may be missing. */
+type Checks = Partial<Record<HealthCheck, Check>> & Record<Exclude<HealthCheck, DriverCheck>, Check>
 
 /** Warning threshold for credit usage, in thousandths of the limit. */
 const creditPermille = 850n
@@ -50,8 +52,10 @@ export function healthOf(facts: HealthFacts): HealthResponse {
   const { tables, self, now } = facts
   const peers = peerRows(tables, self, now)
   const input: CheckInput = { ...facts, peers }
+  const byDriver: { readonly [Name in HealthCheck]?: Found | undefined } =
+    facts.driverFindings ?? {}
   const findings = (Object.keys(healthChecks) as HealthCheck[]).flatMap((check): Finding[] => {
-    const found = checks[check](input)
+    const found = checks[check]?.(input) ?? byDriver[check]
     return found ? [{ check, severity: healthChecks[check], count: 1, ...found }] : []
   })
   const isAny = (severity: Severity): boolean => findings.some((one) => one.severity === severity)
@@ -67,7 +71,7 @@ export function healthOf(facts: HealthFacts): HealthResponse {
   }
 }
 
-const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefined>> = {
+const checks: Readonly<Checks> = {
   quarantine({ tables }) {
     const held = get(tables, 'quarantine', 'own')
     return (
@@ -101,9 +105,9 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     }
   },
 
-  submissions({ tables, now, reservationFault }) {
+  submissions({ tables, now }) {
     const found = refusedWork(tables, now)
-    if (!found) return reservationFault
+    if (!found) return undefined
     return {
       text: `the site accepts no work: ${found.reason}`,
       todo: 'fix the error that the scheduler reports, then run: gridnode reload',
@@ -114,8 +118,6 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
   job_accounts: checkJobAccounts,
   account_pool: checkPool,
   stray_jobs: checkStrayJobs,
-  kubernetes: ({ clusterFault }) => clusterFault,
-  test_pod: ({ clusterNote }) => clusterNote,
   preemption: ({ preemptionFault }) => preemptionFault,
   isolation: ({ exposure }) => exposure,
 
@@ -136,8 +138,6 @@ const checks: Readonly<Record<HealthCheck, (input: CheckInput) => Found | undefi
     )
   },
 
-  federation: checkFederation,
-  federation_costs: reportFederationCosts,
   data: checkData,
   images: checkImages,
 

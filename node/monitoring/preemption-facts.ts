@@ -1,7 +1,7 @@
 // Checks whether the scheduler can keep the terms of the site's interruptible prices [SPARE-5].
 
 import type { Config } from '../config/config.ts'
-import type { Driver, PreemptionFault } from '../scheduler/driver.ts'
+import type { Driver, DriverFinding } from '../scheduler/driver.ts'
 import { clock } from '../system/clock.ts'
 
 /** The scheduler's settings rarely change. A reload repeats the check at once. */
@@ -10,8 +10,8 @@ const timeoutMs = 5_000
 
 export function openPreemptionCheck(
   driver: Pick<Driver, 'checkPreemption'>,
-): (config: Config) => Promise<PreemptionFault | undefined> {
-  let last: { config: Config; atMs: number; fault: PreemptionFault | undefined } | undefined
+): (config: Config) => Promise<DriverFinding | undefined> {
+  let last: { config: Config; atMs: number; fault: DriverFinding | undefined } | undefined
   return async (config) => {
     const atMs = clock.monotonicMs()
     if (last?.config === config && atMs - last.atMs < validMs) return last.fault
@@ -27,7 +27,7 @@ export function openPreemptionCheck(
 async function firstFault(
   driver: Pick<Driver, 'checkPreemption'>,
   { prices }: Config,
-): Promise<PreemptionFault | undefined> {
+): Promise<DriverFinding | undefined> {
   for (const { queue, notice_s: noticeSeconds } of prices?.rows ?? []) {
     if (noticeSeconds === undefined) continue
     const terms = { queue, noticeSeconds }

@@ -7,9 +7,12 @@ import { join } from 'node:path'
 import type { HealthResponse, NetworkStatus } from '../../protocol/api/health.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { configFileName, type Config } from '../config/config.ts'
+import { settingsOf } from '../config/settings.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { Loop } from '../loop/loop.ts'
+import { sorted } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
+import type { SiteFacts } from '../scheduler/driver.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import { accessFixes } from '../site/directory-access.ts'
 import { keyPath } from '../site/identity.ts'
@@ -19,7 +22,6 @@ import type { JobsSpace } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
-import type { ClusterWatch } from './cluster-watch.ts'
 import { checkConfigFile } from './config-check.ts'
 import { healthOf } from './health.ts'
 import { openIsolationFacts } from './isolation-facts.ts'
@@ -39,7 +41,6 @@ export interface SiteHealthParts {
   /** Absent without failover. */
   readonly standby?: StandbyWatch | undefined
   readonly pool: Pick<PoolKeeper, 'strays' | 'faults'>
-  readonly cluster: Pick<ClusterWatch, 'facts'>
   /** Why a valid config is unusable at this site. */
   configRefusal(config: Config): string | undefined
   /** Returns the config currently in effect. */
@@ -118,13 +119,10 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.outage(),
       ...(await isolationFacts(parts.config())),
-      ...(await parts.cluster.facts(parts.config())),
+      driverFindings: await parts.driver.findings?.(siteFacts(parts)),
       poolFaults: parts.pool.faults(),
       strayJobs: parts.pool.strays(),
       sandboxFault: parts.driver.isolation?.sandboxFault,
-      reservationFault: parts.driver.reservationFault,
-      isGatewaySite: parts.driver.kind === 'federation',
-      remoteAccount: parts.driver.remoteAccount,
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
       jobsFault: (await parts.jobsSpace.check()).fault,
@@ -166,6 +164,19 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     isAlive: () => measures.commit.pending() < commitSecondsMax,
     diskBytesFree,
     lastBackupEpochMs,
+  }
+}
+
+function siteFacts(parts: SiteHealthParts): SiteFacts {
+  const config = parts.config()
+  return {
+    config,
+    arch: String(settingsOf(config).attributes.find(({ name }) => name === 'arch')?.value),
+    outage: parts.driver.outage(),
+    charged: () =>
+      sorted(parts.loop.tables, 'usageMonths')
+        .filter(([, { home, site }]) => site === parts.self.site && home !== site)
+        .reduce((sum, [, { amount }]) => sum + amount, 0n),
   }
 }
 

@@ -5,8 +5,10 @@
 // tag. An unknown outcome is thrown as a SchedulerFailure and never reported as an 'ended' task. A
 // finished task is reported until `forget` is called. `stop` does not terminate running tasks.
 
+import type { Finding, HealthCheck } from '../../protocol/api/health.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selectors.ts'
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { Failure } from '../system/failure.ts'
 import type { AccountJobs, LocalAccount } from './job-account.ts'
 
@@ -112,7 +114,7 @@ export interface Submission {
   readonly home?: string
   /** The image in which the task runs. */
   readonly image?: TaskImage
-  /** The image that the scheduler itself pulls, by digest. Only for Kubernetes. */
+  /** The image that the scheduler itself pulls, by digest. Only if its `images` are `pulled`. */
   readonly imageReference?: string
   /** Owner of the job, shown in the scheduler's job comment if set. */
   readonly owner?: { readonly user: string; readonly home: string }
@@ -142,11 +144,11 @@ export interface Submission {
    */
   readonly noticeSeconds?: number
   /**
-   * Only for a driver that copies the results back: the patterns of all files that the caller will
+   * Only for forwarded tasks, whose results are copied back: the patterns of all files that the caller will
    * collect. Default: the new and changed files.
    */
   readonly outputs?: readonly string[]
-  /** Only for a driver whose scheduler would otherwise repeat a task that a host has lost. */
+  /** Only for forwarded tasks, which the other federation would otherwise repeat if lost. */
   readonly isRerunnable?: false
 }
 
@@ -272,7 +274,10 @@ export interface Capacity {
   readonly reasons?: readonly string[]
 }
 
-/** Capabilities of a scheduler. A driver declares only those that it really supports. */
+/**
+ * Capabilities of a scheduler as configured. A driver declares only those that it really supports.
+ * What depends only on its kind is in `SchedulerTraits`.
+ */
 export interface Abilities {
   readonly arrays: boolean
   readonly hold: boolean
@@ -362,18 +367,7 @@ export class SchedulerFailure extends Failure<SchedulerFailureCode> {
   override readonly name = 'SchedulerFailure'
 }
 
-export type DriverKind =
-  | 'embedded'
-  | 'slurm'
-  | 'grid-engine'
-  | 'pbs'
-  | 'torque'
-  | 'lsf'
-  | 'htcondor'
-  | 'kubernetes'
-  | 'federation'
-  | 'none'
-  | 'fake'
+export type DriverKind = SchedulerKind | 'fake'
 
 /** Describes how to start a process inside a running task, on its node and with its resources. */
 export interface TaskEntry {
@@ -392,11 +386,32 @@ export interface TaskEntry {
   readonly cwd: string
 }
 
-/** A problem with the scheduler's reservations, and how the administrator can fix it. */
-export interface ReservationFault {
+/** A problem, and how the administrator can fix it. */
+export type DriverFinding = Pick<Finding, 'text' | 'todo'> &
+  Partial<Pick<Finding, 'count' | 'sinceEpochMs'>>
+
+/** The health checks to which drivers contribute. */
+export type DriverCheck = Extract<
+  HealthCheck,
+  'submissions' | 'kubernetes' | 'test_pod' | 'federation' | 'federation_costs'
+>
+
+export type DriverFindings = { readonly [Check in DriverCheck]?: DriverFinding | undefined }
+
+export interface SchedulerOutage {
   readonly sinceEpochMs: number
-  readonly text: string
-  readonly todo: string
+  readonly words: string
+}
+
+/** What a driver's health checks need to know about the site. */
+export interface SiteFacts {
+  /** A reload replaces this object, which invalidates cached findings. */
+  readonly config: object
+  /** The architecture in the site's offer. */
+  readonly arch: string
+  readonly outage: SchedulerOutage | undefined
+  /** Returns the total that the site has charged other sites, in microcredits. */
+  charged(): bigint
 }
 
 /** What a price row promises to interruptible tasks. */
@@ -406,23 +421,6 @@ export interface PreemptionTerms {
   readonly noticeSeconds: number
 }
 
-/** Why the scheduler does not keep these terms, and how the administrator can fix that. */
-export interface PreemptionFault {
-  readonly text: string
-  readonly todo: string
-}
-
-/** The token with which a gateway site pays in another federation. Amounts are in microcredits. */
-export interface RemoteAccount {
-  /** `USER@SITE`. */
-  readonly name: string
-  readonly federation: string
-  readonly budget: bigint
-  readonly spent: bigint
-  readonly held: bigint
-  readonly untilEpochMs: number
-}
-
 export interface Driver {
   /** Absent if tasks cannot submit jobs to the scheduler under their account. */
   readonly accountJobs?: AccountJobs | undefined
@@ -430,9 +428,6 @@ export interface Driver {
   readonly abilities: Abilities
   /** Available after `start`. */
   readonly isolation?: Isolation | undefined
-  readonly reservationFault?: ReservationFault | undefined
-  /** As of the last `capacity`. */
-  readonly remoteAccount?: RemoteAccount | undefined
   start(): Promise<void>
   /** Does not terminate running tasks. */
   stop(): Promise<void>
@@ -442,11 +437,10 @@ export interface Driver {
    * Absent if the scheduler has no queues.
    */
   trackQueues?(queues: readonly string[]): void
+  /** Reports the driver's own health checks. Never rejects, and returns within a few seconds. */
+  findings?(site: SiteFacts): Promise<DriverFindings>
   /** [SPARE-5] Checks the scheduler's settings. Absent if the driver cannot read them. */
-  checkPreemption?(
-    terms: PreemptionTerms,
-    signal: AbortSignal,
-  ): Promise<PreemptionFault | undefined>
+  checkPreemption?(terms: PreemptionTerms, signal: AbortSignal): Promise<DriverFinding | undefined>
   /** Idempotent by tag. `localId` is the job ID that the scheduler's own commands use. */
   submit(
     submission: Submission,

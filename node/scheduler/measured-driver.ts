@@ -3,12 +3,7 @@
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Measurements } from '../system/measurements.ts'
-import type { Driver } from './driver.ts'
-
-export interface SchedulerOutage {
-  readonly sinceEpochMs: number
-  readonly words: string
-}
+import type { Driver, SchedulerOutage } from './driver.ts'
 
 export interface MeasuredDriver extends Driver {
   /** Returns the current outage, or undefined if the last calls succeeded. */
@@ -45,7 +40,7 @@ export function measuredDriver(
       throw error
     }
   }
-  const { checkPreemption, enter, trackQueues } = driver
+  const { checkPreemption, enter, findings, trackQueues } = driver
   return {
     kind: driver.kind,
     accountJobs: driver.accountJobs,
@@ -54,12 +49,6 @@ export function measuredDriver(
     },
     get isolation() {
       return driver.isolation
-    },
-    get reservationFault() {
-      return driver.reservationFault
-    },
-    get remoteAccount() {
-      return driver.remoteAccount
     },
     start: () => driver.start(),
     stop: () => driver.stop(),
@@ -71,6 +60,7 @@ export function measuredDriver(
     control: (tag, tasks, action, signal) => driver.control(tag, tasks, action, signal),
     ...(checkPreemption && { checkPreemption: checkPreemption.bind(driver) }),
     ...(enter && { enter: enter.bind(driver) }),
+    ...(findings && { findings: findings.bind(driver) }),
     ...(trackQueues && { trackQueues: trackQueues.bind(driver) }),
     forget: (tag) => driver.forget(tag),
     onHint: (listener) => driver.onHint(listener),

@@ -6,6 +6,7 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { unreachable } from '../../protocol/base/assert.ts'
 import type { BatchShell, SchedulerDialect } from '../scheduler/batch/dialect.ts'
 import { batchShell } from '../scheduler/batch/shell.ts'
 import type { Capacity, DriverKind } from '../scheduler/driver.ts'
@@ -191,7 +192,7 @@ function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>)
       return lsfDialect({ stateDirectory, ...named('confDirectory', conf) })
     case 'htcondor':
       return htcondorDialect({ stateDirectory, ...named('confPath', conf) })
-    default: {
+    case 'grid-engine': {
       const { qmaster_port: qmasterPort, execd_port: execdPort } = locations
       return gridEngineDialect({
         stateDirectory,
@@ -201,6 +202,8 @@ function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>)
         ...(execdPort === undefined ? {} : { execdPort: Number(execdPort) }),
       })
     }
+    default:
+      return unreachable(kind)
   }
 }
 

@@ -14,6 +14,7 @@ import { isoTime } from '../../protocol/base/iso-time.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { openLedger, sealFederation, sealGenesis } from '../../protocol/rules/ledger/ledger.ts'
 import {
   encodeJoinRequest,
@@ -32,7 +33,6 @@ import {
   type Config,
 } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
-import type { SchedulerKind } from '../config/scheduler.ts'
 import { configText } from '../config/text.ts'
 import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'

@@ -3,10 +3,10 @@
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
 import type { Config } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
-import type { SchedulerKind } from '../config/scheduler.ts'
 import { advertisedAddresses } from '../net/addresses.ts'
 import { messageOf } from '../system/failure.ts'
 import type { FoundScheduler, UnidentifiedCommand } from './detect-scheduler.ts'
@@ -135,7 +135,7 @@ export async function survey(
 }
 
 async function surveyCluster(given: Survey['set'], isRequested: boolean): Promise<Survey> {
-  const { detectCluster } = await import('./kubernetes/detect.ts')
+  const { detectCluster } = await import('./detect-cluster.ts')
   const { isSelected, ...found } = await detectCluster({
     environment: process.env,
     given,

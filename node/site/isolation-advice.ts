@@ -4,17 +4,13 @@
 import { userInfo } from 'node:os'
 import { isAbsolute, relative, resolve } from 'node:path'
 import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
+import { clusterSettingsOf, whyMisplaced } from '../config/cluster.ts'
 import type { Config } from '../config/config.ts'
-import { unisolatedUse } from '../config/settings.ts'
+import { unisolatedUse, whyFailoverUnsafe } from '../config/isolation.ts'
+import { setupFaults, type ClusterSettings } from '../scheduler/kubernetes/checks/setup-check.ts'
 import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'
 import { isWithin } from '../staging/confined.ts'
 import { Problem } from '../system/failure.ts'
-import {
-  clusterSettingsOf,
-  setupFaults,
-  whyMisplaced,
-  type ClusterSettings,
-} from './kubernetes/setup-check.ts'
 
 export interface IsolationAdvice {
   readonly notes: readonly string[]
@@ -42,25 +38,6 @@ export async function isolationAdvice(config: Config, directory: string): Promis
       "Set accounts.map (see 'Job accounts' in OPERATING, or init --job-accounts)",
     ),
   }
-}
-
-/**
- * [FAILOVER-14] Returns why failover is refused: tasks could read the keys in the shared directory,
- * and the configuration does not accept that risk.
- */
-export function whyFailoverUnsafe(config: Config, isSandboxed: boolean): string | undefined {
-  const { failover, scheduler, accounts } = config
-  if (failover.afterSeconds === 'off' || scheduler.kind === 'none') return undefined
-  if (scheduler.kind === 'kubernetes' || scheduler.kind === 'federation') return undefined
-  if (accounts.map.length > 0 || accounts.shared === true) return undefined
-  const isEmbedded = scheduler.kind === 'embedded'
-  if (isEmbedded && (isSandboxed || scheduler.sandbox === 'none')) return undefined
-  return (
-    "failover.after: tasks would run under the daemon's account without a sandbox, and could " +
-    "read this site's keys on the shared file system. " +
-    `${isEmbedded ? 'Install or fix bubblewrap' : 'Set up job accounts in accounts.map'}, or ` +
-    'accept the risk with accounts.shared = true'
-  )
 }
 
 /** Checks a machine before it waits as a standby, so that it does not fail only at a takeover. */

@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { openClient, type Client } from '../../cli/base/client.ts'
-import type { SchedulerKind } from '../../node/config/scheduler.ts'
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Ran } from '../e2e/command.ts'
 import { eventually, exitOf, type Context } from '../harness.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'

@@ -2,6 +2,7 @@
 // the account passes to another user [ACCOUNT-5]. Every command runs as the account.
 
 import { stat } from 'node:fs/promises'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Driver, LocalAccount } from '../../scheduler/driver.ts'
 import type { AccountJob } from '../../scheduler/job-account.ts'
 import { run, type RunResult } from '../../scheduler/processes/exec.ts'
@@ -43,7 +44,7 @@ const timeoutMs = 3_600_000
 export async function cleanAccount(cleanup: Cleanup): Promise<string[]> {
   const { driver, account } = cleanup
   // The processes and temporary files of a sandbox end with it.
-  const isSandboxed = driver.kind === 'embedded'
+  const isSandboxed = traitsOf(driver.kind).sandbox === 'driver'
   if (!isSandboxed) await endActivity(cleanup)
   const left = await deleteIn(cleanup, [
     ...(isSandboxed ? [] : temporaryDirectories),

@@ -2,6 +2,7 @@
 // It lies below the limit on guest cores, which submits a tranche as several scheduler jobs.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Driver } from '../../scheduler/driver.ts'
 import { clock } from '../../system/clock.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -16,7 +17,7 @@ export function withHistory<Inner extends Driver>(
     const submitted = await inner.submit(submission, signal)
     const { owner, origin, account, guest } = submission
     // Without a scheduler, a local job under the daemon's account leaves no trace to explain.
-    const isTraceable = guest ?? account ?? (inner.kind !== 'embedded' || undefined)
+    const isTraceable = guest ?? account ?? (traitsOf(inner.kind).hasOtherUsers || undefined)
     if (!submitted.ok || !owner || !isTraceable) return submitted
     const facts = {
       localId: submitted.value.localId,

@@ -4,9 +4,6 @@
 // Invariants: a ticket leads only to the port of its tranche's home, and only while the tranche has
 // unfinished tasks. It is derived from the site's secret, so it survives a restart.
 
-import { existsSync, realpathSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { fromHex, sha256, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -16,19 +13,10 @@ import {
   encodeTaskTokenRequest,
 } from '../../../protocol/rules/jobs/users/task-token.ts'
 import { encodeToken } from '../../../protocol/rules/jobs/users/token.ts'
-import type { Config } from '../../config/config.ts'
+import type { TaskProgram } from '../../config/task-program.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { Failure } from '../../system/failure.ts'
-
-/** How a task runs `gridnode`. */
-export interface TaskProgram {
-  readonly path: string
-  /** A directory with Node, for a program that is installed without it. */
-  readonly nodeDirectory?: string
-  /** The parts of the installation that a sandbox must show. */
-  readonly readOnly: readonly string[]
-}
 
 export interface TaskSubmissionParts {
   readonly site: SiteName
@@ -112,33 +100,5 @@ export function openTaskSubmission(parts: TaskSubmissionParts): TaskSubmission {
       return encodeToken({ site: home, key, addresses, user, seed: fromHex(response.seed)! })
     },
     stop: () => endTickets(() => true),
-  }
-}
-
-/** Returns undefined if a task would have no `gridnode`, or no way to reach this site's port. */
-export function taskProgramOf({
-  scheduler,
-  taskProgram,
-  network,
-}: Config): TaskProgram | undefined {
-  if (network.listen.length === 0) return undefined
-  if (scheduler.kind !== 'embedded') {
-    return taskProgram === '' ? undefined : { path: taskProgram, readOnly: [] }
-  }
-  if (scheduler.sandbox !== 'none' && !scheduler.sandboxNetwork) return undefined
-  const root = dirname(fileURLToPath(new URL('../../../package.json', import.meta.url)))
-  // The root itself may contain other files, such as a data directory.
-  const own = ['cli', 'lib', 'node', 'protocol', 'node_modules', 'package.json']
-  // npm may install the dependencies next to the package.
-  const paths =
-    basename(dirname(root)) === 'node_modules'
-      ? [dirname(root)]
-      : own.map((name) => join(root, name))
-  return {
-    path: join(root, 'cli', 'gridnode'),
-    nodeDirectory: dirname(process.execPath),
-    readOnly: [...paths, process.execPath]
-      .filter((path) => existsSync(path))
-      .map((path) => realpathSync(path)),
   }
 }

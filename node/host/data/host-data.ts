@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
+import { clusterSettingsOf } from '../../config/cluster.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
 import type { DataConfig } from '../../config/data.ts'
 import { diskBytes as sizeOfDisk } from '../../data/cache-directory.ts'
@@ -63,8 +64,7 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   })
   const warn = (error: unknown): void =>
     logger.warn('cannot clean up the data cache', { error: messageOf(error) })
-  const { scheduler } = current.config
-  const volume = scheduler.kind === 'kubernetes' && (scheduler.driver.volumePath ?? jobsDirectory)
+  const volume = clusterSettingsOf(current.config, parts.directory)?.volumePath
   const observer = openDataObserver(
     current,
     driver,

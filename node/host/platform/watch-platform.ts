@@ -10,6 +10,7 @@ import {
   moduleListOf,
   type ModuleEntry,
 } from '../../../protocol/rules/jobs/platform/module-list.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
 import { clock } from '../../system/clock.ts'
@@ -43,7 +44,7 @@ export function watchPlatform(parts: {
   readonly onChange: () => void
 }): PlatformWatch {
   const { current, logger } = parts
-  const { kind } = current.config.scheduler
+  const { login } = traitsOf(current.config.scheduler.kind)
   const stopping = new AbortController()
   const first = Promise.withResolvers<void>()
   let platform: OwnPlatform | undefined
@@ -67,8 +68,7 @@ export function watchPlatform(parts: {
   }
 
   const detect = async (): Promise<void> => {
-    const isElsewhere = kind === 'kubernetes' || kind === 'federation'
-    const detected = isElsewhere ? nothing : await detectPlatform(stopping.signal)
+    const detected = login === 'host' ? await detectPlatform(stopping.signal) : nothing
     const file = current.config.platform.modules_file
     if (file !== undefined)
       return publish({ ...detected, available: await readFile(file, 'utf8') }, [])
@@ -104,7 +104,7 @@ export function watchPlatform(parts: {
       const { modules_file: file, ...overrides } = current.config.platform
       const configured = Object.entries(overrides).filter(([, value]) => value !== undefined)
       // The hosts behind a gateway are unknown, which is not the same as having no modules.
-      if (kind === 'federation' && file === undefined && configured.length === 0) return undefined
+      if (login === 'none' && file === undefined && configured.length === 0) return undefined
       const has = new Set([...(platform?.cpu_features ?? []), ...nodeFeatures.map(cpuFeatureNamed)])
       const features = cpuFeatureNames.filter((name) => has.has(name))
       return {

@@ -6,6 +6,7 @@ import type { ContractId, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import { formatPeers } from '../../../protocol/rules/jobs/peers.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Driver } from '../../scheduler/driver.ts'
@@ -58,7 +59,7 @@ export function openPeerFiles(parts: PeerFileParts): PeerFiles {
 
   const locate = async (contract: ContractId, machine: Machine): Promise<void> => {
     const node =
-      driver.kind === 'embedded'
+      traitsOf(driver.kind).tasksRun === 'locally'
         ? ownAddresses()
         : parseAddresses(await read(machine, addressesName))
     if (!node) return

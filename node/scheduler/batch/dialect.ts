@@ -14,7 +14,7 @@ import type {
   ControlRefusal,
   DriverKind,
   LocalAccount,
-  PreemptionFault,
+  DriverFinding,
   PreemptionTerms,
   Resources,
   Submission,
@@ -395,7 +395,7 @@ export interface SchedulerDialect {
     shell: BatchShell,
     terms: PreemptionTerms,
     signal: AbortSignal,
-  ): Promise<PreemptionFault | undefined>
+  ): Promise<DriverFinding | undefined>
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
   /** Default queue for submissions. Undefined if the scheduler selects the queue. */

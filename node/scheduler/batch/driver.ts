@@ -22,9 +22,9 @@ import {
   type DriverKind,
   type NamedQueue,
   type Observation,
-  type PreemptionFault,
+  type DriverFinding,
   type PreemptionTerms,
-  type ReservationFault,
+  type DriverFindings,
   type Submission,
   type SubmitRefusal,
   type TaskEntry,
@@ -133,8 +133,8 @@ export class BatchDriver implements Driver {
       dialect.reservations && openReservations(this.#scheduler, dialect.reservations, rentals)
   }
 
-  get reservationFault(): ReservationFault | undefined {
-    return this.#reservations?.fault()
+  async findings(): Promise<DriverFindings> {
+    return { submissions: this.#reservations?.fault() }
   }
 
   /** Succeeds even if the scheduler is unreachable. */
@@ -192,7 +192,7 @@ export class BatchDriver implements Driver {
   async checkPreemption(
     terms: PreemptionTerms,
     signal: AbortSignal,
-  ): Promise<PreemptionFault | undefined> {
+  ): Promise<DriverFinding | undefined> {
     return await this.#dialect.checkPreemption?.(this.#shell, terms, signal)
   }
 

@@ -15,9 +15,10 @@ import {
   type ControlAction,
   type ControlRefusal,
   type Driver,
+  type DriverFindings,
   type EndedTask,
   type Observation,
-  type RemoteAccount,
+  type SiteFacts,
   type Submission,
   type SubmitRefusal,
   type TaskRun,
@@ -27,6 +28,7 @@ import { noScheduler } from '../no-scheduler.ts'
 import { trancheStore, type StoredTranche, type TrancheStore } from '../tranche-store.ts'
 import { capacityOf, usableSites, whyUnusable } from './capacity.ts'
 import { Client, Rejected } from './client.ts'
+import { gatewayFindings, type RemoteAccount } from './findings.ts'
 import { uploadInputs } from './inputs.ts'
 import { endOf, jobName, jobRequest, unstarted, whyUnsupported, type Terms } from './job.ts'
 import * as responses from './responses.ts'
@@ -86,7 +88,6 @@ export class FederationDriver implements Driver {
     walltimeEnforced: true,
     gpus: true,
   }
-  remoteAccount: RemoteAccount | undefined
   readonly #config: FederationConfig
   readonly #client: Client
   readonly #tranches = new Map<string, readonly Task[]>()
@@ -94,6 +95,8 @@ export class FederationDriver implements Driver {
   readonly #stopping = new AbortController()
   #store: TrancheStore<Tranche['note']> | undefined
   #timer: Timer | undefined
+  /** As of the last `capacity`. */
+  #remoteAccount: RemoteAccount | undefined
   #sequence = 0
   #refreshes = 0
 
@@ -125,6 +128,10 @@ export class FederationDriver implements Driver {
       ...this.#open().flatMap(({ error }) => error ?? []),
     ]
     return { ...capacity, ...(reasons.length > 0 && { reasons: [...new Set(reasons)] }) }
+  }
+
+  async findings(site: SiteFacts): Promise<DriverFindings> {
+    return gatewayFindings(this.#remoteAccount, site, clock.now())
   }
 
   async submit(
@@ -261,7 +268,7 @@ export class FederationDriver implements Driver {
     const sites = usableSites(offers, coreHourMax)
     const problem = whyUnusable(name, token, { isOwn: info.federation === federation, sites })
     const { scope: _, ...budget } = token
-    this.remoteAccount = { name, federation: info.federationName, ...budget }
+    this.#remoteAccount = { name, federation: info.federationName, ...budget }
     return problem === undefined ? ok(sites) : refuse(problem)
   }
 

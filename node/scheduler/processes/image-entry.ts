@@ -54,6 +54,19 @@ export const noChangeRootMessage =
 
 export const defaultImagePath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
+/** The programs that an image needs for the preface of a job script. */
+export const prefacePrograms = [
+  'awk',
+  'cat',
+  'chmod',
+  'date',
+  'env',
+  'grep',
+  'mkdir',
+  'sed',
+  'uname',
+]
+
 /** Variables that describe the host's software. Some schedulers set them in a login shell. */
 export const unsetHostSoftware =
   'unset LD_LIBRARY_PATH LD_PRELOAD LIBRARY_PATH CPATH MANPATH PKG_CONFIG_PATH PYTHONHOME ' +

@@ -1,7 +1,7 @@
 // Checks that Slurm preempts the jobs of a partition, and with enough notice [SPARE-5]. Pure.
 
 import { formatDuration } from '../../../protocol/base/units.ts'
-import type { PreemptionFault, PreemptionTerms } from '../driver.ts'
+import type { DriverFinding, PreemptionTerms } from '../driver.ts'
 
 export interface PreemptionSettings {
   /** Output of `scontrol show config`. */
@@ -18,7 +18,7 @@ type Fields = ReadonlyMap<string, string>
 export function preemptionFault(
   { config, partitions, ownPartition }: PreemptionSettings,
   { queue, noticeSeconds }: PreemptionTerms,
-): PreemptionFault | undefined {
+): DriverFinding | undefined {
   const type = /^PreemptType\s*=\s*(\S+)/m.exec(config)?.[1] ?? ''
   if (type === 'preempt/qos') return undefined
   if (type !== 'preempt/partition_prio') {
@@ -44,7 +44,7 @@ function faultOf(
   partition: Fields,
   own: readonly Fields[],
   noticeSeconds: number,
-): PreemptionFault | undefined {
+): DriverFinding | undefined {
   const name = partition.get('PartitionName')
   const mode = partition.get('PreemptMode') ?? 'OFF'
   if (!/\b(CANCEL|REQUEUE)\b/.test(mode)) {

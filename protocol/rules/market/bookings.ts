@@ -1,5 +1,7 @@
 // Defines the terms on which a site rents out cores, and what each scheduler requires of a booking.
 
+import { traitsOf } from '../jobs/platform/scheduler-traits.ts'
+
 export interface RentalRules {
   /** Maximum cores of all rentals together, at any time. */
   readonly cores: number
@@ -17,14 +19,5 @@ export const lateStartMs = 120_000
 export const batchMarginSeconds = 300
 
 export function bookingMarginSeconds(scheduler: string): number {
-  return scheduler === 'embedded' ? 0 : batchMarginSeconds
-}
-
-/** [RENT-7] The schedulers whose drivers make no reservations, with their names in messages. */
-export const withoutReservations: Readonly<Record<string, string>> = {
-  pbs: 'PBS',
-  torque: 'Torque',
-  lsf: 'LSF',
-  htcondor: 'HTCondor',
-  kubernetes: 'Kubernetes',
+  return traitsOf(scheduler).hasOtherUsers ? batchMarginSeconds : 0
 }

@@ -35,6 +35,7 @@ import {
   licenseShape,
   type SiteResources,
 } from '../jobs/needs.ts'
+import { traitsOf } from '../jobs/platform/scheduler-traits.ts'
 import { offeredPlatformShape } from '../jobs/platform/site-platform.ts'
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
@@ -157,7 +158,7 @@ export type ClusterOffer = Shaped<typeof offerShape>
 
 /** [BUY-1] Returns whether a site only submits jobs. Accepts an offer or the site's settings. */
 export function isBuyerOnly(site: { readonly scheduler: string } | undefined): boolean {
-  return site?.scheduler === 'none'
+  return site !== undefined && traitsOf(site.scheduler).tasksRun === 'nowhere'
 }
 
 /** [RENT-4] Returns an offer as it applies to rentals, whose start is not in the current hours. */

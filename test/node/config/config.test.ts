@@ -4,8 +4,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
-import { schedulerKeys, schedulerKinds } from '../../../node/config/scheduler.ts'
+import { schedulerKeys } from '../../../node/config/scheduler.ts'
 import { configText } from '../../../node/config/text.ts'
+import { schedulerKinds } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { assert, suite } from '../../harness.ts'
 
 const machine = { cores: 8, memoryBytes: 16 * 2 ** 30 }

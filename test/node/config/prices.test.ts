@@ -47,7 +47,7 @@ cores_min = 8
 walltime_max = "2h"
 load_factor_max = 1
 `)
-  assert.equal(tariff.gpuHourMicrocredits, 20_000_000n)
+  assert.equal(tariff.gpuHour, 20_000_000n)
   const rest = { task: 0n, gib_hour: 0n }
   assert.equal(prices, {
     offset_minutes: 60,

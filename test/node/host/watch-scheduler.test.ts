@@ -66,7 +66,6 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
     ...polling,
     driver,
     loop: { push() {} } as unknown as Loop,
-    walltimeSecondsMax: 1e5,
     logger: { info() {}, warn() {} } as unknown as Logger,
     spoolBytesFree: async () => 0,
   })

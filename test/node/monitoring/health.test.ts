@@ -1,8 +1,9 @@
 // Every check of a site's health finds what it is for, and nothing at a site that is well.
 
-import { podFacts } from '../../../node/monitoring/cluster-watch.ts'
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
+import { gatewayFindings } from '../../../node/scheduler/federation/findings.ts'
+import { podFindings } from '../../../node/scheduler/kubernetes/checks/cluster-watch.ts'
 import { healthChecks, type HealthCheck } from '../../../protocol/api/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
@@ -96,20 +97,17 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     }
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
-  federation: ({ world }) => ({
-    isGatewaySite: true,
-    schedulerSilent: { sinceEpochMs: world.nowMs, words: 'cannot use b.example: timed out' },
-  }),
-  federation_costs: () => ({
-    remoteAccount: {
-      name: 'u@b',
-      federation: 'b',
-      budget: 9n,
-      spent: 1n,
-      held: 0n,
-      untilEpochMs: 0,
-    },
-  }),
+  federation({ world: { nowMs } }) {
+    const outage = { sinceEpochMs: nowMs, words: 'cannot use b.example: timed out' }
+    const driverFindings = gatewayFindings(undefined, { outage, charged: () => 0n }, nowMs)
+    return { schedulerSilent: outage, driverFindings }
+  },
+  federation_costs({ world: { nowMs } }) {
+    const token = { budget: 9n, spent: 1n, held: 0n, untilEpochMs: nowMs + 1_000 * hourMs }
+    const account = { name: 'u@b', federation: 'b', ...token }
+    const site = { outage: undefined, charged: () => 0n }
+    return { driverFindings: gatewayFindings(account, site, nowMs) }
+  },
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
   account_pool: () => ({ poolFaults: [{ text: 'cannot clean pool account g1', todo: 'fix it' }] }),
   stray_jobs: ({ world: { nowMs: epochMs }, host }) => ({
@@ -117,8 +115,15 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
       { localId: '6', account: 'g1', home: host.name, user: 'bob', epochMs, state: 'ended' },
     ],
   }),
-  kubernetes: () => podFacts({ kind: 'passed', arch: 'aarch64', missing: [] }, 'x86_64'),
-  test_pod: () => podFacts({ kind: 'passed', arch: 'x86_64', missing: ['/bin/bash'] }, 'x86_64'),
+  kubernetes: () => ({
+    driverFindings: podFindings({ kind: 'passed', arch: 'aarch64', missing: [] }, 'x86_64'),
+  }),
+  test_pod: () => ({
+    driverFindings: podFindings(
+      { kind: 'passed', arch: 'x86_64', missing: ['/bin/bash'] },
+      'x86_64',
+    ),
+  }),
   data: ({ world, home }) =>
     observeData(world, home, { problems: ['data set genomes is not offered'] }),
   images: ({ world, home }) =>
@@ -342,7 +347,8 @@ function observeData(world: World, site: Site, change: Partial<DataCapacity>): u
 
 t('RENT-7: a fault of reservations is a warning about submissions', () => {
   const reservationFault = { text: 'rentals fail', todo: 'grant the right', sinceEpochMs: 1 }
-  assert.equal(healthOf(factsOf(scene(), { reservationFault })).findings, [
+  const driverFindings = { submissions: reservationFault }
+  assert.equal(healthOf(factsOf(scene(), { driverFindings })).findings, [
     { check: 'submissions', severity: 'warning', count: 1, ...reservationFault },
   ])
 })

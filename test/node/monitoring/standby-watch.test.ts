@@ -1,8 +1,8 @@
 // Tests how a leader tracks its standby, and which sites may use failover.
 
 import { localMachine, parseConfig } from '../../../node/config/config.ts'
+import { whyFailoverUnsafe } from '../../../node/config/isolation.ts'
 import { openStandbyWatch } from '../../../node/monitoring/standby-watch.ts'
-import { whyFailoverUnsafe } from '../../../node/site/isolation-advice.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('standby')

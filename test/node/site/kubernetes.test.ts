@@ -3,10 +3,11 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { whyMisplaced } from '../../../node/config/cluster.ts'
 import { configFileName, parseConfig } from '../../../node/config/config.ts'
 import { configText } from '../../../node/config/text.ts'
-import { detectCluster } from '../../../node/site/kubernetes/detect.ts'
-import { setupFaults, whyMisplaced } from '../../../node/site/kubernetes/setup-check.ts'
+import { setupFaults } from '../../../node/scheduler/kubernetes/checks/setup-check.ts'
+import { detectCluster } from '../../../node/site/detect-cluster.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('the setup of a Kubernetes site')

@@ -4,7 +4,12 @@
 import { chmodSync, chownSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BatchConfig } from '../../../node/scheduler/batch/driver.ts'
-import type { Driver, Submission, TaskStatus } from '../../../node/scheduler/driver.ts'
+import type {
+  Driver,
+  DriverFinding,
+  Submission,
+  TaskStatus,
+} from '../../../node/scheduler/driver.ts'
 import { addressesName } from '../../../node/scheduler/processes/node-addresses.ts'
 import { clock } from '../../../node/system/clock.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
@@ -82,6 +87,11 @@ export function resourcesOf(
 
 export function secondsFromNow(seconds: number): number {
   return (Math.ceil(clock.now() / 1_000) + seconds) * 1_000
+}
+
+async function reservationFault(driver: Driver): Promise<DriverFinding | undefined> {
+  const site = { config: {}, arch: '', outage: undefined, charged: () => 0n }
+  return (await driver.findings?.(site))?.submissions
 }
 
 export async function submitted(driver: Driver, submission: Submission): Promise<string> {
@@ -226,7 +236,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
         await driver.forget(rental.tag)
         await noneLeft()
       }
-      assert.equal(driver.reservationFault, undefined)
+      assert.equal(await reservationFault(driver), undefined)
     },
   )
 
@@ -288,7 +298,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     rmSync(join(rig.bench.root, 'a.example'), { recursive: true })
     const restored = await rig.open()
     await restored.query(never)
-    assert.equal(restored.reservationFault, undefined)
+    assert.equal(await reservationFault(restored), undefined)
     await eventually(async () => (await names()).length === 2)
     assert.equal((await names()).toSorted(), others.toSorted())
   })
@@ -307,7 +317,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     driver.trackQueues?.(['rent'])
     const refused = await driver.submit(rig.rental('b', secondsFromNow(3_600)), never)
     assert.match(refused.ok ? '' : refused.refusal.words, /may not create reservations/)
-    assert.match(driver.reservationFault?.todo ?? '', cluster.grantCommand)
+    assert.match((await reservationFault(driver))?.todo ?? '', cluster.grantCommand)
 
     const dedicated = { queue: 'rent', dedicatedQueue: true } as const
     const resources = resourcesOf(1, 55)

@@ -10,7 +10,7 @@ import { clock } from '../../../system/clock.ts'
 import { messageOf } from '../../../system/failure.ts'
 import {
   SchedulerFailure,
-  type ReservationFault,
+  type DriverFinding,
   type Submission,
   type SubmitRefusal,
 } from '../../driver.ts'
@@ -36,7 +36,7 @@ export interface Reservations {
    * only if there may be any. Failures are retried by later calls.
    */
   sweep(session: Session, signal: AbortSignal): Promise<void>
-  fault(): ReservationFault | undefined
+  fault(): DriverFinding | undefined
   /** Clears a refusal for lack of rights, which the administrator may have granted since. */
   clearDenial(): void
 }
@@ -81,8 +81,8 @@ export function openReservations(
   let orphansDueEpochMs: number | undefined = 0
   let hasReserved = false
   let retryEpochMs = 0
-  let denial: ReservationFault | undefined
-  let leftover: ReservationFault | undefined
+  let denial: DriverFinding | undefined
+  let leftover: DriverFinding | undefined
 
   const find = async (tag: string, signal: AbortSignal): Promise<Reservation[]> =>
     (await dialect.list(shell, user, signal)).filter(({ name }) => name === nameOf(tag))

@@ -4,6 +4,7 @@
 import { limits } from '../../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 import { divUp, formatDuration, minuteMs } from '../../../base/units.ts'
+import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
 import { calledTask, type Announcement } from '../../../rules/market/announce.ts'
 import {
   checkCall,
@@ -11,11 +12,7 @@ import {
   type CallRefusal,
   type HostState,
 } from '../../../rules/market/bid.ts'
-import {
-  bookingMarginSeconds,
-  withoutReservations,
-  type RentalRules,
-} from '../../../rules/market/bookings.ts'
+import { bookingMarginSeconds, type RentalRules } from '../../../rules/market/bookings.ts'
 import { guestSpan, rentalBlocker } from '../../../rules/market/guests.ts'
 import { priceEnds, type HostPriceRow } from '../../../rules/market/prices.ts'
 import {
@@ -158,7 +155,7 @@ function whyNoReservation(
   call: Announcement,
   { queue }: HostPriceRow,
 ): CallRefusal | undefined {
-  if (withoutReservations[turn.self.scheduler] !== undefined) {
+  if (traitsOf(turn.self.scheduler).rentals !== 'reserved') {
     return { reason: 'ability', detail: 'the site has no queue for such a rental at that time' }
   }
   const capacity = capacityIn(turn, queue)
@@ -201,9 +198,9 @@ function limitsOf(search: Search, queue: string | undefined): readonly Limit[] {
   const found = [
     { profile: bookedProfile(turn, coresOnly(rules.cores), search.bookings), need },
     // A batch scheduler has other users, whose ends are unknown, so it decides the rest itself.
-    turn.self.scheduler === 'embedded'
-      ? withTasks(total, inQueue(queue))
-      : { profile: bookedProfile(turn, total, inThisQueue), need },
+    traitsOf(turn.self.scheduler).hasOtherUsers
+      ? { profile: bookedProfile(turn, total, inThisQueue), need }
+      : withTasks(total, inQueue(queue)),
   ]
   const guestCores = guestCoresOf(turn, call)
   if (guestCores !== undefined) {

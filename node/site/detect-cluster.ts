@@ -6,9 +6,9 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { messageOf } from '../../system/failure.ts'
-import { kubectlOf, type Kubectl } from './kubectl.ts'
-import { claimPhase } from './setup-check.ts'
+import { kubectlOf, type Kubectl } from '../scheduler/kubernetes/checks/kubectl.ts'
+import { claimPhase } from '../scheduler/kubernetes/checks/setup-check.ts'
+import { messageOf } from '../system/failure.ts'
 
 export interface DetectedCluster {
   readonly isSelected: boolean

@@ -1,8 +1,8 @@
 // Runs kubectl for the checks of a Kubernetes site, with the same settings as the driver.
 
-import { batchShell } from '../../scheduler/batch/shell.ts'
-import { kubernetesDialect, type KubernetesConfig } from '../../scheduler/kubernetes/driver.ts'
-import type { RunResult } from '../../scheduler/processes/exec.ts'
+import { batchShell } from '../../batch/shell.ts'
+import type { RunResult } from '../../processes/exec.ts'
+import { kubernetesDialect, type KubernetesConfig } from '../driver.ts'
 
 export type KubectlSettings = Pick<
   KubernetesConfig,

@@ -5,18 +5,18 @@
 
 import { mkdir, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { toHex } from '../../../protocol/base/crypto.ts'
-import { printable } from '../../../protocol/base/printable.ts'
-import { prefacePrograms } from '../../data/image-check.ts'
-import type { Driver, TaskStatus } from '../../scheduler/driver.ts'
-import { kubernetesDriver } from '../../scheduler/kubernetes/driver.ts'
-import { clock } from '../../system/clock.ts'
-import { entropy } from '../../system/entropy.ts'
-import type { ClusterFault, ClusterSettings } from './setup-check.ts'
+import { toHex } from '../../../../protocol/base/crypto.ts'
+import { printable } from '../../../../protocol/base/printable.ts'
+import { clock } from '../../../system/clock.ts'
+import { entropy } from '../../../system/entropy.ts'
+import type { Driver, DriverFinding, TaskStatus } from '../../driver.ts'
+import { prefacePrograms } from '../../processes/image-entry.ts'
+import { kubernetesDriver } from '../driver.ts'
+import type { ClusterSettings } from './setup-check.ts'
 
 export type PodResult =
   | { readonly kind: 'passed'; readonly arch: string; readonly missing: readonly string[] }
-  | { readonly kind: 'failed'; readonly fault: ClusterFault }
+  | { readonly kind: 'failed'; readonly fault: DriverFinding }
   /** A busy cluster is not a fault. `reason` may be empty. */
   | { readonly kind: 'pending'; readonly reason: string }
 

@@ -1,20 +1,12 @@
-// Checks what a Kubernetes site needs before it can start a pod: the location of its directories,
-// its permissions, the volume claim and the default image. It changes nothing.
+// Checks what a Kubernetes site needs before it can start a pod: its permissions, the volume claim
+// and the default image. It changes nothing.
 
-import { realpathSync } from 'node:fs'
-import { resolve } from 'node:path'
-import type { Config } from '../../config/config.ts'
-import type { KubernetesConfig } from '../../scheduler/kubernetes/driver.ts'
-import { isWithin } from '../../staging/confined.ts'
-import { messageOf } from '../../system/failure.ts'
+import { messageOf } from '../../../system/failure.ts'
+import type { DriverFinding } from '../../driver.ts'
+import type { KubernetesConfig } from '../driver.ts'
 import { errorOf, kubectlOf, type Kubectl } from './kubectl.ts'
 
 export type ClusterSettings = Omit<KubernetesConfig, 'stateDirectory'>
-
-export interface ClusterFault {
-  readonly text: string
-  readonly todo: string
-}
 
 /** The arguments of `kubectl auth can-i`. Capacity needs either the quotas or the nodes. */
 const permissions = [
@@ -27,45 +19,11 @@ const permissions = [
 ]
 const timeoutMs = 30_000
 
-/** Returns undefined at a site with another scheduler. */
-export function clusterSettingsOf(config: Config, directory: string): ClusterSettings | undefined {
-  const { scheduler, staging } = config
-  if (scheduler.kind !== 'kubernetes') return undefined
-  const volumePath = resolve(directory, scheduler.driver.volumePath ?? staging.jobsDirectory)
-  return { ...scheduler.driver, volumePath }
-}
-
-/** Returns why the directories of a Kubernetes site are unsafe or unusable. */
-export function whyMisplaced(config: Config, directory: string): string | undefined {
-  const settings = clusterSettingsOf(config, directory)
-  if (!settings) return undefined
-  const volume = realPath(settings.volumePath)
-  if (isWithin(realPath(directory), volume)) {
-    return (
-      `the data directory contains this site's keys, so it must not be on the volume of the pods ` +
-      `(${volume}); move it to a local disk`
-    )
-  }
-  const jobs = realPath(resolve(directory, config.staging.jobsDirectory))
-  return isWithin(jobs, volume)
-    ? undefined
-    : `staging.jobs must be on the volume of the pods; set it to a directory in ${volume}`
-}
-
-export function realPath(path: string): string {
-  try {
-    return realpathSync(path)
-  } catch {
-    // The daemon creates a missing directory.
-    return resolve(path)
-  }
-}
-
 /** Never rejects: a cluster that does not respond is a fault. */
 export async function setupFaults(
   settings: ClusterSettings,
   signal: AbortSignal,
-): Promise<ClusterFault[]> {
+): Promise<DriverFinding[]> {
   const kubectl = kubectlOf(settings, { timeoutMs, signal })
   const faults = await accessFaults(kubectl, settings.volume).catch((error: unknown) => [
     {
@@ -78,7 +36,7 @@ export async function setupFaults(
   return [...faults, { text, todo: 'set scheduler.image, then restart the daemon' }]
 }
 
-async function accessFaults(kubectl: Kubectl, claim: string): Promise<ClusterFault[]> {
+async function accessFaults(kubectl: Kubectl, claim: string): Promise<DriverFinding[]> {
   const denied: string[] = []
   for (const permission of permissions) {
     const result = await kubectl('auth', 'can-i', ...permission.split(' '))
