@@ -1,14 +1,13 @@
-// What released versions stored and offered: today's program opens their data with the same jobs,
-// books and allocations, and has every command and option. The data, and the program that compares,
-// lie in a folder `shared` beside the checkout, where no commit can change them. Without it the
-// released program itself says what it offers, and leaves data in federation.test.ts.
+// The current version opens the data of released versions with the same jobs, ledgers and
+// allocations, and has all their commands and options. GRIDNODE_TEST_RELEASED_DATA optionally names
+// a directory with that data and a program `check` that compares it. Without the variable, the
+// options are compared with the help of each released version, and federation.test.ts tests the data.
 // full suite only
 // takes 90 s
 // time limit: 1800 s
 
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
@@ -16,17 +15,14 @@ import { assert, suite } from '../harness.ts'
 import { checkout, predates, programOf, released } from './versions.ts'
 
 const t = suite('released')
-const check = join(checkout, '..', 'shared', 'released', 'check')
-/** Skipped tests are failures in CI, which has nothing beside its checkout. */
-const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
+const releasedData = process.env['GRIDNODE_TEST_RELEASED_DATA']
 
-if (existsSync(check) || !inCi) {
+if (releasedData) {
   t(
     'what released versions left opens, and holds',
-    async ({ signal, skip }) => {
-      if (!existsSync(check)) skip('there is no ../shared/released/check beside this checkout')
+    async ({ signal }) => {
       try {
-        await promisify(execFile)(check, { cwd: checkout, signal })
+        await promisify(execFile)(resolve(releasedData, 'check'), { cwd: checkout, signal })
       } catch (cause) {
         const { stdout: details } = cause as { stdout?: string }
         throw Object.assign(new Error('released data does not hold', { cause }), { details })
@@ -37,7 +33,7 @@ if (existsSync(check) || !inCi) {
 }
 
 let current: Promise<string[]> | undefined
-for (const version of existsSync(check) ? [] : released) {
+for (const version of releasedData ? [] : released) {
   t(`has each command and option of version ${version.name}`, async (ctx) => {
     // Since version 3, plain `help` lists only the common commands.
     const listAll = predates(version, '3') ? ['help'] : ['help', '--all']

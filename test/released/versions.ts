@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import type { Context } from '../harness.ts'
 
 export interface Released {
-  /** N for release 0.N.0, and the name of its folder in `../shared/released`. */
+  /** N for release 0.N.0, and the name of its directory in GRIDNODE_TEST_RELEASED_DATA. */
   readonly name: string
   readonly commit: string
 }
