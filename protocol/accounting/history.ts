@@ -4,7 +4,8 @@
 // Invariants: amounts only grow, as in the ledger. After a hold's final usage, the accepted amount
 // is the maximum of the home's acceptance, an agreed proposal and a ruling. The requested amount is
 // the minimum of the claim, a forgiveness, an agreed proposal and a ruling. The hold is done when
-// the two meet. Only open holds and accounts must stay in memory.
+// the two meet. Only open holds and accounts must stay in memory. The ledger rules cannot be
+// reused for this life cycle, because they validate against the full ledger tables.
 
 import { compareBytes, type Sid, type SiteName } from '../base/ids.ts'
 import {

@@ -47,6 +47,14 @@ t('the first screen of the readme says how to install, run and test it', () => {
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
 })
 
+t('DECISIONS has at most 18 KB', () => {
+  const bytes = Buffer.byteLength(read('docs/DECISIONS.md'))
+  assert.ok(
+    bytes <= 18_000,
+    `DECISIONS has ${bytes} bytes; move reasons for a single rule beside that rule or its code`,
+  )
+})
+
 t('the list of changes has the version of the program as its newest release', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string }
   assert.equal(/^## (?!Unreleased$)(.*)$/m.exec(read('docs/CHANGELOG.md'))?.[1], version)
