@@ -150,6 +150,7 @@ async function show(
   if (!isAboutKeys && share && share.openJobs + share.resultBytes > 0) {
     await terminal.out.write(
       `open jobs: ${share.openJobs} of ${share.openJobsMax}; ` +
+        (share.inputBytes ? `inputs: ${formatBytes(share.inputBytes)}; ` : '') +
         `results: ${formatBytes(share.resultBytes)} of ${formatBytes(share.resultBytesMax)}\n`,
     )
   }

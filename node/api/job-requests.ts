@@ -8,7 +8,7 @@
 import type { AskArgs, AskBody, AskResponse } from '../../protocol/api/requests.ts'
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
-import { parseHash, parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
+import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges } from '../../protocol/base/ranges.ts'
@@ -16,6 +16,7 @@ import { record, shaped, text } from '../../protocol/base/shape.ts'
 import type { LinkContext } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
+import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
 import {
   isJobAction,
   readRequest,
@@ -47,6 +48,7 @@ import { resultList, resultNamed } from '../views/jobs/job-results.ts'
 import { fileBytes, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../views/jobs/job-view.ts'
 import { schedulingOf, type QueueSource } from '../views/site/queue-order.ts'
+import { whyInputsExceedShare } from '../views/site/spool-share.ts'
 import { logAdminAction } from './admin-log.ts'
 import { forwardToHome, requestTimeoutMs, searchMembers } from './request-forwarding.ts'
 import { checkNotPurged, isTaskOver, jobFor, runningTask, selectTask } from './request-target.ts'
@@ -295,32 +297,50 @@ const verbReasons: Readonly<Record<string, ApiReason>> = {
   malformed: 'malformed',
 }
 
+/** [SHARE-3] Retains a job's new inputs, and returns the size that they add to the spool. */
+async function addInputs(
+  { chunks, loop }: RequestParts,
+  job: Job,
+  inputs: Hash,
+): Promise<Outcome<number, ApiRefusal>> {
+  const { manifest } = await loadTree(chunks, inputs)
+  // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.
+  if (manifest.files.some(({ path }) => path === inheritedListPath)) {
+    return refused('malformed', `the inputs must not contain ${inheritedListPath}; remove it`)
+  }
+  // Checked first, because the job's earlier inputs have the same owner and must stay.
+  const bytes = await chunks.unretainedBytes([...chunksOf(manifest).keys()])
+  const spool = { ...chunks.usage(), bytes: chunks.retainedBytes() + bytes }
+  const overShare = whyInputsExceedShare(loop.tables, spool, job.user, bytes, job.inputBytes)
+  if (overShare !== undefined) return refused('spool_full', overShare)
+  const { missing, addedBytes } = await retainInputs(chunks, job.id, inputs)
+  return missing > 0
+    ? refused('conflict', 'some inputs are missing; upload them first')
+    : ok(addedBytes)
+}
+
 async function applyCommand(
   parts: RequestParts,
   job: Job,
   command: JobRequest,
   operator: string | undefined,
 ): RequestResult {
-  const { loop, watchers, chunks } = parts
+  const { loop, watchers } = parts
   // [NAME-8]
   const document = command.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
   const notMember = document && (await parts.users.checkMembership(document))
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
-  if (inputs && (await retainInputs(chunks, job.id, inputs)).missing > 0) {
-    return refused('conflict', 'some inputs are missing; upload them first')
-  }
-  // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.
-  const { files = [] } = inputs ? (await loadTree(chunks, inputs)).manifest : {}
-  if (files.some(({ path }) => path === inheritedListPath)) {
-    return refused('malformed', `the inputs must not contain ${inheritedListPath}; remove it`)
-  }
+  // The state machine rejects a change to any other job, which must not take space.
+  const added = inputs && job.state.kind === 'open' ? await addInputs(parts, job, inputs) : ok(0)
+  if (!added.ok) return added
   const response = await watchers.request((request) =>
     loop.push({
       kind: 'verbRequested',
       request,
       job: job.id,
       asked: command,
+      addedInputBytes: added.value,
       ...(operator !== undefined && { operator }),
     }),
   )

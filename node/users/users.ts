@@ -37,6 +37,7 @@ import { openRate } from '../net/rate.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
+import { overviewOf } from '../views/jobs/overview.ts'
 import { resultShareOf } from '../views/site/spool-share.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
 import { openGroups } from './groups.ts'
@@ -140,6 +141,7 @@ export function openUsers(parts: UsersParts): Users {
   const shareOf = (user: string) => ({
     ...openJobsShare({ view: viewOf(loop.tables), self: self() }, user),
     ...resultShareOf(loop.tables, parts.chunks.usage(), user),
+    inputBytes: overviewOf(loop.tables)?.inputBytesOf(user) ?? 0,
   })
   const accounting = () => ({ self: self(), view: view(), now: clock.now() })
 

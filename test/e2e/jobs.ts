@@ -42,12 +42,15 @@ export interface Work {
   readonly startWithinSeconds?: number
   readonly options?: Partial<JobOptions>
   readonly user?: User
+  /** Allows `alter` to replace the inputs. */
+  readonly inherits?: boolean
 }
 
 const noLine: LiveLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export interface Prepared {
   readonly note: string
+  readonly snapshot: { readonly treeHash: string; readonly sizeBytes: number }
   /** Hands over what the node lacks of the inputs. */
   upload(site: Site): Promise<number>
 }
@@ -76,8 +79,11 @@ export async function prepare(work: Work): Promise<Prepared> {
     nonce: toHex(randomBytes(16)),
     env: {},
   })
-  const { note } = signJob(document, { name: userSignerName(user.name), key: user.key })
-  return { note, upload: (site) => uploadSnapshot(snapshot, site.client, noLine) }
+  const { note } = signJob(
+    { ...document, ...(work.inherits && { inherits: 1 }) },
+    { name: userSignerName(user.name), key: user.key },
+  )
+  return { note, snapshot, upload: (site) => uploadSnapshot(snapshot, site.client, noLine) }
 }
 
 export async function submit(site: Site, work: Work): Promise<string> {

@@ -22,22 +22,26 @@ export function resultShareOf(tables: Tables, spool: ChunkStoreUsage, user: stri
 /**
  * Returns why a job may not add inputs of this size. `spool.bytes` counts the retained chunks only,
  * including the added ones. A user's first inputs may take all free space.
+ *
+ * @param earlierBytes the inputs that the job already has
  */
 export function whyInputsExceedShare(
   tables: Tables,
   spool: ChunkStoreUsage,
   user: string,
   addedBytes: number,
+  earlierBytes = 0,
 ): string | undefined {
   const stated = overviewOf(tables)?.inputBytesOf(user) ?? 0
-  if (stated === 0 || addedBytes === 0 || spool.bytes < spool.bytesMax / 2) return undefined
+  if (stated <= earlierBytes || addedBytes === 0 || spool.bytes < spool.bytesMax / 2)
+    return undefined
   // Jobs may have files in common, but cannot take more than all inputs together.
   const own = Math.min(stated + addedBytes, spool.bytes - storedResults(tables, spool, user).all)
   if (own <= shareOf({ own, all: spool.bytes, max: spool.bytesMax })) return undefined
   return (
     `the inputs of this job would leave only ${formatBytes(Math.max(0, spool.bytesMax - spool.bytes))} ` +
     `of the spool free, and ${user} has other unfinished jobs with inputs; the remaining space is ` +
-    'reserved for other users, so submit this job after some have finished'
+    'reserved for other users, so try again after some have finished'
   )
 }
 

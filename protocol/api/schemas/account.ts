@@ -79,6 +79,9 @@ export const accountResponse = named(
           openJobsMax: integer(),
           resultBytes: integer('The size of the retained results.'),
           resultBytesMax: integer(),
+          inputBytes: optional(
+            integer('The size of the inputs of open jobs. Common files count repeatedly.'),
+          ),
         },
         "The user's part of the site's limits. It shrinks as other users take theirs.",
       ),

@@ -73,6 +73,10 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   const refused = (code: string, detail: string): void =>
     answer(turn, caller, { kind: 'refused', code, detail })
   if (!job) return refused('not_found', `job ${event.job} not found at this site`)
+  // The files are retained until the job ends, even if the request is rejected.
+  if (event.addedInputBytes) {
+    changeJob(turn, job.id, { inputBytes: (job.inputBytes ?? 0) + event.addedInputBytes })
+  }
   const before = view.get('jobOrders', job.id)
   const known = before?.heard.find(({ nonce }) => nonce === params.nonce)
   if (known) return answer(turn, caller, { kind: 'done', detail: known.detail })

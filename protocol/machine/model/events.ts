@@ -212,6 +212,8 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly job: JobId
       readonly asked: JobRequest
+      /** [SHARE-3] The size of the new inputs that the job now retains. */
+      readonly addedInputBytes?: number
       /** The operator's name; absent if the owner made the request. */
       readonly operator?: string
     }

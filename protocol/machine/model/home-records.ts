@@ -51,7 +51,7 @@ export interface Job {
   readonly eligibleEpochMs?: number
   /** Set once the job is included in a monthly job count (usage-months.ts). */
   readonly counted?: 1
-  /** [SHARE-3] The size of the inputs at submission, if there are any. */
+  /** [SHARE-3] The size of the inputs at submission and of those added since, if there are any. */
   readonly inputBytes?: number
   /** [ARCHIVE-4] Set once its results have been deleted on request. */
   readonly isPurged?: true

@@ -2,8 +2,11 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { toHex } from '../../../protocol/base/crypto.ts'
+import { seal } from '../../../protocol/base/envelope.ts'
+import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
 import { openFederation } from '../../e2e/federation.ts'
-import { cancel, newUser, submit, type User } from '../../e2e/jobs.ts'
+import { cancel, newUser, prepare, submit, type User } from '../../e2e/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
@@ -45,4 +48,41 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
   const third = await submitWith(ada, large)
   await Promise.all([cancel(site, second, ada), cancel(site, third, ada), cancel(site, other, bob)])
   await submitWith(ada, fileOf(500))
+})
+
+t('[SHARE-3] inputs that replace those of a job count toward the share', async (ctx) => {
+  const federation = await openFederation(ctx, {
+    sites: [{ name: 'a.example', cores: 1 }],
+    set: { 'staging.spool_max': '"10MiB"' },
+  })
+  const site = federation.site('a.example')
+  const user = newUser('ada')
+  const work = (kibibytes: number) => {
+    const path = join(ctx.tmp(), 'data')
+    writeFileSync(path, randomBytes(kibibytes * 1_024))
+    return { user, script: 'true', inputs: [{ path, name: 'data' }], options: { hold: true } }
+  }
+  await submit(site, work(10))
+  const job = await submit(site, { ...work(10), inherits: true })
+  const alter = async (kibibytes: number) => {
+    const prepared = await prepare(work(kibibytes))
+    await prepared.upload(site)
+    const { treeHash, sizeBytes } = prepared.snapshot
+    const change = { inputs: treeHash, inputs_bytes: sizeBytes }
+    const body = {
+      verb: 'alter',
+      job,
+      user: user.name,
+      key: toHex(user.key.publicKey),
+      at: Date.now(),
+      nonce: toHex(randomBytes(16)),
+      change,
+    }
+    const { note } = seal('request', body, { name: userSignerName(user.name), key: user.key })
+    return site.client.post('/v1/ask', { site: 'a.example', note, args: {} })
+  }
+  await alter(8_000)
+  await assert.rejects(alter(1_800), /ada has other unfinished jobs/)
+  await assert.rejects(submit(site, work(1_800)), /ada has other unfinished jobs/)
+  await alter(100)
 })
