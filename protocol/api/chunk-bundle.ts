@@ -8,20 +8,19 @@ export interface MissingChunks {
   readonly bytesFree?: number
 }
 
-const headBytes = 4
+export const bundleHeaderBytes = 4
 /** Larger chunks are sent individually. */
 export const bundledBytesMax = 64 * 1024
 export const bundleBytesMax = 2 * 1024 * 1024
 export const bundleChunksMax = 2_048
 
+/** Returns the bytes that precede a chunk. It avoids `Buffer`, which a browser lacks. */
+export function bundleHeader(chunkBytes: number): Uint8Array<ArrayBuffer> {
+  return Uint8Array.of(chunkBytes >>> 24, chunkBytes >>> 16, chunkBytes >>> 8, chunkBytes)
+}
+
 export function encodeBundle(chunks: readonly Uint8Array[]): Uint8Array {
-  return Buffer.concat(
-    chunks.flatMap((chunk) => {
-      const head = Buffer.alloc(headBytes)
-      head.writeUInt32BE(chunk.length)
-      return [head, chunk]
-    }),
-  )
+  return Buffer.concat(chunks.flatMap((chunk) => [bundleHeader(chunk.length), chunk]))
 }
 
 /** Returns views into `body`, or undefined if it is not a valid bundle. */
@@ -29,11 +28,11 @@ export function decodeBundle(body: Uint8Array): Uint8Array[] | undefined {
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length)
   const chunks: Uint8Array[] = []
   for (let at = 0; at < bytes.length;) {
-    if (at + headBytes > bytes.length || chunks.length === bundleChunksMax) return undefined
+    if (at + bundleHeaderBytes > bytes.length || chunks.length === bundleChunksMax) return undefined
     const length = bytes.readUInt32BE(at)
-    const end = at + headBytes + length
+    const end = at + bundleHeaderBytes + length
     if (length === 0 || length > bundledBytesMax || end > bytes.length) return undefined
-    chunks.push(bytes.subarray(at + headBytes, end))
+    chunks.push(bytes.subarray(at + bundleHeaderBytes, end))
     at = end
   }
   return chunks.length === 0 ? undefined : chunks

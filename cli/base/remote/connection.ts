@@ -4,12 +4,16 @@
 // A connection counts only once the daemon itself has responded, because the kernel and a web
 // server also accept connections for a daemon that is frozen.
 
-import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import {
-  parseRemoteAddress,
-  type RemoteAddress,
-} from '../../../protocol/rules/jobs/users/remote-site.ts'
+  connectMs,
+  connectToSite,
+  httpTarget,
+  requireKey,
+  type ApiAddress,
+  type SiteConnection,
+} from '../../../node/web/site-connection.ts'
+import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { ConnectionLost, jsonOf, requestBody } from '../exchange.ts'
 import {
   CommandFailure,
@@ -46,12 +50,6 @@ export interface Dial {
   readonly signal?: AbortSignal | undefined
 }
 
-const connectMs = 10_000
-/** Lets the kernel detect a peer that has disappeared, and keeps NAT mappings alive. */
-const keepAliveMs = 20_000
-/** The DER encoding of an Ed25519 public key, up to the key itself (RFC 8410). */
-const ed25519Prefix = '302a300506032b6570032100'
-
 /**
  * Tries all addresses concurrently and returns the first connection that shows the expected key.
  *
@@ -82,26 +80,28 @@ export async function connectTo(address: string, dial: Dial): Promise<Connection
   const shown = parsed.kind === 'tls' ? address.split('/')[0]! : address
   const timeout = AbortSignal.timeout(connectMs)
   const signal = dial.signal ? AbortSignal.any([dial.signal, timeout]) : timeout
-  let opened: Peer & { readonly socket: Socket }
   try {
-    if (parsed.kind === 'ssh') opened = await (await import('./ssh.ts')).connectBySsh(parsed, dial)
-    else if (parsed.kind === 'tls') opened = await connectByTls(parsed, shown, signal)
-    else opened = await connectByHttps(address, dial.terminal, signal)
+    const opened =
+      parsed.kind === 'ssh'
+        ? await (await import('./ssh.ts')).connectBySsh(parsed, dial)
+        : await connectByTls(parsed, shown, { ...dial, signal })
+    requireKey(opened, dial.key)
+    return { ...opened, address }
   } catch (error) {
     dial.signal?.throwIfAborted()
     if (error instanceof CommandFailure && !isUnreachable(error)) throw error
+    if ((error as NodeJS.ErrnoException).code === 'other_site') {
+      throw failure(
+        'other_site',
+        `${shown} presents a different key than expected; nothing was sent. If the administrator ` +
+          'confirms that the key has changed, log out and in again, or create a new token.',
+      )
+    }
     const isLate = timeout.aborted && parsed.kind !== 'ssh'
     throw unreachable(
       `${shown}: ${isLate ? `no response in ${connectMs / 1000} s` : causeOf(error)}`,
     )
   }
-  if (dial.key === undefined || opened.key === dial.key) return { ...opened, address }
-  opened.socket.destroy()
-  throw failure(
-    'other_site',
-    `${shown} presents a different key than expected; nothing was sent. If the administrator ` +
-      'confirms that the key has changed, log out and in again, or create a new token.',
-  )
 }
 
 /** Describes a network error. */
@@ -124,52 +124,18 @@ export function causeOf(error: unknown): string {
 }
 
 async function connectByTls(
-  { host, port, ticket }: Extract<RemoteAddress, { kind: 'tls' }>,
-  authority: string,
-  signal: AbortSignal,
+  address: ApiAddress,
+  shown: string,
+  { terminal: { env }, key, signal }: Dial & { readonly signal: AbortSignal },
 ): Promise<Peer & { readonly socket: Socket }> {
-  let socket = process.getBuiltinModule('node:net').connect({ host, port, noDelay: true })
+  const target = httpTarget(address)
+  let opened: SiteConnection
   try {
-    socket.on('error', () => undefined)
-    await once(socket, 'connect', { signal })
-    socket.setKeepAlive(true, keepAliveMs)
-    if (ticket !== undefined) socket.write(Buffer.from(`52${ticket}`, 'hex'))
-    const secure = process.getBuiltinModule('node:tls').connect({
-      socket,
-      // The caller compares the key instead. An empty list avoids loading the authorities.
-      rejectUnauthorized: false,
-      ca: [],
-      minVersion: 'TLSv1.3',
-      ALPNProtocols: ['http/1.1'],
-    })
-    socket = secure.on('error', () => undefined)
-    await once(secure, 'secureConnect', { signal })
-    const encoded = secure
-      .getPeerX509Certificate()
-      ?.publicKey.export({ type: 'spki', format: 'der' })
-    const hex = encoded?.toString('hex') ?? ''
-    const key = hex.startsWith(ed25519Prefix) ? hex.slice(ed25519Prefix.length) : ''
-    return { socket, key, isSocket: false, host: authority, prefix: '' }
-  } catch (error) {
-    socket.destroy()
-    throw error
-  }
-}
-
-async function connectByHttps(
-  address: string,
-  { env }: Terminal,
-  signal: AbortSignal,
-): Promise<Peer & { readonly socket: Socket }> {
-  const url = new URL(address)
-  const { connectToWebServer } = await import('../../../node/web/web-connection.ts')
-  let socket: Socket
-  try {
-    const hasProxy = env['https_proxy'] || env['HTTPS_PROXY']
+    const hasProxy = address.kind === 'https' && (env['https_proxy'] || env['HTTPS_PROXY'])
     const proxy = hasProxy
-      ? (await import('../../../node/data/proxy.ts')).environmentProxy(url, env)
+      ? (await import('../../../node/data/proxy.ts')).environmentProxy(new URL(shown), env)
       : undefined
-    socket = await connectToWebServer(url, { proxy, signal })
+    opened = await connectToSite(address, { key, proxy, signal })
   } catch (error) {
     const { code = 'down', cause, message } = error as NodeJS.ErrnoException
     // A proxy that responded with a refusal has no cause; waiting does not help unless it is 5xx.
@@ -177,14 +143,14 @@ async function connectByHttps(
     if (code === 'unavailable') throw failure('proxy', `HTTPS_PROXY: ${message}`)
     throw code === 'certificate' || isRefused ? failure(code, message) : error
   }
-  socket.setKeepAlive(true, keepAliveMs)
-  const peer = { socket, isSocket: false, host: url.host, prefix: url.pathname.replace(/\/$/, '') }
+  const peer = { ...target, socket: opened.socket, isSocket: false }
+  if (opened.key !== undefined) return { ...peer, key: opened.key }
   try {
     return { ...peer, ...(await describeGateway(peer, signal)) }
   } catch (error) {
-    socket.destroy()
+    peer.socket.destroy()
     if (!hasCode(error, 'malformed') && !hasCode(error, 'not_found')) throw error
-    throw failure('no_remote', `${address} is not the address of a site that accepts commands`)
+    throw failure('no_remote', `${shown} is not the address of a site that accepts commands`)
   }
 }
 

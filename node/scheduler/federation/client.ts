@@ -3,22 +3,24 @@
 // Invariants: the token is sent only after the site's key or certificate has been verified, and no
 // message quotes it. Every request is safe to repeat.
 
-import { once } from 'node:events'
 import { open } from 'node:fs/promises'
 import type { Agent, IncomingMessage } from 'node:http'
-import { isIP } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+import type { Socket } from 'node:net'
 import { callbackify } from 'node:util'
 import * as v from 'valibot'
 import { clip } from '../../../protocol/base/clip.ts'
-import {
-  parseRemoteAddress,
-  type RemoteAddress,
-} from '../../../protocol/rules/jobs/users/remote-site.ts'
+import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { decodeToken, tokenBytesMax } from '../../../protocol/rules/jobs/users/token.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, Failure, messageOf } from '../../system/failure.ts'
 import { http } from '../../system/http.ts'
+import {
+  connectMs,
+  connectToSite,
+  httpTarget,
+  type ApiAddress,
+  type SiteDial,
+} from '../../web/site-connection.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { errorSchema } from './responses.ts'
 
@@ -48,23 +50,21 @@ interface Credential {
   readonly routes: Route[]
 }
 
-type Endpoint = Exclude<RemoteAddress, { kind: 'ssh' }>
-
-const connectMs = 10_000
 const silenceMs = 60_000
 const connectionsMax = 16
 const jsonBytesMax = 64 * 2 ** 20
 /** These errors do not depend on the request, so they count as an outage. */
 const outageStatuses: ReadonlySet<number> = new Set([401, 408, 421, 429, 500, 502, 503, 504])
-/** The DER encoding of an Ed25519 public key, up to the key itself (RFC 8410). */
-const ed25519Prefix = '302a300506032b6570032100'
 
 export class Client {
   readonly #tokenPath: string
+  readonly #proxy: URL | undefined
   #credential: Credential | undefined
 
-  constructor(tokenPath: string) {
+  /** @param proxy the URL of the HTTP proxy for the token's https addresses, or '' */
+  constructor(tokenPath: string, proxy = '') {
     this.#tokenPath = tokenPath
+    this.#proxy = proxy === '' ? undefined : new URL(proxy)
   }
 
   /** Reads the token file again, so that a new token needs no restart. Returns `USER@SITE`. */
@@ -74,10 +74,7 @@ export class Client {
       const token = decodeToken(text)
       if (!token.ok) throw new SchedulerFailure('missing', `${this.#tokenPath}: ${token.refusal}`)
       const { site, user, key, addresses } = token.value
-      const routes = addresses.flatMap((address) => {
-        const parsed = parseRemoteAddress(address)
-        return parsed && parsed.kind !== 'ssh' ? [routeTo(parsed, key)] : []
-      })
+      const routes = routesTo(addresses, { key, proxy: this.#proxy })
       this.close()
       this.#credential = { text, site, user, routes }
     }
@@ -177,39 +174,36 @@ function send(
   })
 }
 
-function routeTo(address: Endpoint, key: string): Route {
-  const agent = new http.Agent({ keepAlive: true, maxSockets: connectionsMax })
-  agent.createConnection = (_, done) => {
-    callbackify(connect)(address, key, done!)
-    return undefined
-  }
-  const name = isIP(address.host) === 6 ? `[${address.host}]` : address.host
-  const isWeb = address.kind === 'https'
-  const host = isWeb && address.port === 443 ? name : `${name}:${address.port}`
-  return { agent, host, prefix: isWeb ? address.path : '' }
+/** Routes through the proxy come first, because a firewall may drop direct connections silently. */
+function routesTo(addresses: readonly string[], dial: Omit<SiteDial, 'signal'>): Route[] {
+  const usable = addresses.flatMap((address) => {
+    const parsed = parseRemoteAddress(address)
+    return parsed && parsed.kind !== 'ssh' ? [parsed] : []
+  })
+  const proxied = dial.proxy ? usable.filter(({ kind }) => kind === 'https') : []
+  return [
+    ...proxied.map((address) => routeTo(address, dial)),
+    ...usable.map((address) => routeTo(address, { ...dial, proxy: undefined })),
+  ]
 }
 
-/** [GATE-1] The site's own port must present the key that the token names. */
-async function connect({ kind, host, port }: Endpoint, key: string): Promise<TLSSocket> {
-  const socket = process.getBuiltinModule('node:tls').connect({
-    host,
-    port,
-    ALPNProtocols: ['http/1.1'],
-    ...(kind === 'tls'
-      ? { rejectUnauthorized: false, ca: [], minVersion: 'TLSv1.3' }
-      : isIP(host) === 0 && { servername: host }),
-  })
-  socket.on('error', () => undefined).setNoDelay(true)
-  try {
-    await once(socket, 'secureConnect', { signal: clock.deadline(connectMs) })
-    const shown = socket.getPeerX509Certificate()?.publicKey.export({ type: 'spki', format: 'der' })
-    if (kind === 'https' || shown?.toString('hex') === ed25519Prefix + key) return socket
-    throw new Error('it presents a different key than the token names')
-  } catch (cause) {
-    socket.destroy()
-    const why = codeOf(cause) === 'ABORT_ERR' ? 'timed out' : codeOf(cause) || messageOf(cause)
-    throw new Error(`cannot connect to ${host}:${port}: ${why}`, { cause })
+function routeTo(address: ApiAddress, dial: Omit<SiteDial, 'signal'>): Route {
+  const target = httpTarget(address)
+  const connect = async (): Promise<Socket> => {
+    const signal = clock.deadline(connectMs)
+    try {
+      return (await connectToSite(address, { ...dial, signal })).socket
+    } catch (cause) {
+      const why = cause instanceof Failure ? cause.message : codeOf(cause) || messageOf(cause)
+      throw new Error(`${target.host}: ${signal.aborted ? 'timed out' : why}`, { cause })
+    }
   }
+  const agent = new http.Agent({ keepAlive: true, maxSockets: connectionsMax })
+  agent.createConnection = (_, done) => {
+    callbackify(connect)(done!)
+    return undefined
+  }
+  return { agent, ...target }
 }
 
 /** Returns undefined if the body is not JSON or is too large. */

@@ -5,8 +5,10 @@
 import { open, readdir, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as v from 'valibot'
+import { encodeBundle } from '../../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { uploadChunks, type ChunkTarget } from '../../web/chunk-upload.ts'
 import type { Submission, TaskRun } from '../driver.ts'
 import type { Client } from './client.ts'
 import { runName, runScript, taskDirectory, type Link } from './job.ts'
@@ -23,11 +25,12 @@ interface Listing {
   readonly files: TreeFile[]
   readonly directories: string[]
   readonly links: Link[]
-  /** Reads each chunk again, by its hash. */
-  readonly chunks: Map<string, () => Promise<Uint8Array>>
+  /** The size of each chunk and a function that reads it again, by its hash. */
+  readonly chunks: Map<string, { readonly sizeBytes: number; read(): Promise<Uint8Array> }>
 }
 
-const hashesPerRequest = 10_000
+/** Leaves most of the client's connections to polls and downloads. */
+const concurrency = 4
 
 /** Returns the tree hash. Chunks that the site already has are not sent again. */
 export async function uploadInputs(
@@ -48,18 +51,34 @@ export async function uploadInputs(
     executable: false,
     chunks: await split(listing, sizeBytes, read),
   })
-  const all = [...chunks.keys()]
-  for (let at = 0; at < all.length; at += hashesPerRequest) {
-    const hashes = all.slice(at, at + hashesPerRequest)
-    const call = { method: 'POST', path: '/v1/chunks/missing', body: { hashes } } as const
-    const missing = new Set((await client.json(call, missingSchema, signal)).missing)
-    for (const hash of hashes.filter((one) => missing.has(one))) {
-      const body = await chunks.get(hash)!()
-      await client.json({ method: 'PUT', path: `/v1/chunks/${hash}`, body }, v.unknown(), signal)
-    }
-  }
+  await uploadChunks([...chunks.keys()], {
+    target: chunkTarget(client, signal),
+    sizeOf: (hash) => chunks.get(hash)!.sizeBytes,
+    async read(hashes, send) {
+      const contents: Uint8Array[] = []
+      for (const hash of hashes) contents.push(await chunks.get(hash)!.read())
+      await send(contents)
+    },
+    concurrency,
+  })
   const call = { method: 'POST', path: '/v1/trees', body: { files, directories } } as const
   return (await client.json(call, treeSchema, signal)).treeHash
+}
+
+function chunkTarget(client: Client, signal: AbortSignal): ChunkTarget<Uint8Array> {
+  const put = async (path: string, body: Uint8Array): Promise<void> => {
+    await client.json({ method: 'PUT', path, body }, v.unknown(), signal)
+  }
+  return {
+    findMissing: (hashes) =>
+      client.json(
+        { method: 'POST', path: '/v1/chunks/missing', body: { hashes } },
+        missingSchema,
+        signal,
+      ),
+    put: (hash, content) => put(`/v1/chunks/${hash}`, content),
+    putBundle: (contents) => put('/v1/chunks', encodeBundle(contents)),
+  }
 }
 
 async function list(listing: Listing, root: string, path: string, signal: AbortSignal) {
@@ -94,8 +113,9 @@ async function split(
 ): Promise<string[]> {
   const hashes: string[] = []
   for (let at = 0; at < sizeBytes; at += limits.chunkBytes) {
-    const hash = sha256Hex(await read(at))
-    chunks.set(hash, () => read(at))
+    const content = await read(at)
+    const hash = sha256Hex(content)
+    chunks.set(hash, { sizeBytes: content.length, read: () => read(at) })
     hashes.push(hash)
   }
   return hashes

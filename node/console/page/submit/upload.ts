@@ -1,18 +1,29 @@
 // Uploads the chunks of a job's input files that the site lacks. An interrupted upload resumes
 // where it stopped.
 
+import { bundleHeader } from '../../../../protocol/api/chunk-bundle.ts'
 import type { TreeResponse } from '../../../../protocol/api/drafts.ts'
+import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../../web/chunk-upload.ts'
 import { apiRequest, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
 import { withRetry } from './retry.ts'
 
-/** Must match protocol/api/chunk-bundle.ts. */
-const bundledBytesMax = 64 * 1024
-const bundleBytesMax = 2 * 1024 * 1024
-const bundleChunksMax = 2_048
-const hashesPerRequest = 4_096
+type Content = Part['file']
+
 const concurrency = 4
+
+const site: ChunkTarget<Content> = {
+  findMissing: (hashes) => apiRequest('v1/chunks/missing', { body: { hashes } }),
+  put: (hash, content) => apiRequest(`v1/chunks/${hash}`, { bytes: new Blob([content]) }),
+  putBundle(contents) {
+    const parts = contents.flatMap((one) => [
+      bundleHeader(one instanceof Blob ? one.size : one.length),
+      one,
+    ])
+    return apiRequest('v1/chunks', { bytes: new Blob(parts) })
+  },
+}
 
 export interface Progress {
   (step: 'reading' | 'sending', done: number, total: number): void
@@ -50,7 +61,14 @@ export async function upload(
       }),
     lost,
   )
-  await send(parts, onProgress, lost)
+  const partOf = (hash: string): Part => parts.get(hash)!
+  await uploadChunks([...parts.keys()], {
+    target: { ...site, findMissing: (hashes) => retrying(() => site.findMissing(hashes), lost) },
+    sizeOf: (hash) => partOf(hash).end - partOf(hash).start,
+    read: (hashes, send) => retrying(() => readParts(hashes.map(partOf), send), lost),
+    concurrency,
+    onProgress: (sentBytes, totalBytes) => onProgress('sending', sentBytes, totalBytes),
+  })
   return tree
 }
 
@@ -69,38 +87,16 @@ function retrying<Result>(work: () => Promise<Result>, lost: () => void): Promis
   })
 }
 
-async function send(
-  parts: ReadonlyMap<string, Part>,
-  onProgress: Progress,
-  lost: () => void,
+async function readParts(
+  parts: readonly Part[],
+  send: (contents: Content[]) => Promise<void>,
 ): Promise<void> {
-  const missing = await retrying(() => missingOf([...parts.keys()]), lost)
-  const sizeOf = (hash: string): number => parts.get(hash)!.end - parts.get(hash)!.start
-  const total = missing.reduce((sum, hash) => sum + sizeOf(hash), 0)
-  const loads = loadsOf(missing, sizeOf)
-  let sent = 0
-  const next = async (): Promise<void> => {
-    for (let load = loads.pop(); load; load = loads.pop()) {
-      const hashes = load
-      await retrying(() => sendLoad(hashes, parts), lost)
-      for (const hash of hashes) sent += sizeOf(hash)
-      onProgress('sending', sent, total)
-    }
-  }
-  await Promise.all(Array.from({ length: concurrency }, next))
-}
-
-async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part>): Promise<void> {
-  const parts = hashes.map((hash) => all.get(hash)!)
   // Avoids needless slices, which cost the browser as much as reading a small file.
   const slices = parts.map(({ file, start, end }) =>
     file instanceof Blob && end - start < file.size ? file.slice(start, end) : file,
   )
-  const sent = hashes.length === 1 ? slices : parts.flatMap((one, at) => [head(one), slices[at]!])
   try {
-    await apiRequest(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks', {
-      bytes: new Blob(sent),
-    })
+    await send(slices)
   } catch (error) {
     // Browsers report a deleted file and a lost connection with the same error.
     for (const part of isFinal(error) ? [] : parts) {
@@ -112,42 +108,7 @@ async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part
   }
 }
 
-/** Groups chunks into requests: large ones individually, small ones in bundles. */
-function loadsOf(hashes: readonly string[], sizeOf: (hash: string) => number): string[][] {
-  const loads: string[][] = []
-  let [load, freeBytes]: [string[], number] = [[], 0]
-  for (const hash of hashes) {
-    const needed = sizeOf(hash) + 4
-    if (needed > bundledBytesMax) {
-      loads.push([hash])
-      continue
-    }
-    if (needed > freeBytes || load.length === bundleChunksMax) {
-      ;[load, freeBytes] = [[], bundleBytesMax]
-      loads.push(load)
-    }
-    load.push(hash)
-    freeBytes -= needed
-  }
-  return loads
-}
-
-/** Encodes a chunk's length as 4 big-endian bytes. */
-function head({ start, end }: Part): Uint8Array<ArrayBuffer> {
-  const bytes = new Uint8Array(4)
-  new DataView(bytes.buffer).setUint32(0, end - start)
-  return bytes
-}
-
 /** Returns the hashes of the chunks that the site lacks. */
 export async function missingOf(hashes: readonly string[]): Promise<string[]> {
-  const missing: string[] = []
-  for (let at = 0; at < hashes.length; at += hashesPerRequest) {
-    const some = hashes.slice(at, at + hashesPerRequest)
-    const response = await apiRequest<{ missing: string[] }>('v1/chunks/missing', {
-      body: { hashes: some },
-    })
-    missing.push(...response.missing)
-  }
-  return missing
+  return (await findMissingChunks(hashes, site)).missing
 }

@@ -1,0 +1,111 @@
+// Uploads the input chunks that a site lacks: large chunks individually, and small ones in bundles.
+// The command line, the console and gateway sites use it, so it must also run in a browser.
+//
+// Invariant: only the caller's own chunks are read, whatever the site reports as missing.
+
+import {
+  bundleBytesMax,
+  bundleChunksMax,
+  bundledBytesMax,
+  bundleHeaderBytes,
+  type MissingChunks,
+} from '../../protocol/api/chunk-bundle.ts'
+import { codeOf } from '../system/failure.ts'
+import { inParallel } from '../system/parallel.ts'
+
+/** The requests to a site. An error of the API must have the API's `code`. */
+export interface ChunkTarget<Content> {
+  findMissing(hashes: readonly string[]): Promise<MissingChunks>
+  put(hash: string, content: Content): Promise<void>
+  putBundle(contents: readonly Content[]): Promise<void>
+}
+
+export interface ChunkUpload<Hash, Content> {
+  readonly target: ChunkTarget<Content>
+  sizeOf(hash: Hash): number
+  /**
+   * Reads the chunks of one request and passes them to `send`. It may repeat `send`, explain its
+   * error, and reuse the memory afterwards.
+   */
+  read(hashes: readonly Hash[], send: (contents: Content[]) => Promise<void>): Promise<void>
+  /** The maximum number of requests in progress. Each has at most `limits.chunkBytes`. */
+  readonly concurrency: number
+  /** Called before the first chunk is sent. It may throw. */
+  onStart?(size: { readonly totalBytes: number; readonly bytesFree: number }): void
+  onProgress?(sentBytes: number, totalBytes: number): void
+}
+
+const hashesPerRequest = 4_096
+
+/** Uploads the chunks among `hashes` that the site lacks, and returns the number of bytes sent. */
+export async function uploadChunks<Hash extends string, Content>(
+  hashes: readonly Hash[],
+  upload: ChunkUpload<Hash, Content>,
+): Promise<number> {
+  const { target } = upload
+  const bytesOf = (some: readonly Hash[]): number =>
+    some.reduce((sum, hash) => sum + upload.sizeOf(hash), 0)
+  const { missing, bytesFree } = await findMissingChunks(hashes, target)
+  const totalBytes = bytesOf(missing)
+  upload.onStart?.({ totalBytes, bytesFree })
+  let [sentBytes, acceptsBundles] = [0, true]
+  const send = async (group: readonly Hash[]): Promise<void> => {
+    if (group.length > 1 && acceptsBundles) {
+      try {
+        return await upload.read(group, (contents) => target.putBundle(contents))
+      } catch (error) {
+        // An older daemon has no bundles, and they are not part of the stable API.
+        if (codeOf(error) !== 'not_found') throw error
+        acceptsBundles = false
+      }
+    }
+    for (const hash of group) await upload.read([hash], ([content]) => target.put(hash, content!))
+  }
+  // The chunks that were hashed last are the most likely to be in the page cache.
+  const groups = groupIntoRequests(missing, upload).toReversed()
+  await inParallel(groups, upload.concurrency, async (group) => {
+    await send(group)
+    sentBytes += bytesOf(group)
+    upload.onProgress?.(sentBytes, totalBytes)
+  })
+  return sentBytes
+}
+
+/** Returns those of `hashes` that the site lacks, and how many more bytes it accepts. */
+export async function findMissingChunks<Hash extends string>(
+  hashes: readonly Hash[],
+  target: Pick<ChunkTarget<never>, 'findMissing'>,
+): Promise<{ readonly missing: Hash[]; readonly bytesFree: number }> {
+  const missing: Hash[] = []
+  let bytesFree = Infinity
+  for (let at = 0; at < hashes.length; at += hashesPerRequest) {
+    const requested = hashes.slice(at, at + hashesPerRequest)
+    const response = await target.findMissing(requested)
+    const named = new Set(response.missing)
+    missing.push(...requested.filter((hash) => named.has(hash)))
+    bytesFree = response.bytesFree ?? Infinity
+  }
+  return { missing, bytesFree }
+}
+
+function groupIntoRequests<Hash>(
+  hashes: readonly Hash[],
+  chunks: { sizeOf(hash: Hash): number },
+): Hash[][] {
+  const groups: Hash[][] = []
+  let [bundle, freeBytes]: [Hash[], number] = [[], 0]
+  for (const hash of hashes) {
+    const sizeBytes = chunks.sizeOf(hash)
+    if (sizeBytes > bundledBytesMax) {
+      groups.push([hash])
+      continue
+    }
+    if (bundleHeaderBytes + sizeBytes > freeBytes || bundle.length === bundleChunksMax) {
+      ;[bundle, freeBytes] = [[], bundleBytesMax]
+      groups.push(bundle)
+    }
+    bundle.push(hash)
+    freeBytes -= bundleHeaderBytes + sizeBytes
+  }
+  return groups
+}
