@@ -1,6 +1,11 @@
 // `gridnode init`: creates the data directory of a new site, with its keys and configuration.
 
 import { parseBytes } from '../../protocol/base/units.ts'
+import {
+  hasOwnNodes,
+  schedulerKinds,
+  type SchedulerKind,
+} from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { Arguments } from '../base/arguments.ts'
@@ -123,22 +128,9 @@ function accountKeys(list: string | undefined): (readonly [string, string])[] {
       ]
 }
 
-const kinds = [
-  'embedded',
-  'slurm',
-  'grid-engine',
-  'pbs',
-  'torque',
-  'lsf',
-  'htcondor',
-  'kubernetes',
-  'federation',
-  'none',
-] as const
-
 interface ConfigOptions {
   readonly found?: string
-  readonly scheduler?: (typeof kinds)[number]
+  readonly scheduler?: SchedulerKind
   readonly look?: boolean
   readonly listen?: readonly string[]
   readonly cores?: number
@@ -150,9 +142,9 @@ interface ConfigOptions {
 function configOptions(args: Arguments): ConfigOptions {
   const found = args.value('found')
   const named = args.value('scheduler')
-  const scheduler = kinds.find((kind) => kind === named)
+  const scheduler = schedulerKinds.find((kind) => kind === named)
   if (named !== undefined && scheduler === undefined) {
-    throw usageFailure(`--scheduler: expected one of ${kinds.join(', ')}, got '${named}'`)
+    throw usageFailure(`--scheduler: expected one of ${schedulerKinds.join(', ')}, got '${named}'`)
   }
   const cores = args.value('cores')
   if (cores !== undefined && !/^[1-9][0-9]{0,5}$/.test(cores)) {
@@ -174,7 +166,7 @@ function configOptions(args: Arguments): ConfigOptions {
     throw usageFailure('--listen none cannot be combined with an address')
   }
   const forTasks = ['cores', 'memory', 'job-accounts'].find((one) => args.value(one) !== undefined)
-  if ((scheduler === 'none' || scheduler === 'federation') && forTasks !== undefined) {
+  if (scheduler !== undefined && !hasOwnNodes(scheduler) && forTasks !== undefined) {
     throw usageFailure(`--${forTasks}: a site with --scheduler ${scheduler} runs no tasks`)
   }
   // --cores or --memory implies the embedded scheduler.

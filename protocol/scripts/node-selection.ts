@@ -4,6 +4,7 @@
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { appliesTo } from '../rules/jobs/platform/node-selectors.ts'
 import type { SelectionOption } from '../rules/jobs/platform/platform-term.ts'
+import { hasOwnNodes } from '../rules/jobs/platform/scheduler-traits.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { clusterSpecificError, type OverridableError } from './options/parser-state.ts'
 
@@ -30,7 +31,7 @@ export function planSelection(
   if (!first) return ok(undefined)
   const { line } = first
   const all = optionNames(nodeSelection)
-  const runsJobs = scheduler !== 'none' && scheduler !== 'federation'
+  const runsJobs = scheduler === undefined || hasOwnNodes(scheduler)
   if (!runsJobs || place === 'remote' || (sites.length > 0 && !sites.some((one) => one === site))) {
     // No other site has the excluded nodes, and a user who names sites has chosen the hardware.
     const required = sites.length > 0 ? [] : nodeSelection.filter(({ kind }) => kind !== 'exclude')

@@ -71,6 +71,8 @@ t('[SHARE-3] inputs that replace those of a job count toward the share', async (
     const change = { inputs: treeHash, inputs_bytes: sizeBytes }
     const body = {
       verb: 'alter',
+      home: 'a.example',
+      via: 'a.example',
       job,
       user: user.name,
       key: toHex(user.key.publicKey),
