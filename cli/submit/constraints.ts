@@ -4,29 +4,27 @@
 import type { DaemonInfo, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
+import type { Outcome } from '../../protocol/base/outcome.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
 import { signRequest, type JobChange } from '../../protocol/rules/jobs/request.ts'
 import { beginText } from '../../protocol/scripts/explain-rows.ts'
 import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
+import { futureEpochMs, timeConstraints, type PastTime } from '../../protocol/scripts/job-times.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { clockText, printable } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
 import { withParentSecrets } from './data/parent-secrets.ts'
-import { beginEpochMs } from './start-conditions.ts'
+import { localClock } from './start-conditions.ts'
 
 /** Returns undefined if there are no constraints. Throws a usage failure for a time in the past. */
 export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChange | undefined {
-  const { deadline, startBy } = options
   const timeless = timelessConstraints(options)
   if (!timeless.ok) throw usageFailure(timeless.refusal.detail)
-  const change: JobChange = {
-    ...(deadline && { deadline_ms: futureTime('deadline', deadline, nowEpochMs) }),
-    ...(startBy && { start_by_ms: futureTime('start-by', startBy, nowEpochMs) }),
-    ...timeless.value,
-  }
+  const times = unlessPast(timeConstraints(options, localClock(nowEpochMs)), nowEpochMs)
+  const change = { ...times, ...timeless.value }
   return Object.keys(change).length === 0 ? undefined : change
 }
 
@@ -40,9 +38,13 @@ export function typedTimes({ deadline, startBy }: JobOptions): string {
 }
 
 export function futureTime(option: string, time: BeginOption, nowEpochMs: number): number {
-  const at = beginEpochMs(time, nowEpochMs)!
-  if (at > nowEpochMs) return at
-  throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is in the past`)
+  return unlessPast(futureEpochMs(option, time, localClock(nowEpochMs)), nowEpochMs)
+}
+
+function unlessPast<Value>(outcome: Outcome<Value, PastTime>, nowEpochMs: number): Value {
+  if (outcome.ok) return outcome.value
+  const { option, epochMs } = outcome.refusal
+  throw usageFailure(`--${option}: ${clockText(epochMs, nowEpochMs)} is in the past`)
 }
 
 interface Posted {

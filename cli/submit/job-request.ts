@@ -1,6 +1,7 @@
 // Creates the job document for a command line.
 
 import { existsSync, readFileSync } from 'node:fs'
+import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { distributionOf, osReleasePaths } from '../../protocol/rules/jobs/platform/distribution.ts'
 import { jobDocument as described, type JobRequest } from '../../protocol/scripts/job-document.ts'
@@ -12,6 +13,12 @@ export function jobDocument(request: JobRequest): JobDocument {
   const document = described({ distribution, ...request })
   if (document.ok) return document.value
   throw usageFailure(document.refusal.detail)
+}
+
+/** Converts the refusal of a rule in protocol/scripts/, which is a message, to a usage failure. */
+export function orUsageFailure<Value>(outcome: Outcome<Value, string>, prefix = ''): Value {
+  if (outcome.ok) return outcome.value
+  throw usageFailure(prefix + outcome.refusal)
 }
 
 export function ownDistribution(): string | undefined {

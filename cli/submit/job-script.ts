@@ -1,10 +1,9 @@
 // Reads a job's script or command and merges its directives with the command-line options, for
 // `submit`, `quote` and `explain`.
 
-import { basename, dirname, isAbsolute, resolve } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import { dialects, type Dialect } from '../../protocol/rules/jobs/job.ts'
 import {
   formatDirectiveError,
   noDirectives,
@@ -12,25 +11,24 @@ import {
   type Directives,
   type DirectivesRefusal,
 } from '../../protocol/scripts/directives.ts'
-import type { OptionLayers } from '../../protocol/scripts/explain-rows.ts'
 import { withInterpreter } from '../../protocol/scripts/interpreter.ts'
 import {
-  joinJobOptions,
-  overrideJobOptions,
-  type JobOptions,
-} from '../../protocol/scripts/options/job-options.ts'
-import {
-  ownFlagNames,
-  ownOptionNames,
-  readOwnOption,
-} from '../../protocol/scripts/options/native-options.ts'
+  optionLayers,
+  readGivenOptions,
+  type GivenOptions,
+  type OptionLayers,
+} from '../../protocol/scripts/option-layers.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { ownOptionNames } from '../../protocol/scripts/options/native-options.ts'
 import type { DirectiveError } from '../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
 import { promptErrors, promptsOf } from '../../protocol/scripts/site-templates.ts'
+import { directorySeen } from '../../protocol/scripts/work-directory.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { readAtMost, type BoundedRead } from '../base/bounded-read.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
+import { orUsageFailure } from './job-request.ts'
 import { withNodeSize } from './node-size.ts'
 import { scriptText, type ScriptText } from './script-text.ts'
 import { siteDefaults } from './site-defaults.ts'
@@ -93,12 +91,9 @@ export async function readWork(context: Context, command = 'submit'): Promise<Wo
     found?.text === undefined
       ? readScript(file, fromStdin ? 0 : resolve(terminal.cwd, file), command)
       : { text: found.text, isUtf8: true }
+  const { dialect, overrides } = commandLineOptions(args)
   const directives = await withNodeSize(context, (node) =>
-    readDirectives(script, {
-      dialect: dialectNamed(args.value('dialect')),
-      overrides: commandLineOptions(args),
-      node,
-    }),
+    readDirectives(script, { dialect, overrides, node }),
   )
   for (const [name, error] of Object.entries(promptErrors(promptsOf(script), args.given))) {
     throw usageFailure(`${name}: ${error}`)
@@ -132,13 +127,6 @@ export function refusedText({ file, faults: all }: ScriptRefused): string {
   return `${file} was not submitted:\n${faults.join('\n')}`
 }
 
-export function dialectNamed(name: string | undefined): Dialect | undefined {
-  if (name === undefined) return undefined
-  const dialect = dialects.find((one) => one === name)
-  if (dialect) return dialect
-  throw usageFailure(`--dialect: expected one of ${dialects.join(', ')}, got '${name}'`)
-}
-
 function readScript(shown: string, source: string | number, command: string): ScriptText {
   let read: BoundedRead
   try {
@@ -165,43 +153,26 @@ function readScript(shown: string, source: string | number, command: string): Sc
   )
 }
 
-/**
- * Returns the path under which a task sees its working directory, or undefined if the host chooses
- * it. A script that requests the submission directory needs no mapping. Any other absolute path is
- * mapped to the task's directory, if the host supports that.
- */
-export function directorySeen(requested: string | undefined, cwd: string): string | undefined {
-  if (requested === undefined) return undefined
-  const named = requested.replace(/^\$\{?PWD\}?/, cwd)
-  if (resolve(cwd, named) === resolve(cwd)) return undefined
-  if (isAbsolute(named)) return resolve(named)
-  throw usageFailure(
-    `working directory ${requested} is not supported: each task starts in its own directory; ` +
-      'transfer files with --in, and change directory in the script',
-  )
+/** Returns the path under which a task sees its working directory; see `directorySeen`. */
+export function taskDirectory({ workDirectory }: JobOptions, cwd: string): string | undefined {
+  return orUsageFailure(directorySeen(workDirectory, cwd))
 }
 
 export async function mergedOptions(
   context: Context,
   directives: Directives,
 ): Promise<OptionLayers> {
-  const commandLine = commandLineOptions(context.args)
+  const commandLine = commandLineOptions(context.args).overrides
   const site = await siteDefaults(context)
-  const scripted = overrideJobOptions(site, directives.options)
-  return { site, commandLine, merged: overrideJobOptions(scripted, commandLine) }
+  return optionLayers({ site, script: directives.options, commandLine })
 }
 
-function commandLineOptions(args: Arguments): JobOptions {
-  const found: JobOptions[] = []
-  for (const name of ownOptionNames) {
-    for (const text of args.list(name)) {
-      const read = readOwnOption(name, ownFlagNames.includes(name) ? 'true' : text)!
-      if (!read.ok) throw usageFailure(`--${name}: ${read.refusal.detail}`)
-      found.push(read.value)
-    }
-  }
-  if (args.flag('hold')) found.push({ hold: true })
-  return joinJobOptions(found)
+function commandLineOptions({ given }: Arguments): GivenOptions {
+  const read = readGivenOptions(
+    given.filter(({ name }) => ['dialect', 'hold', ...ownOptionNames].includes(name)),
+  )
+  for (const { name, detail } of read.errors) throw usageFailure(`--${name}: ${detail}`)
+  return read
 }
 
 /** Number of characters shown on each side of an error in an expression. */

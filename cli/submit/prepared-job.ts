@@ -8,8 +8,8 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
-import type { OptionLayers } from '../../protocol/scripts/explain-rows.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
+import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
@@ -31,7 +31,7 @@ import type { JobShare } from './share/job-share.ts'
 import { withShellSetup } from './share/send-layers.ts'
 import { shareLines } from './share/share-text.ts'
 import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
-import { beginEpochMs, resolveDependencies } from './start-conditions.ts'
+import { beginEpochMs, findParents } from './start-conditions.ts'
 import { reportVariables } from './variables.ts'
 
 export interface PreparedJob extends Pick<JobInputs, 'options'> {
@@ -91,7 +91,7 @@ export async function prepareJob(
     const sink = dry ? terminal.err : terminal.out
     if (data) await sink.write(summaryText(data, snapshot.data!, tasks))
   }
-  const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
+  const after = dry ? [] : await findParents(context, merged.dependencies)
   const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
   const describe = (user: JobRequest['user'], nonce: string): JobDocument =>

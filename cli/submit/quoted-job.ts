@@ -11,7 +11,7 @@ import { measureInputTree, readInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs } from './data/job-inputs.ts'
 import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
-import { checkExpressions, directorySeen, mergedOptions, readWorkOrFail } from './job-script.ts'
+import { checkExpressions, mergedOptions, readWorkOrFail, taskDirectory } from './job-script.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
@@ -49,7 +49,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     env: terminal.env,
     dialect: work.directives.dialect,
     beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
-    seenAt: roots ? planned.share.root : directorySeen(merged.workDirectory, terminal.cwd),
+    seenAt: roots ? planned.share.root : taskDirectory(merged, terminal.cwd),
     roots,
   })
   const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax

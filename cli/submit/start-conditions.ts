@@ -1,119 +1,85 @@
-// Resolves a job's start conditions: converts dependencies and begin times into fields of the job
-// document.
+// Resolves a job's start conditions for the command line, with the local time zone and the jobs that
+// the daemon lists.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { isPattern } from '../../protocol/base/name-pattern.ts'
+import {
+  resolveDependencies,
+  type FoundJobs,
+  type JobLookup,
+} from '../../protocol/scripts/dependencies.ts'
 import type { ResolvedDependencies } from '../../protocol/scripts/job-document.ts'
-import { fixedOffsetEpochMs, nextTime } from '../../protocol/scripts/options/begin-time.ts'
+import { epochMsOf, type SubmitterClock, type TimeZone } from '../../protocol/scripts/job-times.ts'
 import type { BeginOption, DependenciesOption } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure, usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
 import { allJobs } from '../jobs/job-filter.ts'
 
-/** Maximum number of dependencies of a job. */
-const parentsMax = 256
+const zone: TimeZone = {
+  localTimeOf(epochMs) {
+    const date = new Date(epochMs)
+    const [year, month, day] = [date.getFullYear(), date.getMonth() + 1, date.getDate()]
+    const [hour, minute, second] = [date.getHours(), date.getMinutes(), date.getSeconds()]
+    return { year, month, day, hour, minute, second }
+  },
+  epochMsOf: ({ year, month, day, hour, minute, second }) =>
+    new Date(year, month - 1, day, hour, minute, second).getTime(),
+}
 
-/** Resolves a begin time in the submitter's time zone, unless it has a UTC offset. */
+export function localClock(nowEpochMs: number): SubmitterClock {
+  return { nowEpochMs, zone }
+}
+
 export function beginEpochMs(
   begin: BeginOption | undefined,
   nowEpochMs: number,
 ): number | undefined {
-  if (begin === undefined) return undefined
-  if (begin.kind === 'in' || begin.utcOffsetMinutes !== undefined) {
-    return fixedOffsetEpochMs(begin, nowEpochMs)
-  }
-  const now = new Date(nowEpochMs)
-  const { year, month, day, hour, minute, second } = nextTime(begin, {
-    year: now.getFullYear(),
-    month: now.getMonth() + 1,
-    day: now.getDate(),
-    hour: now.getHours(),
-    minute: now.getMinutes(),
-    second: now.getSeconds(),
-  })
-  return new Date(year, month - 1, day, hour, minute, second).getTime()
+  return begin && epochMsOf(begin, localClock(nowEpochMs))
 }
 
 /**
- * Which jobs a name refers to. `newest` selects only the most recent one, even if it has finished.
- */
-export interface NamedParents {
-  readonly kind: 'newest' | 'all'
-  /** With `all`, whether a finished job is still included because its results have not arrived. */
-  counts?(job: string): boolean
-}
-
-/**
- * Resolves the jobs that a job depends on. They must have this home; a job specified by name must
- * also belong to this user.
+ * Returns the jobs that a job depends on.
  *
- * @throws if a job is not found, except with `all`, which treats a missing job as finished
+ * @param isPending selects the rules of Grid Engine's qsub, where a name skips finished jobs unless
+ *   this function reports that their results have not arrived
  */
-export async function resolveDependencies(
+export async function findParents(
   context: Context,
   dependencies: DependenciesOption | undefined,
-  names: NamedParents = { kind: 'newest' },
+  isPending?: (job: string) => boolean,
 ): Promise<ResolvedDependencies> {
-  const found = new Map<string, ResolvedDependencies[number]>()
-  for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
-    const jobs = kind === 'singleton' ? [''] : await jobsOf(context, reference, names)
-    for (const job of jobs) found.set(`${kind} ${job}`, { kind, job, delay_seconds: delaySeconds })
-  }
-  if (found.size <= parentsMax) return [...found.values()]
-  throw usageFailure(
-    `the job has ${found.size} dependencies, but the limit is ${parentsMax}; submit related ` +
-      'tasks as one array',
-  )
+  const steps = resolveDependencies(dependencies, isPending !== undefined)
+  let step = steps.next()
+  while (!step.done) step = steps.next(await findJobs(context, step.value, isPending))
+  if (step.value.ok) return step.value.value
+  const { reason, detail } = step.value.refusal
+  if (reason === 'bad_job') throw usageFailure(detail)
+  throw failure(reason, `${detail}; run 'gridnode status' to list them`)
 }
 
-/** Finds jobs by id, id prefix, decimal id of the batch commands, or name. */
-async function jobsOf(
+async function findJobs(
   context: Context,
-  reference: string,
-  names: NamedParents,
-): Promise<readonly string[]> {
-  const decimal = jobOfDecimal(/^[0-9]+/.exec(reference)?.[0] ?? '')
-  const isNumber = /^[0-9]+(\[\])?$/.test(reference)
-  const ids = [
-    ...(isNumber && decimal ? [decimal] : []),
-    ...(/^[0-9a-f]{4,12}$/.test(reference) ? [reference] : []),
-  ]
-  for (const id of ids) {
+  lookup: JobLookup,
+  isPending: (job: string) => boolean = () => true,
+): Promise<FoundJobs> {
+  if (lookup.kind === 'id') {
     try {
-      return [(await context.client().get<JobSummary>(`/v1/jobs/${id}`)).job]
+      return [(await context.client().get<JobSummary>(`/v1/jobs/${lookup.id}`)).job]
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
+      return error.code === 'ambiguous' ? 'ambiguous' : []
     }
   }
-  if (/^[0-9]+[_[]/.test(reference)) {
-    throw usageFailure(
-      `${reference} is a task; a job can depend only ` +
-        'on entire jobs, or on corresponding tasks with ' +
-        'aftercorr',
-    )
-  }
-  if (names.kind === 'all') {
-    return (await ownJobs(context, reference))
-      .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || names.counts?.(job) === true)
-      .map(({ job }) => job)
-  }
-  const matches = isPattern(reference)
-    ? await ownJobs(context, reference)
-    : await context.client().get<readonly JobSummary[]>('/v1/jobs', {
-        state: 'all',
-        owner: ownKey(context),
-        name: reference,
-        limit: 1,
-      })
-  if (matches.length > 0) return matches.map(({ job }) => job)
-  throw failure(
-    'unknown_job',
-    `dependency ${reference} not found among your jobs ` +
-      "at this site; run 'gridnode status' to list them",
-  )
+  const { kind, name } = lookup
+  const newest = { state: 'all', owner: ownKey(context), name, limit: 1 } as const
+  const jobs = await (kind === 'all'
+    ? ownJobs(context, name)
+    : context.client().get<readonly JobSummary[]>('/v1/jobs', newest))
+  return jobs
+    .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || isPending(job))
+    .map(({ job }) => job)
 }
 
 /** Returns the user's jobs with this name, newest first. The name may contain * and ?. */

@@ -6,6 +6,7 @@ import { formatCredits, formatDuration } from '../base/units.ts'
 import { ceilingsText } from '../rules/jobs/constraints.ts'
 import type { Directives } from './directives.ts'
 import { jobDefaults, sizeOf } from './job-document.ts'
+import type { OptionLayers } from './option-layers.ts'
 import { withoutQuery, type UrlOption } from './options/data-options.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 import { tasksVariable } from './slurm/layout.ts'
@@ -20,13 +21,6 @@ export interface ExplainRow {
   readonly line: number
   /** The option as written; '' for a default. */
   readonly option: string
-}
-
-/** In increasing precedence: the site's options, the script's, and the command line's. */
-export interface OptionLayers {
-  readonly site: JobOptions
-  readonly commandLine: JobOptions
-  readonly merged: JobOptions
 }
 
 export interface Explained {

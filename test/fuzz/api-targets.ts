@@ -3,6 +3,7 @@
 import { readScriptJob } from '../../node/api/submit/script-job.ts'
 import { supportedOptions } from '../../node/http/openapi/script-options.ts'
 import { submission } from '../../node/http/openapi/submission-body.ts'
+import { ok } from '../../protocol/base/outcome.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { changeShape } from '../../protocol/rules/jobs/request.ts'
 import { ownOptionAliases } from '../../protocol/scripts/options/native-options.ts'
@@ -46,7 +47,7 @@ export const apiTargets: readonly Target[] = [
         site: {},
         home: { site: 'a.example', scheduler: 'slurm' },
         node: undefined,
-        ownJobs: () => [],
+        after: ok([]),
         nowEpochMs: 1_800_000_000_000,
         inputPaths: 'tree' in files ? [] : files.map(({ path }) => path),
       })

@@ -19,6 +19,7 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
+import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
 import { readAtMost, type BoundedRead } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
@@ -145,7 +146,9 @@ export async function readBatchScript(
   const name = options.name ?? found.name
   const workDirectory = options.workDirectory ?? '.'
   const directory =
-    workDirectory === '/' ? emptyDirectory(terminal) : resolve(terminal.cwd, workDirectory)
+    workDirectory === '/'
+      ? emptyDirectory(terminal)
+      : requestedDirectory(workDirectory, terminal.cwd)
   if (workDirectory === '/') {
     await terminal.err.write('gridnode: / is not sent; the job runs in an empty directory\n')
   }

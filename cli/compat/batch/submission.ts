@@ -8,6 +8,7 @@ import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
+import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
   type DependenciesOption,
@@ -29,7 +30,7 @@ import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
 import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
-import { beginEpochMs, resolveDependencies } from '../../submit/start-conditions.ts'
+import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
 import { readBatchInputs } from './batch-inputs.ts'
@@ -74,12 +75,13 @@ const triesMax = 6
 const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
-  const weaker = overrideJobOptions(
-    await siteDefaults(context),
-    defaultOptions(context.terminal.env),
-  )
+  const { merged } = optionLayers({
+    site: await siteDefaults(context),
+    user: defaultOptions(context.terminal.env),
+    script: batch.options,
+  })
   const inputs = await resolveInputs(context, {
-    options: overrideJobOptions(weaker, batch.options),
+    options: merged,
     script: batch.script,
     directoryOf: () => realpathSync(batch.directory),
   })
@@ -155,10 +157,11 @@ async function submitOnce(
     ...streamOptions(batch.streams, relative(share.root, directory)),
   })
   const records = openRecords(terminal)
-  const after = await resolveDependencies(context, plainIds(options.dependencies), {
-    kind: batch.dialect === 'grid_engine' ? 'all' : 'newest',
-    counts: (job) => records.get(job)?.whole === false,
-  })
+  const after = await findParents(
+    context,
+    plainIds(options.dependencies),
+    batch.dialect === 'grid_engine' ? (job) => records.get(job)?.whole === false : undefined,
+  )
   const now = terminal.nowEpochMs()
   const constraints = constraintsOf(options, now)
   const begins = beginEpochMs(options.begin, now) ?? 0

@@ -3,7 +3,7 @@
 
 import { resolve } from 'node:path'
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
-import type { OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
+import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'

@@ -10,11 +10,13 @@ import { dataEntriesMax, type Source } from '../../../protocol/rules/jobs/data/d
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { secretsMax, type Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { s3SecretPrefix, withVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
+import { secretNote, sourceName, splitUrl } from '../../../protocol/scripts/data-names.ts'
 import { isS3Url, type UrlOption } from '../../../protocol/scripts/options/data-options.ts'
 import { usageFailure } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { User } from '../../base/user-key.ts'
+import { orUsageFailure } from '../job-request.ts'
 import { checkCount, inTaskOrder, matchOfKey, splitPattern } from './each.ts'
 
 export interface Resolver extends Connection {
@@ -34,8 +36,7 @@ export type PlacedSource = Source & { readonly path: string }
 export async function resolveUrl(resolver: Resolver, option: UrlOption): Promise<PlacedSource[]> {
   if (isS3Url(option.url)) return resolveS3(resolver, option)
   const { url, secret, ...access } = accessOf(resolver, option)
-  const path = option.name ?? lastName(url)
-  if (path === '') throw usageFailure(`${url} has no file name; add ,name=NAME`)
+  const path = orUsageFailure(sourceName(url, option.name))
   const source = await pinSource(resolver, { ...option, url, ...access })
   if (secret === undefined) return [{ ...source, path }]
   if (source.sha256) return [{ ...source, path, secret }]
@@ -158,17 +159,13 @@ function s3SecretOf(resolver: Resolver, url: string): { readonly secret?: string
 
 /** Splits the query off an HTTP URL, and registers it or the token as a secret. */
 function accessOf(resolver: Resolver, option: UrlOption) {
-  const parsed = URL.parse(option.url)
-  if (!parsed) throw usageFailure(`invalid URL '${option.url.split('?', 1)[0]}'`)
-  const { origin, pathname, search } = parsed
-  const [url, query] = [origin + pathname, search.slice(1)]
+  const { origin, url, search } = orUsageFailure(splitUrl(option.url))
+  const query = search.slice(1)
   resolver.origins.add(origin)
   const token = option.token === undefined ? undefined : tokenOf(resolver.env, option.token)
   if (token === undefined && query === '') return { url, token, secret: undefined }
   const what = token === undefined ? 'the query of a URL' : `the token in ${option.token}`
-  resolver.notes.add(
-    `note: ${what} is passed unchanged to the site that runs the job, for requests to ${origin}`,
-  )
+  resolver.notes.add(`note: ${secretNote(what, origin)}`)
   const secret = secretNamed(resolver, JSON.stringify([origin, token, query]), (name) =>
     token === undefined
       ? { kind: 'query', name, origin, query }
@@ -196,13 +193,4 @@ function secretNamed(
     throw usageFailure(`the job has more than ${secretsMax - 1} different tokens and URL queries`)
   }
   return secret?.name
-}
-
-function lastName(url: string): string {
-  const name = url.slice(url.lastIndexOf('/') + 1)
-  try {
-    return decodeURIComponent(name)
-  } catch {
-    return name
-  }
 }

@@ -2,26 +2,26 @@
 // own access rights, so that most errors are reported before a job exists.
 
 import { setMaxListeners } from 'node:events'
-import { basename, isAbsolute, normalize, resolve } from 'node:path'
+import { isAbsolute, normalize, resolve } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { DataError, type HttpClient } from '../../../node/data/interface.ts'
 import { resolveImage } from '../../../node/data/registry.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
+import type { DataEntry, Image } from '../../../protocol/rules/jobs/data/data-list.ts'
 import {
-  isDataPath,
-  type DataEntry,
-  type Image,
-} from '../../../protocol/rules/jobs/data/data-list.ts'
-import { pathErrorOf, pathErrorTexts } from '../../../protocol/rules/jobs/manifest.ts'
+  datasetEntry,
+  datasetImage,
+  isRegistryImage,
+  placedName,
+  registryImage,
+} from '../../../protocol/scripts/data-names.ts'
 import {
   datasetPrefix,
   hasQuery,
   isS3Url,
-  readDataset,
   splitReadOnly,
   taskPlaceholder,
   withoutQuery,
-  type DatasetReference,
   type UrlOption,
 } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -31,6 +31,7 @@ import { bar, liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { openUser, type User } from '../../base/user-key.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
+import { orUsageFailure } from '../job-request.ts'
 import { statusOf } from '../local-paths.ts'
 import type { ResolvedData } from './data-summary.ts'
 import { localMatches, splitPattern } from './each.ts'
@@ -202,14 +203,8 @@ async function addInputs(state: Resolving, tasks: readonly number[] | undefined)
     const { path, name, task } = input
     if (input.source) remote.push(input)
     else if (path.startsWith(datasetPrefix) && !statusOf(resolve(from, path))) {
-      const dataset = datasetOf('--in', path)
-      const placed = checkedName(name ?? (basename(dataset.subpath) || dataset.name), path)
-      state.entries.push({
-        kind: 'dataset',
-        path: placed,
-        ...dataset,
-        ...(task !== undefined && { task }),
-      })
+      const entry = orUsageFailure(datasetEntry(path, name), '--in: ')
+      state.entries.push({ ...entry, ...(task !== undefined && { task }) })
     } else if (task !== undefined && !statusOf(resolve(from, path))) missing.push(input)
     else addLocal(state, { path, from, ...(name !== undefined && { name }) }, input)
   }
@@ -310,7 +305,7 @@ function addLocal(
   input: PlacedInput,
   { task, isReadOnly }: Pick<Expanded, 'task' | 'isReadOnly'>,
 ): string {
-  const path = checkedName(nameOf(input), input.path)
+  const path = orUsageFailure(placedName(nameOf(input), input.path))
   state.local.push({ ...input, mayRepeat: true })
   if (task !== undefined) checkEntries(state.entries.push({ kind: 'local', path, task }))
   if (isReadOnly) state.readOnly.push(path)
@@ -323,45 +318,27 @@ function addSources(
   task: number | undefined,
 ): void {
   for (const source of sources) {
-    const path = checkedName(source.path, source.url)
+    const path = orUsageFailure(placedName(source.path, source.url))
     const entry = { ...source, path, ...(task !== undefined && { task }) }
     checkEntries(state.entries.push({ kind: 'source', ...entry }))
   }
-}
-
-function checkedName(name: string, input: string): string {
-  const path = name.replace(/^(\.\/)+|\/$/g, '')
-  const error = pathErrorOf(path)
-  if (error === undefined && !isDataPath(path)) return path
-  const problem = error === undefined ? 'is reserved' : pathErrorTexts[error]
-  throw usageFailure(
-    `input ${input} cannot be named '${name}' in the job's directory: the name ${problem}`,
-  )
-}
-
-function datasetOf(option: string, text: string): DatasetReference {
-  const read = readDataset(text)
-  if (read.ok) return read.value
-  throw usageFailure(`${option}: expected ${read.refusal}, got '${text}'`)
 }
 
 async function imageOf(
   state: Resolving,
   text: string,
 ): Promise<Pick<ResolvedData, 'image' | 'localImage'> & { readonly listed?: Image }> {
-  if (text.startsWith('docker://')) {
+  if (isRegistryImage(text)) {
     state.line.show(`resolving ${text}`, true)
-    const { image, name, origins, secret, sizeBytes, notes } = await resolveImage(state, text)
+    const { origins, secret, notes, ...found } = await resolveImage(state, text)
     for (const origin of origins) state.origins.add(origin)
     for (const note of notes) state.notes.add(`note: ${note}`)
     if (secret) state.secrets.set('registry', secret)
-    const archs = image.kind === 'registry' ? image.platforms.map(({ arch }) => arch) : []
-    return { listed: image, image: { name, archs, sizeBytes } }
+    return registryImage(found)
   }
   const path = resolve(state.request.directoryOf('image'), text)
   if (text.startsWith(datasetPrefix) && !statusOf(path)) {
-    const listed = { kind: 'dataset', ...datasetOf('--image', text) } as const
-    return { listed, image: { name: text, archs: [], sizeBytes: 0 } }
+    return orUsageFailure(datasetImage(text), '--image: ')
   }
   const localImage = await openLocalImage({ path, shown: text }, state.env, state.line)
   const { format, offset, archs, sizeBytes } = localImage

@@ -8,7 +8,8 @@ import {
   type Rental,
 } from '../../../protocol/rules/jobs/constraints.ts'
 import type { Directives } from '../../../protocol/scripts/directives.ts'
-import { beginText, type OptionLayers } from '../../../protocol/scripts/explain-rows.ts'
+import { beginText } from '../../../protocol/scripts/explain-rows.ts'
+import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   integerIn,
   overrideJobOptions,

@@ -13,7 +13,7 @@ import type { LiveLine } from '../../base/progress.ts'
 import type { InputTree } from '../data/input-tree.ts'
 import { inputNames, type JobInputs } from '../data/job-inputs.ts'
 import { packSnapshot, sentPaths } from '../inputs.ts'
-import { directorySeen, type Work } from '../job-script.ts'
+import { taskDirectory, type Work } from '../job-script.ts'
 import { resolveLinks, withDirectoriesAbove } from '../local-paths.ts'
 import { planJobShare, type JobShare } from './job-share.ts'
 import { listShare } from './list-share.ts'
@@ -59,7 +59,7 @@ export function planSubmitShare(
     sends: dialect === undefined ? 'named_files' : 'named',
     inputs: local.map(({ from, path }) => resolveLinks(resolve(from, path)).real),
     isProvided,
-    isMoved: directorySeen(options.workDirectory, cwd) !== undefined,
+    isMoved: taskDirectory(options, cwd) !== undefined,
     ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
   })
 }
@@ -84,7 +84,7 @@ export async function withShare(
   const { share, draft } = planned
   const { roots, archives, options, unpackedBytes } = await sendLayers(context, planned, line)
   const { manifest, chunks } = await listShare(share, draft.selection, context.terminal)
-  const seenAt = roots ? share.root : directorySeen(options.workDirectory, context.terminal.cwd)
+  const seenAt = roots ? share.root : taskDirectory(options, context.terminal.cwd)
   const shared = { manifest, roots, seenAt, options: withRootOutputs(planned, options) }
   const own = given.manifest
   const isGiven = sentPaths(own)

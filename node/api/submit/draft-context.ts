@@ -1,32 +1,35 @@
 // Collects what the daemon needs to parse a script for a user: the site's default options, the size
-// of a node, and the jobs that dependencies may name.
+// of a node, and the jobs that it depends on.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import { refuse } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import {
+  resolveDependencies,
+  type FoundJobs,
+  type JobLookup,
+} from '../../../protocol/scripts/dependencies.ts'
+import { dependenciesMax } from '../../../protocol/scripts/options/dependency-syntax.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
 import type { Viewer } from '../../http/caller.ts'
 import { get } from '../../loop/tables.ts'
 import { codeOf } from '../../system/failure.ts'
 import { jobsWithPrefix } from '../../views/jobs/archived-jobs.ts'
 import { firstJobs } from '../../views/jobs/job-list.ts'
-import { newestFirst } from '../../views/jobs/lists/job-order.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import { wholeNodeOf } from '../endpoints/site.ts'
 import type { Services } from '../services.ts'
-import { dataOptionsOf, type DraftContext } from './job-draft.ts'
+import { parseScript, type Draft, type DraftContext } from './job-draft.ts'
 
 /**
- * With `defaultsError`, the site's defaults are unusable and `site` is empty. Only the dependencies
- * of `draft` can be resolved.
+ * With `defaultsError`, the site's defaults are unusable and `site` is empty. `after` has the
+ * dependencies of `draft`.
  */
 export async function draftContext(
   { tables, directory, self, info }: Services,
   { user, key }: Viewer,
-  draft?: Parameters<typeof dataOptionsOf>[0],
+  draft?: Pick<Draft, 'script' | 'options'>,
 ): Promise<DraftContext & { readonly defaultsError?: string }> {
   const defaults = await readFile(join(directory, siteDefaultsFile), 'utf8').then(
     readSiteDefaults,
@@ -35,7 +38,6 @@ export async function draftContext(
         ? readSiteDefaults('')
         : refuse(`cannot read ${siteDefaultsFile}: ${codeOf(error)}`),
   )
-  const parents = new Map<string, readonly Job[]>()
   const context = {
     user,
     key,
@@ -43,27 +45,21 @@ export async function draftContext(
     ...(!defaults.ok && { defaultsError: defaults.refusal }),
     home: { site: self.site, scheduler: info().scheduler },
     node: wholeNodeOf(get(tables, 'capacity', 'own')),
-    ownJobs: (reference: string) => parents.get(reference) ?? [],
   }
-  const { list = [] } = (draft && dataOptionsOf(draft, context).dependencies) ?? {}
-  for (const { kind, job } of list) {
-    if (kind !== 'singleton') parents.set(job, await ownJobsNamed(tables, key, job))
-  }
-  return context
+  const steps = resolveDependencies(draft && parseScript(draft, context).layers.merged.dependencies)
+  let step = steps.next()
+  while (!step.done) step = steps.next(await findOwnJobs(tables, key, step.value))
+  return { ...context, after: step.value }
 }
 
-/** Returns the user's jobs with this decimal id or id prefix, or else the newest with this name. */
-async function ownJobsNamed(
-  tables: Tables,
-  key: string,
-  reference: string,
-): Promise<readonly Job[]> {
-  const decimal = /^[0-9]+$/.test(reference) ? jobOfDecimal(reference) : undefined
-  for (const prefix of [decimal, /^[0-9a-f]{4,12}$/.test(reference) && reference]) {
-    const found = prefix ? await jobsWithPrefix(tables, prefix) : []
-    const own = found.filter(({ id }) => isOwn(tables, id, key))
-    if (own.length > 0) return own.sort(newestFirst)
+async function findOwnJobs(tables: Tables, key: string, lookup: JobLookup): Promise<FoundJobs> {
+  if (lookup.kind === 'id') {
+    const ids = (await jobsWithPrefix(tables, lookup.id)).map(({ id }) => id)
+    const own = ids.filter((id) => isOwn(tables, id, key))
+    return own.length > 1 ? 'ambiguous' : own
   }
-  const name = /[*?]/.test(reference) ? { like: reference } : { name: reference }
-  return firstJobs(tables, { state: 'all', ownedBy: key, limit: 1, ...name })
+  const { kind, name } = lookup
+  // One job above the limit suffices to reject the dependency.
+  const page = kind === 'all' ? { like: name, limit: dependenciesMax + 1 } : { name, limit: 1 }
+  return (await firstJobs(tables, { state: 'all', ownedBy: key, ...page })).map(({ id }) => id)
 }

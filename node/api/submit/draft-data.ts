@@ -22,12 +22,20 @@ import { withoutVariant, withVariant } from '../../../protocol/rules/jobs/data/s
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import {
+  datasetEntry,
+  datasetImage,
+  isRegistryImage,
+  registryImage,
+  secretNote,
+  sourceName,
+  splitUrl,
+  type NamedImage,
+} from '../../../protocol/scripts/data-names.ts'
+import {
   datasetPrefix,
   isS3Url,
-  readDataset,
   splitReadOnly,
   taskPlaceholder,
-  withoutQuery,
 } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { SourceLookups } from '../../data/lookups.ts'
@@ -145,27 +153,19 @@ async function inputOf(lookups: Lookups, { path, name, source }: InputOption): R
   }
   if (!source) {
     if (!path.startsWith(datasetPrefix)) return needsCommand('in', `the input ${path}`)
-    const dataset = readDataset(splitReadOnly(path).text)
-    if (!dataset.ok) return bad(`expected ${dataset.refusal}, got '${path}'`)
-    const placed = name ?? (posix.basename(dataset.value.subpath) || dataset.value.name)
-    const entry = {
-      kind: 'dataset',
-      path: plainName(splitReadOnly(placed).text),
-      ...dataset.value,
-    } as const
-    return ok({ entry, origins: [] })
+    const entry = datasetEntry(splitReadOnly(path).text, name && splitReadOnly(name).text)
+    return entry.ok ? ok({ entry: entry.value, origins: [] }) : bad(entry.refusal)
   }
   if (isS3Url(source.url) || source.token !== undefined)
     return needsCommand('in', `the input ${path}`, 'your credentials')
-  const parsed = URL.parse(source.url)
-  if (!parsed) return bad(`invalid URL '${withoutQuery(source.url)}'`)
-  const { origin, pathname, search } = parsed
-  const url = origin + pathname
-  const placed = source.name ?? lastName(pathname)
-  if (placed === '') return bad(`${url} has no file name; add ,name=NAME`)
+  const split = splitUrl(source.url)
+  if (!split.ok) return bad(split.refusal)
+  const { origin, url, search } = split.value
+  const placed = sourceName(url, source.name)
+  if (!placed.ok) return bad(placed.refusal)
   const pinned = await lookups.pin({ ...source, url, requestUrl: url + search })
   if (!pinned.ok) return bad(pinned.refusal.text)
-  const entry = { kind: 'source', path: plainName(placed), ...pinned.value.source } as const
+  const entry = { kind: 'source', path: placed.value, ...pinned.value.source } as const
   const { origins } = pinned.value
   if (search === '') return ok({ entry, origins })
   // [DATA-8] A query may grant access, so it is not part of the list.
@@ -176,20 +176,9 @@ async function inputOf(lookups: Lookups, { path, name, source }: InputOption): R
     origin,
     query: search.slice(1),
   } as const
-  const note = `the query of a URL is passed unchanged to the site that runs the job, for requests to ${origin}`
+  const note = secretNote('the query of a URL', origin)
   const listed = entry.sha256 ? url : withVariant(url, variant)
   return ok({ entry: { ...entry, url: listed, secret: secret.name }, origins, secret, note })
-}
-
-const plainName = (name: string): string => name.replace(/^(\.\/)+|\/$/g, '')
-
-function lastName(pathname: string): string {
-  const name = pathname.slice(pathname.lastIndexOf('/') + 1)
-  try {
-    return decodeURIComponent(name)
-  } catch {
-    return name
-  }
 }
 
 /**
@@ -222,23 +211,21 @@ function pinAgain(
 }
 
 async function imageOf(lookups: Lookups, text: string): Resolved<ListedData> {
-  if (text.startsWith('docker://')) {
+  if (isRegistryImage(text)) {
     const found = await lookups.image(text)
     if (!found.ok) return refuse({ option: 'image', text: found.refusal.text })
-    const { image, name, origins, sizeBytes } = found.value
-    const archs = image.platforms.map(({ arch }) => arch)
-    return ok({ list: { entries: [], image }, image: { name, archs, sizeBytes }, origins })
+    return ok(imageData(registryImage(found.value), found.value.origins))
   }
   if (!text.startsWith(datasetPrefix))
     return needsCommand('image', `the image ${text}`, 'your files')
-  const dataset = readDataset(text)
-  if (!dataset.ok)
-    return refuse({ option: 'image', text: `expected ${dataset.refusal}, got '${text}'` })
-  return ok({
-    list: { entries: [], image: { kind: 'dataset', ...dataset.value } },
-    image: { name: text, archs: [], sizeBytes: 0 },
-    origins: [],
-  })
+  const named = datasetImage(text)
+  return named.ok
+    ? ok(imageData(named.value, []))
+    : refuse({ option: 'image', text: named.refusal })
+}
+
+function imageData({ listed, image }: NamedImage, origins: readonly string[]): ListedData {
+  return { list: { entries: [], image: listed }, image, origins }
 }
 
 /** Returns the stored data of a job; `gone` if the site no longer has it. */

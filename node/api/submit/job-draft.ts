@@ -9,16 +9,13 @@ import type {
   LocalTime as ParsedLocalTime,
 } from '../../../protocol/api/drafts.ts'
 import { abbreviate } from '../../../protocol/base/clip.ts'
-import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
-import type { JobId } from '../../../protocol/base/ids.ts'
-import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { propagateVariable } from '../../../protocol/rules/jobs/process-settings.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
+import type { BadDependency } from '../../../protocol/scripts/dependencies.ts'
 import {
   formatDirectiveError,
   readDirectives,
@@ -39,16 +36,14 @@ import {
   type Home,
   type SelectionPlan,
 } from '../../../protocol/scripts/node-selection.ts'
+import { optionLayers, readGivenOptions } from '../../../protocol/scripts/option-layers.ts'
 import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
-import {
-  joinJobOptions,
-  overrideJobOptions,
-  type BeginOption,
-  type InputOption,
-  type JobOptions,
+import type {
+  BeginOption,
+  InputOption,
+  JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
-import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
 import type { OverridableError } from '../../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import {
@@ -59,6 +54,7 @@ import {
   submissionWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
+import { directorySeen } from '../../../protocol/scripts/work-directory.ts'
 
 export interface Draft {
   readonly script: string
@@ -79,8 +75,8 @@ export interface DraftContext {
   readonly site: JobOptions
   readonly home: Home
   readonly node: NodeSize | undefined
-  /** Returns the submitter's jobs that this id, id prefix or name may refer to, newest first. */
-  ownJobs(reference: string): Iterable<Job>
+  /** The jobs that the draft depends on. */
+  readonly after: Outcome<ResolvedDependencies, BadDependency>
 }
 
 /** Why a draft's image, URLs or data sets cannot be used. */
@@ -95,21 +91,22 @@ export function readDraft(
   context: DraftContext,
   data: Outcome<JobData | undefined, DataOptionError> = ok(undefined),
 ): DraftResponse {
-  const { read, directives, given, merged: stated, errors: unparsed } = parse(draft, context)
+  const { read, directives, layers, errors } = parseScript(draft, context)
+  const stated = layers.merged
   const placed = withSelection(stated, context.home)
   const { merged, selection } = placed.ok ? placed.value : { merged: stated, selection: undefined }
   const asks = promptsOf(draft.script)
   const optionErrors = {
     ...promptErrors(asks, draft.options),
     ...(!data.ok && { [data.refusal.option]: data.refusal.text }),
-    ...unparsed,
+    ...Object.fromEntries(errors.map(({ name, detail }) => [name, detail])),
   }
   const faults = [
     ...(read.ok ? [] : read.refusal.faults),
     ...(placed.ok ? [] : placed.refusal),
   ].map(draftError)
   if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
-  const options = { site: context.site, commandLine: given, merged }
+  const options = { ...layers, merged }
   const interpreter = interpreterOf(draft.script, directives)
   const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
   const notes = scriptNotes(draft.script, { directives, merged, selection }).map(
@@ -138,24 +135,37 @@ export function readDraft(
 /** Returns the options of a draft that need a data list. */
 export function dataOptionsOf(
   draft: Pick<Draft, 'script' | 'options'>,
-  context: DraftContext,
+  context: Pick<DraftContext, 'site' | 'node'>,
 ): JobOptions {
-  const { merged } = parse(draft, context)
+  const { merged } = parseScript(draft, context).layers
   return { ...merged, inputs: merged.inputs?.filter(isDataInput) ?? [] }
 }
 
-function parse(draft: Pick<Draft, 'script' | 'options'>, context: DraftContext) {
-  const { overrides: given, errors } = readOptions(draft.options)
-  const read = readDirectives(draft.script, {
-    overrides: given,
-    ...(context.node && { node: context.node }),
-  })
+/** Parses a script and the options beside it, as far as they are valid. */
+export function parseScript(
+  { script, options }: Pick<Draft, 'script' | 'options'>,
+  { site, node }: Pick<DraftContext, 'site' | 'node'>,
+) {
+  const local = options.filter(isLocalInput)
+  const given = readGivenOptions(options.filter((one) => !local.includes(one)))
+  const { overrides, dialect } = given
+  const read = readDirectives(script, { dialect, overrides, node })
   const directives = read.ok ? read.value : read.refusal.understood
-  const scripted = overrideJobOptions(context.site, directives?.options ?? {})
+  const sources = { site, script: directives?.options ?? {} }
   // Like dropped files, the inputs of the form are added to those of the script.
-  const inputs = given.inputs && [...(scripted.inputs ?? []), ...given.inputs]
-  const merged = overrideJobOptions(scripted, { ...given, ...(inputs && { inputs }) })
-  return { read, directives, given, merged, errors }
+  const { inputs: scripted = [] } = optionLayers(sources).merged
+  const inputs = overrides.inputs && { inputs: [...scripted, ...overrides.inputs] }
+  const layers = optionLayers({ ...sources, commandLine: { ...overrides, ...inputs } })
+  const errors = local.map(({ name, value }) => ({
+    name,
+    detail: `expected a URL that starts with https://, or data:NAME, got '${abbreviate(value)}'`,
+  }))
+  return { read, directives, layers, errors: [...given.errors, ...errors] }
+}
+
+function isLocalInput(option: Draft['options'][number]): boolean {
+  const { inputs = [] } = option.name === 'in' ? readGivenOptions([option]).overrides : {}
+  return !inputs.every(isDataInput)
 }
 
 function inputText({ path, name, source }: InputOption): string {
@@ -245,24 +255,6 @@ function draftError(fault: DirectiveError & Partial<OverridableError>): DraftErr
   }
 }
 
-function readOptions(options: Draft['options']): {
-  readonly overrides: JobOptions
-  readonly errors: Readonly<Record<string, string>>
-} {
-  const found: JobOptions[] = []
-  const optionErrors: Record<string, string> = {}
-  for (const { name, value } of options) {
-    const read = readOwnOption(name, value)
-    if (!read) optionErrors[name] = 'is not a supported option'
-    else if (read.ok && read.value.inputs?.some((input) => !isDataInput(input)))
-      optionErrors[name] =
-        `expected a URL that starts with https://, or data:NAME, got '${abbreviate(value)}'`
-    else if (read.ok) found.push(read.value)
-    else optionErrors[name] = read.refusal.detail
-  }
-  return { overrides: joinJobOptions(found), errors: optionErrors }
-}
-
 function jobOf(
   draft: Draft,
   context: DraftContext,
@@ -303,10 +295,10 @@ export function unsignedJob(
 ): Outcome<{ readonly document: JobDocument; readonly constraints: JobChange }, string> {
   const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
   if (!own) return refuse(unterminatedQuote)
-  const seenAt = directorySeen(merged.workDirectory)
+  const seenAt = directorySeen(merged.workDirectory, undefined)
   if (!seenAt.ok) return seenAt
-  const after = parentsOf(merged, context)
-  if (!after.ok) return after
+  const { after } = context
+  if (!after.ok) return refuse(after.refusal.detail)
   const constraints = timelessConstraints(merged)
   if (!constraints.ok) return refuse(constraints.refusal.detail)
   const document = jobDocument({
@@ -349,40 +341,4 @@ function timeOf(time: BeginOption, now: LocalTime): ParsedLocalTime {
   if (time.kind === 'in') return { inSeconds: time.seconds }
   const { year, month, day, hour, minute, second } = nextTime(time, now)
   return { at: [year, month, day, hour, minute, second] }
-}
-
-/** There is no current directory, so only an absolute path can be used. */
-function directorySeen(requested: string | undefined): Outcome<string | undefined, string> {
-  if (requested === undefined || /^(\.|\$\{?PWD\}?)\/?$/.test(requested)) return ok(undefined)
-  if (requested.startsWith('/')) return ok(requested)
-  return refuse(
-    `working directory ${requested} is not supported: each task starts in its own directory; add ` +
-      'the files as inputs, and change directory in the script',
-  )
-}
-
-/** Resolves dependencies by id, decimal id or name. A name selects the newest such job. */
-function parentsOf(
-  { dependencies }: JobOptions,
-  { ownJobs }: DraftContext,
-): Outcome<ResolvedDependencies, string> {
-  const found: ResolvedDependencies[number][] = []
-  for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
-    const job = kind === 'singleton' ? '' : parentNamed(reference, ownJobs(reference))
-    if (job === undefined)
-      return refuse(`dependency ${reference} not found among your jobs at this site`)
-    found.push({ kind, job, delay_seconds: delaySeconds })
-  }
-  return ok(found)
-}
-
-function parentNamed(reference: string, own: Iterable<Job>): JobId | undefined {
-  const decimal = /^[0-9]+$/.test(reference) ? jobOfDecimal(reference) : undefined
-  let named: JobId | undefined
-  for (const { id, name } of own) {
-    if (id === decimal || (/^[0-9a-f]{4,12}$/.test(reference) && id.startsWith(reference)))
-      return id
-    if (named === undefined && matchesNamePattern(reference, name)) named = id
-  }
-  return named
 }

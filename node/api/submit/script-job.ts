@@ -9,24 +9,12 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import { timeText } from '../../../protocol/base/iso-time.ts'
 import { nearest } from '../../../protocol/base/nearest.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
-import { dialects, type Dialect, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import {
-  formatDirectiveError,
-  readDirectives,
-  type DirectiveError,
-} from '../../../protocol/scripts/directives.ts'
-import { fixedOffsetEpochMs } from '../../../protocol/scripts/options/begin-time.ts'
-import {
-  joinJobOptions,
-  overrideJobOptions,
-  type InputOption,
-  type JobOptions,
-} from '../../../protocol/scripts/options/job-options.ts'
-import {
-  ownOptionAliases,
-  readOwnOption,
-} from '../../../protocol/scripts/options/native-options.ts'
+import { formatDirectiveError, type DirectiveError } from '../../../protocol/scripts/directives.ts'
+import { epochMsOf, fixedZone, timeConstraints } from '../../../protocol/scripts/job-times.ts'
+import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { ownOptionAliases } from '../../../protocol/scripts/options/native-options.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import {
   flagOptions,
@@ -38,6 +26,7 @@ import {
 import type { GivenOption, ScriptRequest } from '../../http/openapi/script-request.ts'
 import {
   dataOptionOf,
+  parseScript,
   scriptNotes,
   unsignedJob,
   withSelection,
@@ -68,23 +57,26 @@ export function readScriptJob(
   context: ScriptContext,
 ): Outcome<ScriptJob, string> {
   if (script.includes('\0')) return refuse('script: expected text; send a program in "files"')
-  const given = readOptions(options)
-  if (!given.ok) return given
-  const { overrides, dialect } = given.value
+  const rejected = rejectedOption(options)
+  if (rejected !== undefined) return refuse(rejected)
+  const { read, layers, errors } = parseScript({ script, options }, context)
+  const [error] = errors
+  if (error) return refuse(`options.${error.name}: ${error.detail}`)
   const [prompt] = Object.entries(promptErrors(promptsOf(script), options))
   if (prompt) return refuse(prompt.join(': '))
-  const read = readDirectives(script, { dialect, overrides, node: context.node })
   if (!read.ok) return refuse(errorsText(read.refusal.faults))
   const directives = read.value
-  const stated = overrideJobOptions(overrideJobOptions(context.site, directives.options), overrides)
-  const placed = withSelection(stated, context.home)
+  const placed = withSelection(layers.merged, context.home)
   if (!placed.ok) return refuse(errorsText(placed.refusal))
   const { merged } = placed.value
   const problem = inputProblem(merged, context.inputPaths)
   if (problem !== undefined) return refuse(problem)
-  const times = timeConstraints(merged, context.nowEpochMs)
-  if (!times.ok) return times
-  const beginEpochMs = merged.begin && fixedOffsetEpochMs(merged.begin, context.nowEpochMs)
+  const clock = { nowEpochMs: context.nowEpochMs, zone: fixedZone(0) }
+  const times = timeConstraints(merged, clock)
+  if (!times.ok) {
+    return refuse(`--${times.refusal.option}: ${timeText(times.refusal.epochMs)} is in the past`)
+  }
+  const beginEpochMs = merged.begin && epochMsOf(merged.begin, clock)
   const parsed = { directives, ...placed.value }
   const job = unsignedJob({ script, args, fallbackName: 'script', beginEpochMs }, context, parsed)
   if (!job.ok) return job
@@ -109,36 +101,21 @@ function errorsText(faults: readonly DirectiveError[]): string {
   return `script: ${[...shown, ...more].join('\n')}`
 }
 
-function readOptions(
-  options: readonly GivenOption[],
-): Outcome<{ readonly overrides: JobOptions; readonly dialect: Dialect | undefined }, string> {
-  const found: JobOptions[] = []
+/** Applies the restrictions that only the API has. */
+function rejectedOption(options: readonly GivenOption[]): string | undefined {
   const seen = new Set<string>()
-  let dialect: Dialect | undefined
   for (const { name: typed, value, isFlag } of options) {
-    const alias = ownOptionAliases.find((one) => one.name === typed)
-    const name = alias?.option ?? typed
-    const bad = (problem: string) => refuse(`options.${typed}: ${problem}`)
+    const name = ownOptionAliases.find((one) => one.name === typed)?.option ?? typed
+    const bad = (problem: string): string => `options.${typed}: ${problem}`
     if (!supportedOptions.includes(name)) return bad(whyRejected(name))
     if (seen.has(name) && !repeatable.has(name)) return bad(`${name} takes only one value`)
     seen.add(name)
     if (isFlag && !flagOptions.includes(name)) return bad(`expected a string, got ${value}`)
-    if (name === 'dialect') {
-      dialect = dialects.find((one) => one === value)
-      if (!dialect) return bad(`expected one of ${dialects.join(', ')}`)
-    } else if (name === 'hold') {
-      if (value !== 'true' && value !== 'false') return bad('expected true or false')
-      found.push({ hold: value === 'true' })
-    } else if (name === 'env' && !value.includes('=')) {
+    if (name === 'env' && !value.includes('=')) {
       return bad('expected NAME=VALUE, because the site cannot read your environment')
-    } else {
-      const converted = alias?.convert?.(value) ?? ok(value)
-      const read = converted.ok ? readOwnOption(name, converted.value)! : converted
-      if (!read.ok) return bad(read.refusal.detail)
-      found.push(read.value)
     }
   }
-  return ok({ overrides: joinJobOptions(found), dialect })
+  return undefined
 }
 
 function whyRejected(name: string): string {
@@ -167,24 +144,4 @@ function pathInJob({ path, name }: InputOption): string {
   const plain = posix.normalize(name ?? path).replace(/\/+$/, '')
   if (plain === '.') return ''
   return posix.isAbsolute(plain) || plain.startsWith('..') ? posix.basename(plain) : plain
-}
-
-function timeConstraints(
-  { deadline, startBy }: JobOptions,
-  nowEpochMs: number,
-): Outcome<JobChange, string> {
-  const [ends, starts] = [deadline, startBy].map(
-    (time) => time && fixedOffsetEpochMs(time, nowEpochMs),
-  )
-  for (const [option, at] of [
-    ['deadline', ends],
-    ['start-by', starts],
-  ] as const) {
-    if (at !== undefined && at <= nowEpochMs)
-      return refuse(`--${option}: ${timeText(at)} is in the past`)
-  }
-  return ok({
-    ...(ends !== undefined && { deadline_ms: ends }),
-    ...(starts !== undefined && { start_by_ms: starts }),
-  })
 }

@@ -1,8 +1,6 @@
 // Parses a job's begin time in each scheduler's format: either relative to submission, or a partial
 // local time. `nextTime` completes a partial time from the submitter's clock.
 
-import { isoTime } from '../../base/iso-time.ts'
-import { monthStart } from '../../base/months.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { badValue, type BadValue, type BeginOption, type JobOptions } from './job-options.ts'
 
@@ -208,18 +206,4 @@ export function nextTime(begin: BeginOption & { readonly kind: 'at' }, now: Loca
 
 function secondsOfDay({ hour, minute, second }: Clock): number {
   return hour * 3_600 + minute * 60 + second
-}
-
-/** Resolves a time at its own UTC offset, or in UTC if it has none. */
-export function fixedOffsetEpochMs(time: BeginOption, nowEpochMs: number): number {
-  if (time.kind === 'in') return nowEpochMs + time.seconds * 1_000
-  const offsetMs = (time.utcOffsetMinutes ?? 0) * 60_000
-  const [year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0] = isoTime(
-    nowEpochMs + offsetMs,
-  )
-    .split(/\D/)
-    .map(Number)
-  const next = nextTime(time, { year, month, day, hour, minute, second })
-  const seconds = (((next.day - 1) * 24 + next.hour) * 60 + next.minute) * 60 + next.second
-  return monthStart(`${next.year}-${next.month}`) + seconds * 1_000 - offsetMs
 }

@@ -1,5 +1,5 @@
 // Parses job dependencies in each scheduler's syntax. Jobs are identified as the submitter wrote
-// them: by decimal or hexadecimal id, or by name if the dialect allows it. The submission command
+// them: by decimal or hexadecimal id, or by name if the dialect allows it. ../dependencies.ts
 // resolves them.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
@@ -14,7 +14,7 @@ import {
 type Read = Outcome<JobOptions, BadValue>
 type Kind = DependencyOption['kind']
 
-const dependenciesMax = 256
+export const dependenciesMax = 256
 const textMax = 4_096
 const jobPattern = /^[A-Za-z0-9_.[\]-]{1,128}$/
 /** Names may contain the wildcards * and ?. */

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { resolveDraftData } from '../../../node/api/submit/draft-data.ts'
 import { dataOptionsOf } from '../../../node/api/submit/job-draft.ts'
 import { sourceLookups } from '../../../node/data/lookups.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { quoteKey } from '../../../protocol/rules/market/quote-key.ts'
@@ -169,7 +170,7 @@ local('the web console rejects the options that it cannot resolve', async () => 
     site: {},
     home: { site: 'a.example', scheduler: 'slurm' },
     node: undefined,
-    ownJobs: () => [],
+    after: ok([]),
   }
   const lookups = sourceLookups(() => ({ from: [], never: [] }))('ada')
   const lines = [

@@ -15,31 +15,30 @@ import {
   startText,
   submitLabel,
 } from '../../../node/console/page/submit/submit-text.ts'
-import type { JobId } from '../../../protocol/base/ids.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { changeShape } from '../../../protocol/rules/jobs/request.ts'
 import { promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
+import { dependenciesOf } from '../api/submit/draft-dependencies.ts'
 
 const t = suite('drafts of the console')
 const now = { year: 2026, month: 11, day: 20, hour: 14, minute: 0, second: 0 }
-const earlier = [
-  { id: '3f2a91c0b7d4' as JobId, name: 'sweep' },
-  { id: '41bb02c9d1aa' as JobId, name: 'sweep' },
-] as readonly unknown[] as readonly Job[]
+const earlier = [{ id: '3f2a91c0b7d4' }]
 const around = {
   user: 'ada',
   key: '98'.repeat(32),
   site: { queue: 'normal' },
   home: { site: 'a.example', scheduler: 'slurm' },
   node: undefined,
-  ownJobs: () => earlier,
 }
-const read = (script: string, part: Partial<Draft> = {}) =>
-  readDraft({ script, fileName: 'job.sh', args: '', options: [], now, ...part }, around)
+
+function read(script: string, part: Partial<Draft> = {}) {
+  const draft = { script, fileName: 'job.sh', args: '', options: [], now, ...part }
+  const after = dependenciesOf(draft, around, { sweep: [earlier[0]!.id] })
+  return readDraft(draft, { ...around, after })
+}
 
 t('the script, then the options beside it', () => {
   const { rows, faults, job } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -d afterok:sweep\n./a', {

@@ -12,6 +12,7 @@ import {
   sameScript,
 } from '../../../node/console/page/submit/script-file.ts'
 import { otherCostText, planMarks } from '../../../node/console/page/submit/submit-text.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
 import { templateDescription } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -39,7 +40,7 @@ function draftOf(script: string, options: Readonly<Record<string, string>> = {})
       site: {},
       home: { site: 'a.example', scheduler: 'slurm' },
       node: undefined,
-      ownJobs: () => [],
+      after: ok([]),
     },
   )
 }

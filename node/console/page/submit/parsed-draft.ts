@@ -2,6 +2,7 @@
 // was sent, so an outdated draft is never submitted.
 
 import type { ResubmissionResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { TimeZone } from '../../../../protocol/scripts/job-times.ts'
 import { plain } from '../shared/format.ts'
 
 export interface DraftText {
@@ -89,20 +90,23 @@ export function optionList(
 
 /** Builds the request body for `v1/view/draft`. */
 export function draftBody({ script, fileName, args, options, again }: DraftText): object {
-  const now = new Date()
   return {
     script: withShell(script),
     fileName,
     args,
     options: optionList(options),
     ...(again?.hasData && { earlier: again.job }),
-    now: {
-      year: now.getFullYear(),
-      month: now.getMonth() + 1,
-      day: now.getDate(),
-      hour: now.getHours(),
-      minute: now.getMinutes(),
-      second: now.getSeconds(),
-    },
+    now: browserZone.localTimeOf(Date.now()),
   }
+}
+
+export const browserZone: TimeZone = {
+  localTimeOf(epochMs) {
+    const date = new Date(epochMs)
+    const [year, month, day] = [date.getFullYear(), date.getMonth() + 1, date.getDate()]
+    const [hour, minute, second] = [date.getHours(), date.getMinutes(), date.getSeconds()]
+    return { year, month, day, hour, minute, second }
+  },
+  epochMsOf: ({ year, month, day, hour, minute, second }) =>
+    new Date(year, month - 1, day, hour, minute, second).getTime(),
 }

@@ -1,7 +1,10 @@
 // Converts times entered in the user's time zone to the timestamps that are sent to the site.
 
 import type { DraftJob, LocalTime, Value } from '../../../../protocol/api/drafts.ts'
+import { epochMsOf, timeConstraints } from '../../../../protocol/scripts/job-times.ts'
+import type { BeginOption } from '../../../../protocol/scripts/options/job-options.ts'
 import { Refused } from '../shared/session.ts'
+import { browserZone } from './parsed-draft.ts'
 
 export type Members = Readonly<Record<string, Value>>
 
@@ -10,21 +13,27 @@ export function withTimestamps(
   { document, wishes, moments }: DraftJob,
   now: number,
 ): { readonly document: Members; readonly wishes: Members } {
-  const { begin_ms: begin, ...others } = moments
-  const times = Object.entries(others).map(([name, one]) => [name, timeOf(one, now)] as const)
-  for (const [name, at] of times) {
-    if (at > now) continue
-    const what = name === 'deadline_ms' ? 'deadline' : 'start by'
+  const { begin_ms: begin, deadline_ms: deadline, start_by_ms: startBy } = moments
+  const clock = { nowEpochMs: now, zone: browserZone }
+  const times = timeConstraints(
+    {
+      ...(deadline && { deadline: optionOf(deadline) }),
+      ...(startBy && { startBy: optionOf(startBy) }),
+    },
+    clock,
+  )
+  if (!times.ok) {
+    const what = times.refusal.option.replace('-', ' ')
     throw new Refused('too_late', `${what}: the time is in the past; expected a future time`)
   }
   return {
-    document: { ...document, ...(begin && { begin_ms: timeOf(begin, now) }) },
-    wishes: { ...wishes, ...Object.fromEntries(times) },
+    document: { ...document, ...(begin && { begin_ms: epochMsOf(optionOf(begin), clock) }) },
+    wishes: { ...wishes, ...times.value },
   }
 }
 
-function timeOf(time: LocalTime, now: number): number {
-  if ('inSeconds' in time) return now + time.inSeconds * 1_000
+function optionOf(time: LocalTime): BeginOption {
+  if ('inSeconds' in time) return { kind: 'in', seconds: time.inSeconds }
   const [year, month, day, hour, minute, second] = time.at
-  return new Date(year, month - 1, day, hour, minute, second).getTime()
+  return { kind: 'at', year, month, day, hour, minute, second }
 }

@@ -7,6 +7,7 @@ import {
 } from '../../../../node/api/submit/draft-data.ts'
 import { dataOptionsOf } from '../../../../node/api/submit/job-draft.ts'
 import { sourceLookups } from '../../../../node/data/lookups.ts'
+import { ok } from '../../../../protocol/base/outcome.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { startRange, startScriptedServer } from '../../data/scripted-server.ts'
 
@@ -17,7 +18,7 @@ const context = {
   site: {},
   home: { site: 'a.example', scheduler: 'slurm' },
   node: undefined,
-  ownJobs: () => [],
+  after: ok([]),
 }
 
 function optionsOf(directives: string, ...inputs: readonly string[]) {

@@ -2,6 +2,7 @@
 
 import { readDraft } from '../../../../node/api/submit/job-draft.ts'
 import { preflight, withPreflight } from '../../../../node/api/submit/preflight.ts'
+import { ok } from '../../../../protocol/base/outcome.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import type { NoticeConstraints } from '../../../../protocol/rules/jobs/constraints.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -42,7 +43,7 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
           site: {},
           home: { site: 'a.example', scheduler: 'slurm' },
           node: undefined,
-          ownJobs: () => [],
+          after: ok([]),
         },
       ),
     )

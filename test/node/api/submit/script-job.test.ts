@@ -11,7 +11,9 @@ import {
   unsupportedOptions,
 } from '../../../../node/http/openapi/script-options.ts'
 import { submission } from '../../../../node/http/openapi/submission-body.ts'
+import { ok } from '../../../../protocol/base/outcome.ts'
 import { assert, suite } from '../../../harness.ts'
+import { dependenciesOf } from './draft-dependencies.ts'
 
 const t = suite('script submissions')
 
@@ -22,7 +24,7 @@ const context: ScriptContext = {
   site: { walltimeSeconds: 120, cores: 3, queue: 'short' },
   home: { site: 'a.example', scheduler: 'slurm' },
   node: undefined,
-  ownJobs: () => [],
+  after: ok([]),
   nowEpochMs: Date.UTC(2030, 11, 31, 20),
   inputPaths: ['data/a.txt'],
 }
@@ -31,7 +33,8 @@ function read(body: unknown): ScriptJob | string {
   const request = submission.read(new URLSearchParams(), Buffer.from(JSON.stringify(body)))
   if (!request.ok) return request.refusal.detail
   if ('job' in request.value) return 'signed'
-  const job = readScriptJob(request.value, context)
+  const after = dependenciesOf({ options: [], ...request.value }, context)
+  const job = readScriptJob(request.value, { ...context, after })
   return job.ok ? job.value : job.refusal
 }
 

@@ -1,0 +1,62 @@
+// Parses the options that are given beside a script, and merges a job's options in their order of
+// precedence [SCRIPT-2].
+
+import { ok } from '../base/outcome.ts'
+import { dialects, type Dialect } from '../rules/jobs/job.ts'
+import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
+import { ownOptionAliases, readOwnOption } from './options/native-options.ts'
+
+export interface OptionLayers {
+  readonly site: JobOptions
+  readonly commandLine: JobOptions
+  readonly merged: JobOptions
+}
+
+/** In increasing precedence. */
+interface OptionSources {
+  readonly site: JobOptions
+  /** The user's own defaults. */
+  readonly user?: JobOptions
+  readonly script: JobOptions
+  readonly commandLine?: JobOptions
+}
+
+export interface GivenOptions {
+  /** The valid options. */
+  readonly overrides: JobOptions
+  readonly dialect: Dialect | undefined
+  /** `name` is as it was given. */
+  readonly errors: readonly { readonly name: string; readonly detail: string }[]
+}
+
+export function optionLayers(sources: OptionSources): OptionLayers {
+  const { site, user = {}, script, commandLine = {} } = sources
+  const merged = [user, script, commandLine].reduce(overrideJobOptions, site)
+  return { site, commandLine, merged }
+}
+
+/** Parses the options of a command line, a request or a form. A flag may have no value. */
+export function readGivenOptions(
+  given: readonly { readonly name: string; readonly value: string | undefined }[],
+): GivenOptions {
+  const found: JobOptions[] = []
+  const errors: GivenOptions['errors'][number][] = []
+  let dialect: Dialect | undefined
+  for (const { name, value = 'true' } of given) {
+    if (name === 'dialect') {
+      dialect = dialects.find((one) => one === value)
+      const detail = `expected one of ${dialects.join(', ')}, got '${value}'`
+      if (!dialect) errors.push({ name, detail })
+      continue
+    }
+    const alias = ownOptionAliases.find((one) => one.name === name)
+    const converted = alias?.convert?.(value) ?? ok(value)
+    const option = alias?.option ?? name
+    const read = converted.ok
+      ? readOwnOption(option === 'hold' ? 'interruptible' : option, converted.value)
+      : converted
+    if (read?.ok) found.push(option === 'hold' ? { hold: value === 'true' } : read.value)
+    else errors.push({ name, detail: read?.refusal.detail ?? 'is not a supported option' })
+  }
+  return { overrides: joinJobOptions(found), dialect, errors }
+}
