@@ -79,7 +79,10 @@ export function readOutTo(text: string): Outcome<UrlOption, string> {
   return path.endsWith('/') ? read : refuse('the URL of a directory, ending in /')
 }
 
-/** Splits known keys off the end. Any other `,` or `=` is part of the URL. */
+/**
+ * Splits known keys off the end. Any other `,` or `=` is part of the URL. Keys do not follow a `#`,
+ * which starts a comment in a directive, where a checksum would be lost silently.
+ */
 function readUrl(text: string): Outcome<UrlOption, string> {
   const values = new Map<UrlKey, string>()
   let url = text
