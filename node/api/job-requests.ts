@@ -16,7 +16,6 @@ import { record, shaped, text } from '../../protocol/base/shape.ts'
 import type { LinkContext } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
-import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
 import {
   isJobAction,
   readRequest,
@@ -24,7 +23,7 @@ import {
   requestBytesMax,
   type JobRequest,
 } from '../../protocol/rules/jobs/request.ts'
-import { retainInputs } from '../home/home-work.ts'
+import { inputsOwner, retainInputs } from '../home/home-work.ts'
 import { taskRequestPrefix } from '../host/task-access.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
@@ -302,21 +301,30 @@ async function addInputs(
   { chunks, loop }: RequestParts,
   job: Job,
   inputs: Hash,
+  nonce: string,
 ): Promise<Outcome<number, ApiRefusal>> {
   const { manifest } = await loadTree(chunks, inputs)
   // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.
   if (manifest.files.some(({ path }) => path === inheritedListPath)) {
     return refused('malformed', `the inputs must not contain ${inheritedListPath}; remove it`)
   }
-  // Checked first, because the job's earlier inputs have the same owner and must stay.
-  const bytes = await chunks.unretainedBytes([...chunksOf(manifest).keys()])
-  const spool = { ...chunks.usage(), bytes: chunks.retainedBytes() + bytes }
-  const overShare = whyInputsExceedShare(loop.tables, spool, job.user, bytes, job.inputBytes)
-  if (overShare !== undefined) return refused('spool_full', overShare)
-  const { missing, addedBytes } = await retainInputs(chunks, job.id, inputs)
-  return missing > 0
-    ? refused('conflict', 'some inputs are missing; upload them first')
-    : ok(addedBytes)
+  // A separate owner lets rejected files go without the job's earlier ones. It is named like a job
+  // without a record, so it is released after a crash too.
+  const candidate = `${job.id}.${nonce}`
+  try {
+    const { missing, addedBytes } = await retainInputs(chunks, candidate, inputs)
+    if (missing > 0) return refused('conflict', 'some inputs are missing; upload them first')
+    const spool = { ...chunks.usage(), bytes: chunks.retainedBytes() }
+    const overShare = whyInputsExceedShare(loop.tables, spool, job.user, addedBytes, job.inputBytes)
+    if (overShare !== undefined) {
+      await chunks.release(inputsOwner(candidate), { discard: true, skipGrace: true })
+      return refused('spool_full', overShare)
+    }
+    await retainInputs(chunks, job.id, inputs)
+    return ok(addedBytes)
+  } finally {
+    await chunks.release(inputsOwner(candidate))
+  }
 }
 
 async function applyCommand(
@@ -332,7 +340,8 @@ async function applyCommand(
   if (notMember) return notMember
   const inputs = parseHash(command.change?.inputs ?? '')
   // The state machine rejects a change to any other job, which must not take space.
-  const added = inputs && job.state.kind === 'open' ? await addInputs(parts, job, inputs) : ok(0)
+  const added =
+    inputs && job.state.kind === 'open' ? await addInputs(parts, job, inputs, command.nonce) : ok(0)
   if (!added.ok) return added
   const response = await watchers.request((request) =>
     loop.push({

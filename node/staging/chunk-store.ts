@@ -110,8 +110,6 @@ export interface ChunkStore {
   usage(): ChunkStoreUsage
   /** Returns the size of the chunks that garbage collection cannot remove. */
   retainedBytes(): number
-  /** Returns the size of those chunks that have no owner. */
-  unretainedBytes(hashes: readonly Hash[]): Promise<number>
   /** Every chunk that was used after this time is still stored, unless it was discarded. */
   keptSinceEpochMs(): number
   /** Delegates the I/O of small files to `worker`, while it is available. */
@@ -293,10 +291,6 @@ class Spool implements ChunkStore {
 
   retainedBytes(): number {
     return this.#parts.index.totals().retainedBytes ?? 0
-  }
-
-  unretainedBytes(hashes: readonly Hash[]): Promise<number> {
-    return this.#parts.owners.unretainedBytes(hashes)
   }
 
   keptSinceEpochMs(): number {

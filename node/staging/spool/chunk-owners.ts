@@ -27,7 +27,6 @@ export interface ChunkOwners {
   ): Promise<number>
   /** Releases all of the owner's chunks except these. */
   narrow(owner: string, kept: ReadonlySet<Hash>, options?: ReleaseOptions): Promise<void>
-  unretainedBytes(hashes: readonly Hash[]): Promise<number>
   /** Resolves when the changes in progress have ended. */
   idle(): Promise<unknown>
 }
@@ -68,17 +67,6 @@ export function openChunkOwners(parts: OwnersParts): ChunkOwners {
       }
       for (const hash of hashes) group.hashes.add(hash)
       return group.done
-    },
-    async unretainedBytes(hashes) {
-      let bytes = 0
-      for (let at = 0; at < hashes.length; at += retainBatchSize) {
-        const batch = hashes.slice(at, at + retainBatchSize)
-        const chunks = await parts.index.update(batch, () =>
-          batch.map((one) => parts.index.get(one)),
-        )
-        for (const { references, sizeBytes } of chunks) if (references === 0) bytes += sizeBytes
-      }
-      return bytes
     },
     narrow(owner, kept, options = {}) {
       waiting.delete(owner)
