@@ -1,5 +1,5 @@
-// Another user can run the files of a checkout that is below a closed directory, also if they were
-// created with a umask of 077.
+// Tests that another user can run the files of a checkout below an inaccessible directory, even if
+// they were created with a umask of 077.
 
 import { execFileSync } from 'node:child_process'
 import { chmodSync, copyFileSync, mkdirSync, statSync, writeFileSync } from 'node:fs'

@@ -1,10 +1,10 @@
-// Runs the test files and ends with the line `N passed, N failed` (`, N skipped` behind it if any).
-// Plain `npm test` takes a few minutes: it leaves out what only the full suite runs, and says so.
-// With --all or CI=true it is the full suite; with CI=true a skipped test is a failure.
+// Runs the test files, and ends with the line `N passed, N failed`, plus `, N skipped` if any.
+// Plain `npm test` takes a few minutes: it omits the tests of the full suite, and reports that.
+// --all or CI=true runs the full suite. With CI=true, a skipped test is a failure.
 //
-//   node test/run.ts [WORDS...]   all tests of the files whose path contains one of WORDS
-//   --all                         the full suite
-//   --root FOLDER                 look for test/ there
+//   node test/run.ts [WORDS...]   run the files whose path contains one of WORDS
+//   --all                         run the full suite
+//   --root FOLDER                 look for test/ in FOLDER
 
 import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -19,14 +19,14 @@ import { describeRunning, endAll, runBatch, type Report } from './runner/process
 import { summaryOf } from './runner/summary.ts'
 
 /**
- * Tests of real processes wait more than they compute: so many files run for each core at any time,
- * and further ones while cores are idle.
+ * Tests of real processes mostly wait, so this many files run per core at all times, and more while
+ * cores are idle.
  */
 const lanesEachCore = 2
 const lanesMax = 16
 const idleLanesEachCore = 2
 const idleWanted = 0.25
-/** Below the ports that the kernel gives to outgoing connections. */
+/** Below the kernel's ephemeral port range. */
 const [firstPort, portsEachLane, blocks] = [10_000, 200, 100] as const
 
 /** After this long without a line of output, the runner reports what is still running. */
@@ -40,10 +40,10 @@ const { values, positionals: words } = parseArgs({
 const root = values.root ?? join(import.meta.dirname, '..')
 const isQuick = !inCi && !values.all && words.length === 0
 
-// Tests that change user must be able to reach their folders.
+// Tests that change user must be able to reach their directories.
 process.umask(0o022)
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'gridnode-')))
-// Daemons under test that check their paths want to be able to pass through.
+// Daemons under test that check their paths need permission to traverse this directory.
 chmodSync(scratch, 0o711)
 const reports: Report[] = []
 let started = 0
@@ -96,7 +96,7 @@ finish(
 )
 
 async function drain(lane: number): Promise<void> {
-  // Two runs on one machine begin at different blocks.
+  // Two runs on one machine start at different blocks.
   const port = firstPort + ((process.pid * 7 + lane) % blocks) * portsEachLane
   const env = { ...shared, GRIDNODE_TEST_PORTS: `${port}-${port + portsEachLane - 1}` }
   for (;;) {
@@ -112,7 +112,10 @@ async function drain(lane: number): Promise<void> {
   }
 }
 
-/** Or until no file is left to begin. One lane at a time goes on by it. */
+/**
+ * Also returns when no file is left to start. Only one lane at a time may proceed on this
+ * condition.
+ */
 async function untilCoresAreIdle(): Promise<void> {
   while (queue.length > 0 && !((idleCores.now() ?? 0) >= idleWanted)) {
     await new Promise((resolve) => setTimeout(resolve, 250))
@@ -141,8 +144,8 @@ function tell({ name }: Batch, { result, output, seconds, cpuSeconds }: Report):
 }
 
 /**
- * Failures with what their files printed, what was not run and why, then the causes of all failures
- * in a few lines, and last the totals.
+ * Prints the failures with their files' output, the tests that were not run and why, a short
+ * summary of the causes, and finally the totals.
  */
 function finish(broken: readonly string[]): void {
   const failed = reports.filter((report) => report.result.failures.length > 0)

@@ -1,6 +1,6 @@
-// Chance in tests, and its one source: what looks random comes from a fixed seed, so every run does
-// the same. GRIDNODE_SEED=N has other numbers, which is how `npm run soak` finds what no run has
-// tried; the command that repeats such a run is printed.
+// The only source of randomness in tests. All values derive from a fixed seed, so runs are
+// reproducible. GRIDNODE_SEED=N selects another seed, which is how `npm run soak` explores new
+// cases. Such a run prints the command that reproduces it.
 
 import { createCipheriv, createHash, randomInt } from 'node:crypto'
 import { relative } from 'node:path'
@@ -8,23 +8,25 @@ import { relative } from 'node:path'
 const stated = process.env['GRIDNODE_SEED']
 const [, entry = '', ...words] = process.argv
 
-/** For `random` of test/sim/random.ts, which gives each purpose its own numbers. */
+/**
+ * The seed for `random` in test/sim/random.ts, which derives a separate stream for each purpose.
+ */
 export const seed = stated === undefined ? 1 : seedFrom(stated)
 
 if (stated !== undefined && /(\.test|harness)\.ts$/.test(entry)) {
-  // Properties go on to later seeds, and one of those may fail only after the earlier ones.
+  // Properties continue with later seeds, and one of those may fail only after the earlier ones.
   const seconds = process.env['GRIDNODE_PROPERTY_SECONDS']
   const longer = seconds === undefined ? '' : `GRIDNODE_PROPERTY_SECONDS=${seconds} `
   process.stdout.write(`seed ${seed}; again with:\n  ${longer}${commandWith(seed)}\n`)
 }
 
-/** @throws what a person reads who has said something else */
+/** @throws an error for the user if `text` is not a valid seed */
 export function seedFrom(text: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text)
   throw new Error(`expected a seed from 0 to 999999999, got '${text}'`)
 }
 
-/** Runs what runs here, and only the tests that were asked for, with the seed. */
+/** Returns the command that repeats this run, with the same test selection and the given seed. */
 export function commandWith(other: number): string {
   const said = words.map((word) => (/^[\w./-]+$/.test(word) ? word : `'${word}'`))
   const program = relative(process.cwd(), entry)
@@ -34,7 +36,7 @@ export function commandWith(other: number): string {
   return [`GRIDNODE_SEED=${other}`, ...sizes, 'node_modules/.bin/node', program, ...said].join(' ')
 }
 
-/** For tools that look for what nobody has tried. Whoever draws a seed prints it. */
+/** For tools that explore new cases. The caller must print the seed. */
 export function drawSeed(): number {
   return randomInt(1_000, 900_000_000)
 }
@@ -42,7 +44,7 @@ export function drawSeed(): number {
 const key = createHash('sha256').update(`bytes of ${seed}`).digest().subarray(0, 16)
 const stream = createCipheriv('aes-128-ctr', key, Buffer.alloc(16))
 
-/** Bytes that do not compress, others at each call; for contents, keys and nonces. */
+/** Returns incompressible bytes that differ on each call, for contents, keys and nonces. */
 export function randomBytes(count: number): Buffer<ArrayBuffer> {
   return stream.update(Buffer.alloc(count))
 }

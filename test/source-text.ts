@@ -1,7 +1,7 @@
-// Splits TypeScript source into code, comments, strings, templates and regular expressions, without
-// a parser, so that the rules of tidy.test.ts look at code only. Positions are kept: what is masked
-// becomes blanks, line breaks stay. Where a slash could be either, the token before it decides.
-// In a .tsx file, JSX text and quoted attribute values are pieces too.
+// Splits TypeScript source into code, comments, strings, templates and regular expressions without
+// a parser, so that the rules of tidy.test.ts apply only to code. Positions are preserved: masked
+// text becomes spaces, and line breaks remain. The preceding token disambiguates a slash. In a .tsx
+// file, JSX text and quoted attribute values are pieces too.
 
 export type PieceKind = 'comment' | 'string' | 'template' | 'regex' | 'jsx'
 
@@ -15,11 +15,11 @@ export interface Piece {
 export interface Import {
   readonly specifier: string
   readonly line: number
-  /** `import(…)`, which loads only when it is reached. */
+  /** Whether it is an `import(…)`, which loads only when it is executed. */
   readonly dynamic: boolean
 }
 
-/** What is no code, in order. The `${…}` of a template is code and lies between two pieces. */
+/** Returns the non-code pieces in order. The `${…}` of a template is code between two pieces. */
 export function pieces(source: string, path = ''): Piece[] {
   const hasJsx = path.endsWith('.tsx')
   const found: Piece[] = []
@@ -80,7 +80,9 @@ export function pieces(source: string, path = ''): Piece[] {
   return found
 }
 
-/** The source with every piece of the kinds blanked out. Quotes stay, what is between them goes. */
+/**
+ * Returns the source with every piece of these kinds blanked. Quotes remain, but not their content.
+ */
 export function masked(source: string, kinds: readonly PieceKind[], path = ''): string {
   let result = ''
   let at = 0
@@ -105,7 +107,7 @@ const importForms = [
   /(?<![.\w$])(?:import|require)\s*\(\s*(['"`])/g,
 ]
 
-/** Every module that the source names: imports, re-exports, `import()`. */
+/** Returns every module that the source refers to: imports, re-exports and `import()`. */
 export function importsOf(source: string, path = ''): Import[] {
   const code = codeOf(source, path)
   return importForms
@@ -146,7 +148,7 @@ function stringEnd(source: string, at: number): number {
   return source.length
 }
 
-/** Up to and with the closing backtick, or the `${` that opens code. */
+/** Scans up to and including the closing backtick, or the `${` that starts code. */
 function templateEnd(source: string, at: number): number {
   for (let end = at; end < source.length; end += 1) {
     if (source[end] === '\\') end += 1
@@ -198,7 +200,7 @@ const beforeRegex = new Set([
   '',
 ])
 
-/** After a value a slash divides; after anything else it opens a regular expression. */
+/** After a value, a slash is a division. Otherwise it starts a regular expression. */
 function regexMayFollow(last: string): boolean {
   return beforeRegex.has(last) || !/^[\w$)\]"'`]/.test(last)
 }

@@ -1,5 +1,5 @@
-// The tree keeps the house rules, type-checks and lints; and each rule is shown to fail on a
-// snippet that breaks it, so that no rule is dead.
+// Checks that the tree follows the project rules, type-checks and lints. Also tests each rule on a
+// violating snippet, so that no rule is ineffective.
 // takes 50 s
 
 import { spawnSync } from 'node:child_process'
@@ -14,9 +14,9 @@ const root = join(import.meta.dirname, '..')
 
 const tree = suite('the tree')
 
-tree('keeps the house rules', () => {
+tree('follows the project rules', () => {
   const paths = trackedFiles()
-  assert.ok(paths.includes('test/tidy.test.ts'), 'the list of files holds this file')
+  assert.ok(paths.includes('test/tidy.test.ts'), 'the list of files includes this file')
   const found = paths.flatMap((path) => {
     const bytes = readFileSync(join(root, path))
     return bytes.includes(0) ? [] : violations(path, bytes.toString('utf8'))
@@ -29,12 +29,12 @@ tree('is formatted (npm run format)', () => {
   program('oxfmt', ['--check'])
 })
 
-// The linter needs all types anyway, and has the compiler in it.
+// The linter needs all types anyway, and includes the compiler.
 tree('type-checks and lints', () => {
   program('oxlint', ['--type-check', '--format', 'unix'])
 })
 
-tree('has one lock file that fits package.json', () => {
+tree('has one lock file, which matches package.json', () => {
   const read = (name: string): Record<string, unknown> =>
     JSON.parse(readFileSync(join(root, name), 'utf8')) as Record<string, unknown>
   const packages = read('package-lock.json')['packages'] as Record<string, Record<string, unknown>>
@@ -49,7 +49,7 @@ function sorted(group: unknown): [string, unknown][] {
   return Object.entries(group ?? {}).toSorted(([left], [right]) => (left < right ? -1 : 1))
 }
 
-/** Committed and new files, without what .gitignore leaves out. */
+/** Returns the committed and new files, excluding those that .gitignore matches. */
 function trackedFiles(): string[] {
   const ran = spawnSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,
@@ -80,7 +80,9 @@ function program(name: string, args: readonly string[]): void {
 
 const rules = suite('each rule')
 
-/** Path, source without its opening comment, and what is said; undefined when nothing is. */
+/**
+ * A path, a source without its opening comment, and the expected violation, or undefined for none.
+ */
 type Planted = readonly [path: string, source: string, said: RegExp | undefined]
 
 function plant(name: string, planted: readonly Planted[]): void {
@@ -100,7 +102,7 @@ const page = 'node/console/page/jobs/job-page.tsx'
 const command = 'cli/commands/submit.ts'
 const tests = 'test/protocol/base/units.test.ts'
 
-plant('folders import in their order', [
+plant('imports follow the layer order of the directories', [
   [base, "import { a } from './ids.ts'", undefined],
   [base, "import { a } from '../rules/jobs/job.ts'", /base may not import rules: the order/],
   [award, "import { a } from '../../base/ids.ts'", undefined],
@@ -122,7 +124,7 @@ plant('folders import in their order', [
   [command, "import { a } from '../demo/tour.ts'", undefined],
 ])
 
-plant('node/, cli/ and test/ keep to their sides', [
+plant('node/, cli/ and test/ respect their import boundaries', [
   [loop, "import { step } from '../../protocol/machine/step.ts'", undefined],
   [loop, "import { a } from '../../cli/base/output.ts'", /node\/ imports only/],
   [loop, "import { a } from '../../test/harness.ts'", /nothing outside test/],
@@ -134,7 +136,7 @@ plant('node/, cli/ and test/ keep to their sides', [
   [tests, "import { a } from '../../../node/loop/loop.ts'", undefined],
 ])
 
-plant('each external module has a list of importers', [
+plant('each external module may be imported only by its listed importers', [
   ['protocol/base/crypto.ts', "import { sign } from 'node:crypto'", undefined],
   ['protocol/base/crypto.ts', "import * as ed from '@noble/ed25519'", undefined],
   [base, "import * as ed from '@noble/ed25519'", /imported only by protocol\/base\/crypto/],
@@ -159,7 +161,7 @@ plant('each external module has a list of importers', [
   ['test/harness.ts', "import type { suite } from 'uvu'", undefined],
 ])
 
-plant('a start loads no client for the web', [
+plant('startup does not load an HTTP client', [
   [command, "import { request } from 'node:http'", /doubles the time of a start/],
   [loop, "const http = await import('node:http')", /doubles the time of a start/],
   [loop, "import type { Server } from 'node:http'", undefined],
@@ -195,7 +197,7 @@ plant('protocol/ is pure', [
   [base, "// class this async Date\nconst a = 'class this async Date 1.5'", undefined],
 ])
 
-plant('what is signed or decided has no float and no accidental order', [
+plant('protocol code uses no floating point and no implicit ordering', [
   [base, 'const a = 0.5', /no floats/],
   [base, 'const a = .5', /no floats/],
   [base, 'const a = 1e-3', /no floats/],
@@ -212,7 +214,7 @@ plant('what is signed or decided has no float and no accidental order', [
   [loop, 'x.toLocaleString()', /depend on the locale/],
 ])
 
-plant('node/ takes time and randomness from node/system/', [
+plant('node/ gets time and randomness only from node/system/', [
   [loop, 'setTimeout(f, 1)', /time comes from node\/system\/clock/],
   [loop, 'const a = Date.now()', /time comes from node\/system\/clock/],
   [loop, 'const a = new Date()', /time comes from node\/system\/clock/],
@@ -225,7 +227,7 @@ plant('node/ takes time and randomness from node/system/', [
   [tests, 'const a = Math.random()', /randomness comes from/],
 ])
 
-plant('tests choose no seed of their own', [
+plant('tests do not choose their own seeds', [
   [tests, `import { createHash, randomInt } from 'node:${'crypto'}'`, /comes from test\/seed/],
   [tests, `import { createHash } from 'node:${'crypto'}'`, undefined],
   [tests, "import fc from 'fast-check'", /only by test\/property/],
@@ -234,7 +236,7 @@ plant('tests choose no seed of their own', [
   ['test/property.ts', 'fc.assert(property)', undefined],
 ])
 
-plant('exports are named, types are known, nothing is silenced or unfinished', [
+plant('default exports, any, suppressed checks and unfinished-work notes are rejected', [
   [loop, 'export default 1', /named exports only/],
   [loop, "export * from './start.ts'", /no barrels/],
   [loop, 'export const a: any = 1', /no any/],
@@ -255,7 +257,7 @@ plant('only legacy-reasons.ts matches the text of a message', [
   ['protocol/rules/jobs/legacy-reasons.ts', 'const a = /memory/.test(task.detail)', undefined],
 ])
 
-plant('files have their shape and their names', [
+plant('files follow the size limits and the naming rules', [
   [loop, 'const a = 1\n'.repeat(500), /501 lines|502 lines/],
   [tests, 'const a = 1\n'.repeat(600), undefined],
   [tests, 'const a = 1\n'.repeat(700), /700 are allowed/],
@@ -284,11 +286,11 @@ rules('a directory has at most 35 files', () => {
   assert.equal(directoryViolations(files(36)), ['node/api: 36 files, 35 are allowed'])
 })
 
-rules('a file says what it is', () => {
+rules('a file must start with a comment that states its purpose', () => {
   assert.match(violations(loop, 'const a = 1\n').join('\n'), /states its purpose/)
 })
 
-plant('nothing tracked names a machine or a registry', [
+plant('no tracked file contains a machine-specific path or a registry host', [
   ['docs/USING.md', `see https://${'regi' + 'stry'}.example.org/x`, /host of a package registry/],
   ['docs/USING.md', `cd /${'wo' + 'rk'}/main`, /path of one machine/],
   ['docs/USING.md', 'protocol/work/x, https://example.org/work/x and ~/work', undefined],
@@ -300,7 +302,7 @@ plant('nothing tracked names a machine or a registry', [
   ['package-lock.json', '{"name": "gridnode"}', undefined],
 ])
 
-rules('an order names each of its folders and files once', () => {
+rules('each layer order lists a directory or file only once', () => {
   for (const [folder, order] of Object.entries(orders)) {
     const names = order.split(/ → | \| /)
     assert.equal(new Set(names).size, names.length, folder)
@@ -309,7 +311,7 @@ rules('an order names each of its folders and files once', () => {
 
 const text = suite('source text')
 
-text('tells code from comments, strings, templates and regular expressions', () => {
+text('distinguishes code from comments, strings, templates and regular expressions', () => {
   const cases: readonly (readonly [source: string, code: string])[] = [
     ["a 'b' // c", "a ' '     "],
     ['a /* b\nc */ d', 'a     \n     d'],
@@ -325,7 +327,7 @@ text('tells code from comments, strings, templates and regular expressions', () 
   for (const [source, code] of cases) assert.equal(codeOf(source), code)
 })
 
-text('tells code from JSX text and attribute values in a .tsx file', () => {
+text('distinguishes code from JSX text and attribute values in a .tsx file', () => {
   const cases: readonly (readonly [source: string, code: string])[] = [
     ["f(<p>it's a/b</p>, c)", 'f(<p>        </p>, c)'],
     ['f(<a href="//x" id={b} />, c / d / e)', 'f(<a href=      id={b} />, c / d / e)'],
@@ -335,7 +337,7 @@ text('tells code from JSX text and attribute values in a .tsx file', () => {
   for (const [source, code] of cases) assert.equal(codeOf(source, 'a.tsx'), code)
 })
 
-text('finds every way to import', () => {
+text('finds every form of import', () => {
   const found = importsOf(
     [
       "import a from 'one'",

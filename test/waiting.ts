@@ -31,8 +31,8 @@ export function exitOf(child: ChildProcess): () => string | undefined {
 }
 
 /**
- * Asks again and again until the answer is truthy, and gives that answer. An error thrown by
- * `question` counts as "not yet"; the last one is shown when the time is up.
+ * Polls until the result is truthy, and returns it. An error thrown by `question` counts as "not
+ * yet", and the last one is shown on timeout.
  */
 export async function eventually<Answer>(
   question: () => Answer | PromiseLike<Answer>,
@@ -59,18 +59,18 @@ async function poll<Answer>(
   const end = performance.now() + timeoutSeconds * 1_000
   const firstPauseMs = 5
   let pauseMs = firstPauseMs
-  let last: unknown = 'no answer within the time'
+  let last: unknown = 'no result before the deadline'
   for (;;) {
-    // Read before the poll: a process may fulfil the condition just before it exits.
+    // Read before the poll, because a process may fulfill the condition just before it exits.
     const pointless = unless?.()
     const askedMs = performance.now()
     try {
       const asked = Promise.resolve().then(question)
-      const answer = await within(asked, Math.max(1, end - performance.now()), 'the question')
+      const answer = await within(asked, Math.max(1, end - performance.now()), 'the poll')
       if (answer) return answer
       last = answer
     } catch (error) {
-      // The deadline cuts the final poll short, which must not hide the previous answer.
+      // The deadline cuts the final poll short, which must not hide the previous result.
       if (performance.now() < end || pauseMs === firstPauseMs) last = error
     }
     if (pointless !== undefined || performance.now() >= end) {
@@ -80,7 +80,7 @@ async function poll<Answer>(
           : `stopped waiting for ${what}: ${pointless}`
       throw Object.assign(new Error(message), { details: `last answer: ${show(last)}` })
     }
-    // A question that starts a program must not keep a core busy that the answer waits for.
+    // A poll that starts a program must not occupy a core that the awaited work needs.
     const tookMs = performance.now() - askedMs
     const restMs = Math.max(pauseMs, Math.min(1_000, 4 * tookMs))
     await new Promise((resolve) => setTimeout(resolve, restMs))

@@ -1,5 +1,5 @@
-// Runs a test file as an ordinary user, from a test that runs as root: for what is different
-// without root, and for programs that refuse root.
+// Runs a test file as an unprivileged user from a test that runs as root. This covers behavior that
+// differs without root, and programs that refuse to run as root.
 
 import { spawn } from 'node:child_process'
 import { join, relative } from 'node:path'
@@ -11,13 +11,14 @@ const nobody = 65_534
 const root = join(import.meta.dirname, '..')
 
 /**
- * Fails with all that the file has printed if a test of it fails; skips when it skips all.
+ * Fails with the file's whole output if one of its tests fails, and skips if all of them are
+ * skipped.
  *
- * @param path absolute, of a file of this tree; @returns how many of its tests have passed
+ * @param path the absolute path of a file in this tree
+ * @returns the number of its tests that passed
  */
 export async function passesWithoutRoot(ctx: Context, path: string): Promise<number> {
-  // The tree and the temporary directory may lie where only root may go, and so may the file in
-  // which this test's own progress is noted.
+  // The tree, the temporary directory and this test's progress file may be accessible only to root.
   const { GRIDNODE_TEST_PROGRESS: _, ...rest } = process.env
   const script =
     'mount --bind "$1" /mnt && mount -t tmpfs -o mode=1777 none /tmp && cd /mnt ' +
@@ -45,7 +46,7 @@ export async function passesWithoutRoot(ctx: Context, path: string): Promise<num
         TMPDIR: '/tmp',
         USER: 'nobody',
         LOGNAME: 'nobody',
-        // The account cannot write to the cache of the run.
+        // The account cannot write to the run's cache.
         NODE_COMPILE_CACHE: '/tmp/compile-cache',
       },
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -81,5 +81,6 @@ async function openRig(ctx: Context): Promise<DriverRig> {
 }
 
 // These tests need signals, or the files of a task while it runs.
-const except = /closes its directory|what is meant for it|time to save what it has: cancelled/
+const except =
+  /directory inaccessible|only to the addressed array task|save its data when the task is canceled/
 driverSuite('federation driver', openRig, { outages: true, except })

@@ -1,5 +1,5 @@
-// What the tests of all command-line schedulers share: commands behind a script that counts them,
-// directories for tasks, and what tasks left there.
+// Shared setup for the tests of command-line schedulers: wrapper scripts that count commands, task
+// directories, and access to task output.
 
 import {
   appendFileSync,
@@ -14,18 +14,21 @@ import type { Submission } from '../../node/scheduler/driver.ts'
 
 export interface Bench {
   readonly root: string
-  /** The scheduler's commands, each of which writes a line before it does its work. */
+  /** Wrappers of the scheduler's commands. Each logs a line before it runs the command. */
   readonly binDirectory: string
-  /** How often a command was run. */
+  /** Returns how often a command was run. */
   asked(program: string): number
-  /** Puts shell lines in the place of a command; `$real` in them is the real one. */
+  /** Replaces a command with shell code, in which `$real` is the real command. */
   replace(program: string, lines: string): void
   restore(program: string): void
-  /** Absolute, existing, empty, with a name that needs quoting. */
+  /** An absolute, existing, empty directory whose name needs quoting. */
   taskDirectory(): string
 }
 
-/** @param root absolute and empty; @param real where the commands are */
+/**
+ * @param root an absolute, empty directory
+ * @param real the location of the real commands
+ */
 export function openBench(root: string, real: string, programs: readonly string[]): Bench {
   chmodSync(root, 0o755)
   const binDirectory = join(root, 'bin')

@@ -1,5 +1,5 @@
-// A node that is killed while it submits, as far as the driver goes: submits what its argument
-// says, and is ended by the submission command itself.
+// Simulates a daemon that is killed during a submission, at the driver level. Submits the job in
+// its argument, and is killed by the submission command.
 
 import { readFileSync } from 'node:fs'
 import type { Submission } from '../../node/scheduler/driver.ts'

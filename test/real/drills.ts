@@ -1,6 +1,6 @@
-// What goes wrong at a scheduler, drilled on a real one: it is killed and restarted, slow, forgets,
-// counts its ids round, holds a thousand jobs; the node dies between the submission and its record;
-// a job ends while nobody looks.
+// Failure drills on a real scheduler. The scheduler is killed and restarted, is slow, purges jobs,
+// wraps its ids around, or has 1,000 jobs. The daemon dies between a submission and its record, or
+// a job ends unobserved.
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -67,7 +67,7 @@ export async function allEnded(driver: Driver, tag: string): Promise<EndedTask[]
   return (await all(driver, tag, 'ended')).filter((status) => status.kind === 'ended')
 }
 
-/** Submits a task to a scheduler that hears of it, and whose answer comes too late. */
+/** Submits a task that the scheduler receives, but whose response arrives after the timeout. */
 async function unheard(
   ctx: Context,
   drill: Drill,
@@ -75,7 +75,7 @@ async function unheard(
   const { bench, submitProgram } = drill
   const heard = join(bench.root, 'heard')
   bench.replace(submitProgram, `"$real" "$@"; echo >'${heard}'; sleep 300`)
-  // Nobody knows how long a busy machine needs until the scheduler has heard it.
+  // On a busy machine, the time until the scheduler receives the submission is unpredictable.
   for (let commandTimeoutMs = 2_000; ; commandTimeoutMs *= 3) {
     const submission = submissionOf(drill, 'echo once; sleep 1; exit 6')
     const before = bench.asked(submitProgram)
@@ -92,43 +92,46 @@ async function unheard(
   }
 }
 
-/** @param open a drill on a cluster that all of these tests share */
+/** @param open opens a drill on a cluster that all of these tests share */
 export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
-  t('it is killed and restarted while jobs run and end', async (ctx) => {
-    const drill = open(ctx)
-    const driver = await started(ctx, drill.driver())
-    const submission = waitingOf(drill, 'sleep $((GRIDNODE_TASK_ID * 3)); exit 5', 3)
-    assert.accepted(await driver.submit(submission, never))
-    await all(driver, submission.tag, 'running')
-    await driver.stop()
-    await drill.killScheduler()
-    letGo(submission)
-    // Slurm's commands would try for ten seconds.
-    const hasty = await started(ctx, drill.driver({ commandTimeoutMs: 1_000 }))
-    const error = await assert.rejects(hasty.query(never), /./)
-    const { code = '' } = error as { code?: string }
-    assert.ok(['unreachable', 'timeout'].includes(code), String(error))
-    await hasty.stop()
-    await drill.startScheduler()
-    const again = await started(ctx, drill.driver())
-    const ended = await allEnded(again, submission.tag)
-    assert.equal(
-      ended.map(({ how, exitCode }) => [how, exitCode]),
-      [
-        ['exited', 5],
-        ['exited', 5],
-        ['exited', 5],
-      ],
-    )
-    // Slurm records when a node's repeated report arrived, not when the job finished.
-    if (drill.submitProgram !== 'sbatch') return
-    assert.equal(
-      ended.map(({ endedEpochMs }) => endedEpochMs),
-      batchTasks(submission).map(({ base }) => readEnd(base)?.epochMs),
-    )
-  })
+  t(
+    'jobs that run and end across a crash and restart of the scheduler are tracked',
+    async (ctx) => {
+      const drill = open(ctx)
+      const driver = await started(ctx, drill.driver())
+      const submission = waitingOf(drill, 'sleep $((GRIDNODE_TASK_ID * 3)); exit 5', 3)
+      assert.accepted(await driver.submit(submission, never))
+      await all(driver, submission.tag, 'running')
+      await driver.stop()
+      await drill.killScheduler()
+      letGo(submission)
+      // Slurm's commands would retry for ten seconds.
+      const hasty = await started(ctx, drill.driver({ commandTimeoutMs: 1_000 }))
+      const error = await assert.rejects(hasty.query(never), /./)
+      const { code = '' } = error as { code?: string }
+      assert.ok(['unreachable', 'timeout'].includes(code), String(error))
+      await hasty.stop()
+      await drill.startScheduler()
+      const again = await started(ctx, drill.driver())
+      const ended = await allEnded(again, submission.tag)
+      assert.equal(
+        ended.map(({ how, exitCode }) => [how, exitCode]),
+        [
+          ['exited', 5],
+          ['exited', 5],
+          ['exited', 5],
+        ],
+      )
+      // Slurm records when a node's repeated report arrived, not when the job finished.
+      if (drill.submitProgram !== 'sbatch') return
+      assert.equal(
+        ended.map(({ endedEpochMs }) => endedEpochMs),
+        batchTasks(submission).map(({ base }) => readEnd(base)?.epochMs),
+      )
+    },
+  )
 
-  t('its answers take longer than we wait', async (ctx) => {
+  t('the driver recovers when scheduler commands exceed their timeout', async (ctx) => {
     const drill = open(ctx)
     const { bench, submitProgram, queryProgram } = drill
     const { submission, before } = await unheard(ctx, drill)
@@ -153,41 +156,44 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     assert.equal(readOutput(submission, 0).stdout, 'once\n')
   })
 
-  t('the node is killed between the submission and its record', async (ctx) => {
-    const drill = open(ctx)
-    const { bench, submitProgram } = drill
-    const submission = submissionOf(drill, 'echo once; exit 7', 2)
-    const path = join(bench.root, 'order.json')
-    writeFileSync(path, JSON.stringify(drill.order(submission)))
-    // The wrapper's parent is the process that starts commands, and its parent the node, which
-    // hears nothing of what was submitted.
-    bench.replace(
-      submitProgram,
-      'node=$(ps -o ppid= -p $PPID); "$real" "$@" >/dev/null; kill -9 $node $PPID',
-    )
-    const submitter = join(import.meta.dirname, 'drill-submitter.ts')
-    const { code } = await run([process.execPath, submitter, path], { timeoutMs: 300_000 })
-    assert.equal(code, 137)
-    bench.restore(submitProgram)
-    const driver = await started(ctx, drill.driver())
-    assert.equal(await driver.query(never), [], 'nothing is said of what may not exist')
-    assert.accepted(await driver.submit(submission, never))
-    assert.equal(bench.asked(submitProgram), 1)
-    const ended = await allEnded(driver, submission.tag)
-    assert.equal(
-      ended.map(({ how, exitCode }) => [how, exitCode]),
-      [
-        ['exited', 7],
-        ['exited', 7],
-      ],
-    )
-    assert.equal(
-      [0, 1].map((task) => readOutput(submission, task).stdout),
-      ['once\n', 'once\n'],
-    )
-  })
+  t(
+    'the driver recovers if the daemon is killed between a submission and its record',
+    async (ctx) => {
+      const drill = open(ctx)
+      const { bench, submitProgram } = drill
+      const submission = submissionOf(drill, 'echo once; exit 7', 2)
+      const path = join(bench.root, 'order.json')
+      writeFileSync(path, JSON.stringify(drill.order(submission)))
+      // The wrapper's parent is the process that starts commands. Its parent is the daemon, which
+      // never receives the result of the submission.
+      bench.replace(
+        submitProgram,
+        'node=$(ps -o ppid= -p $PPID); "$real" "$@" >/dev/null; kill -9 $node $PPID',
+      )
+      const submitter = join(import.meta.dirname, 'drill-submitter.ts')
+      const { code } = await run([process.execPath, submitter, path], { timeoutMs: 300_000 })
+      assert.equal(code, 137)
+      bench.restore(submitProgram)
+      const driver = await started(ctx, drill.driver())
+      assert.equal(await driver.query(never), [], 'a task that may not exist is not reported')
+      assert.accepted(await driver.submit(submission, never))
+      assert.equal(bench.asked(submitProgram), 1)
+      const ended = await allEnded(driver, submission.tag)
+      assert.equal(
+        ended.map(({ how, exitCode }) => [how, exitCode]),
+        [
+          ['exited', 7],
+          ['exited', 7],
+        ],
+      )
+      assert.equal(
+        [0, 1].map((task) => readOutput(submission, task).stdout),
+        ['once\n', 'once\n'],
+      )
+    },
+  )
 
-  t('a job ends while nobody looks, and leaves no record', async (ctx) => {
+  t('a job that ends unobserved and leaves no record is reported as ended', async (ctx) => {
     const drill = open(ctx)
     const first = drill.driver()
     await first.start()
@@ -207,7 +213,7 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     assert.equal([ended?.how, ended?.exitCode], ['exited', 8])
   })
 
-  t.slow('many jobs at once cost one query a round', async (ctx) => {
+  t.slow('many concurrent jobs need only one query per poll', async (ctx) => {
     const drill = open(ctx)
     const driver = await started(ctx, drill.driver())
     const each = drill.tasksMany / 20
@@ -222,7 +228,7 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
       assert.equal(seen.length, drill.tasksMany)
       return seen.every(({ status }) => status.kind === 'ended')
     })
-    assert.ok(bench.asked(queryProgram) - before <= rounds, 'one query a round')
+    assert.ok(bench.asked(queryProgram) - before <= rounds, 'one query per poll')
     const codes = (await driver.query(never)).map(({ status }) =>
       status.kind === 'ended' ? `${status.how} ${status.exitCode}` : status.kind,
     )
@@ -230,7 +236,7 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
   })
 }
 
-/** Runs jobs until the ids begin anew, and then sees whose they are. */
+/** Runs jobs until the ids wrap around, and checks that each id is attributed to the right job. */
 export async function idsComeAgain(ctx: Context, drill: Drill): Promise<void> {
   const driver = await started(ctx, drill.driver())
   const ids: string[] = []
@@ -240,7 +246,7 @@ export async function idsComeAgain(ctx: Context, drill: Drill): Promise<void> {
     const { localId } = await eventually(async () => {
       const answer = await driver.submit(submission, never)
       if (answer.ok) return answer.value
-      // All ids are in use for a moment. What was refused can never start.
+      // All ids are briefly in use. A rejected submission can never start.
       submission = make()
       return undefined
     })
@@ -258,7 +264,7 @@ export async function idsComeAgain(ctx: Context, drill: Drill): Promise<void> {
   assert.ok(areAnew(), `ids: ${ids.join()}`)
   const last = await submit(() => waitingOf(drill, 'exit 9'))
   await all(driver, last.tag, 'running')
-  // Those that had the ids before are over: nothing done to them reaches the new one.
+  // The earlier jobs with these ids have ended, so canceling them must not affect the new job.
   for (const one of ran.slice(0, -1)) await driver.cancel(one.tag, 'all', never)
   letGo(last)
   const [ended] = await allEnded(driver, last.tag)

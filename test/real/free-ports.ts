@@ -1,15 +1,15 @@
-// Ports for daemons that are told theirs before they start. Nobody else takes one between the
-// question and the start: the runner gives each process a block of its own, below the ports that
-// the system gives to outgoing connections.
+// Allocates ports for daemons that need theirs before they start. No other process takes a port
+// between allocation and use, because the runner gives each process its own block, below the
+// ephemeral port range.
 
 import { createServer } from 'node:net'
 
 const [first = 10_000, last = 29_999] =
   process.env['GRIDNODE_TEST_PORTS']?.split('-').map(Number) ?? []
-/** Where the search begins differs from process to process. */
+/** Each process starts its search at a different offset. */
 let tried = process.pid * 17
 
-/** Each call gives another one until all of the block were given. */
+/** Each call returns a different port until the block is exhausted. */
 export async function freePort(): Promise<number> {
   for (let left = last - first; left >= 0; left--) {
     const port = first + (tried++ % (last - first + 1))

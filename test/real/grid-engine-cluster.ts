@@ -1,8 +1,8 @@
-// A private Grid Engine on this machine, from Debian's packages: one sge_qmaster and one sge_execd
-// with all files in one directory and ports of their own. Grid Engine cannot be told on which
-// address to listen.
+// Runs a private Grid Engine on this machine, from Debian's packages: one sge_qmaster and one
+// sge_execd, with their own ports and all files in one directory. The listen address of Grid Engine
+// cannot be configured.
 //
-// Invariants: nothing of an installed Grid Engine is touched; every process is ended by its own id;
+// Invariants: an installed Grid Engine is not touched; every process is killed by its own id;
 // `stop` leaves no daemon and no job behind.
 
 import {
@@ -24,13 +24,13 @@ import { eventually } from '../harness.ts'
 import { freePorts } from './free-ports.ts'
 
 export interface GridEngineOptions {
-  /** 4 when left out. */
+  /** Default: 4. */
   readonly slots?: number
-  /** Further complexes: `name shortcut type relop requestable consumable default urgency`. */
+  /** Additional complexes: `name shortcut type relop requestable consumable default urgency`. */
   readonly complexes?: readonly string[]
   /** `complex_values` of the host, such as `gpu=2`. */
   readonly complexValues?: string
-  /** The id of the last job that ran before; the highest is 9999999. */
+  /** The id of the most recent job. The maximum is 9999999. */
   readonly lastJobId?: number
   /** Default: 40. An idle cluster starts a deferred job only after the next load report. */
   readonly loadReportSeconds?: number
@@ -39,18 +39,18 @@ export interface GridEngineOptions {
 export interface GridEngineCluster {
   readonly programs: string
   readonly root: string
-  /** What a driver of this cluster is configured with, beside its directories. */
+  /** The driver configuration for this cluster, apart from its directories. */
   readonly config: Pick<
     GridEngineConfig,
     'root' | 'cell' | 'qmasterPort' | 'execdPort' | 'parallelEnvironment'
   >
   readonly env: Readonly<Record<string, string>>
   readonly coresTotal: number
-  /** Runs one of Grid Engine's commands against this cluster; its standard output. */
+  /** Runs a Grid Engine command against this cluster, and returns its standard output. */
   command(argv: readonly string[], input?: string): Promise<string>
   stopMaster(): Promise<void>
   startMaster(): Promise<void>
-  /** Ends all jobs and waits until none is left. */
+  /** Cancels all jobs and waits until none is left. */
   clear(): Promise<void>
   stop(): Promise<void>
 }
@@ -60,7 +60,7 @@ const programs = '/usr/lib/gridengine'
 const templates = '/usr/share/gridengine'
 const installed = '/var/lib/gridengine'
 
-/** Names what is missing; empty when a cluster can be started. */
+/** Returns the missing prerequisites, or an empty list if a cluster can be started. */
 export function gridEngineMissing(): string[] {
   return ['sge_qmaster', 'sge_execd', 'qsub', 'spoolinit', 'spooldefaults'].filter(
     (program) => !existsSync(join(programs, program)),
@@ -73,7 +73,7 @@ interface Place {
   readonly host: string
 }
 
-/** @param directory absolute and empty */
+/** @param directory an absolute, empty directory */
 export async function startGridEngine(
   directory: string,
   options: GridEngineOptions = {},
@@ -118,7 +118,7 @@ export async function startGridEngine(
   }
   const startMaster = async (): Promise<() => Promise<void>> => {
     const pidFile = join(root, 'spool/qmaster/qmaster.pid')
-    // That of the one before would be taken for the new one's.
+    // The pid file of the previous process would be mistaken for that of the new one.
     rmSync(pidFile, { force: true })
     const end = await daemon('sge_qmaster', () => pidFile)
     await eventually(async () => await command(['qconf', '-sh']).catch(() => undefined), { unless })
@@ -180,7 +180,9 @@ export async function startGridEngine(
 
 type Command = (argv: readonly string[], input?: string) => Promise<string>
 
-/** An SGE_ROOT with the installed programs, and a spool with what the programs come with. */
+/**
+ * Creates an SGE_ROOT with the installed programs, and a spool with their default configuration.
+ */
 async function prepareRoot(
   place: Place,
   directory: string,
@@ -218,7 +220,8 @@ async function prepareRoot(
     ].join('\n'),
   )
   writeFileSync(join(common, 'act_qmaster'), `${host}\n`)
-  // It resolves names both ways and must take all names of this machine for one.
+  // Grid Engine does forward and reverse lookups, and must treat all names of this machine as one
+  // host.
   writeFileSync(join(common, 'host_aliases'), `${ownNames(host).join(' ')}\n`)
   const configuration = readFileSync(join(templates, 'default-configuration'), 'utf8')
     .replace(/^execd_spool_dir.*/m, `execd_spool_dir ${join(root, 'spool/execd')}`)
@@ -254,7 +257,7 @@ async function configure(
     writeFileSync(path, text)
     return path
   }
-  // The administrative host is there from the start.
+  // The administrative host exists from the start.
   await command(['qconf', '-ah', host]).catch(() => {})
   await command(['qconf', '-as', host])
   if (options.complexes) {

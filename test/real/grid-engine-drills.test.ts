@@ -1,5 +1,5 @@
-// What goes wrong at a scheduler, drilled on a real Grid Engine; and how it ends a task that cannot
-// keep its own walltime.
+// Runs the failure drills on a real Grid Engine, and tests how it terminates a task that cannot
+// enforce its own walltime.
 // takes 110 s
 // full suite only
 
@@ -58,31 +58,34 @@ function open(ctx: Context): Drill {
   }
 }
 
-// The first of all, while the ids are near their end.
-t('its ids begin anew', async (ctx) => {
+// This test runs first, while the ids are near their maximum.
+t('jobs are tracked correctly when job ids wrap around', async (ctx) => {
   await idsComeAgain(ctx, open(ctx))
 })
 
 drillTests(t, open)
 
-t('a task that is stopped cannot keep its own walltime, and is ended by its limit', async (ctx) => {
-  const drill = open(ctx)
-  const driver = await started(ctx, drill.driver())
-  for (let walltimeSeconds = 5; ; walltimeSeconds *= 4) {
-    const submission = submissionOf(drill, 'sleep 8000')
-    const { tag, tasks, resources } = submission
-    const brief = { ...submission, resources: { ...resources, walltimeSeconds } }
-    assert.accepted(await driver.submit(brief, never))
-    await eventually(async () =>
-      (await driver.query(never)).some(
-        (seen) => seen.tag === tag && /running|ended/.test(seen.status.kind),
-      ),
-    )
-    assert.accepted(await driver.control(tag, 'all', { kind: 'suspend' }, never))
-    const [ended] = await allEnded(driver, tag)
-    assert.equal([ended?.how, ended?.exitCode], ['walltime', 143])
-    // With a record, the task had ended by itself before it was stopped.
-    if (!existsSync(join(tasks[0]!.directory, '.gridnode', `${tag}.end`))) break
-    assert.ok(walltimeSeconds < 500, 'no task was stopped in time')
-  }
-})
+t(
+  "a stopped task that cannot enforce its walltime is killed at the scheduler's limit",
+  async (ctx) => {
+    const drill = open(ctx)
+    const driver = await started(ctx, drill.driver())
+    for (let walltimeSeconds = 5; ; walltimeSeconds *= 4) {
+      const submission = submissionOf(drill, 'sleep 8000')
+      const { tag, tasks, resources } = submission
+      const brief = { ...submission, resources: { ...resources, walltimeSeconds } }
+      assert.accepted(await driver.submit(brief, never))
+      await eventually(async () =>
+        (await driver.query(never)).some(
+          (seen) => seen.tag === tag && /running|ended/.test(seen.status.kind),
+        ),
+      )
+      assert.accepted(await driver.control(tag, 'all', { kind: 'suspend' }, never))
+      const [ended] = await allEnded(driver, tag)
+      assert.equal([ended?.how, ended?.exitCode], ['walltime', 143])
+      // If a record exists, the task finished before it was stopped.
+      if (!existsSync(join(tasks[0]!.directory, '.gridnode', `${tag}.end`))) break
+      assert.ok(walltimeSeconds < 500, 'no task was stopped in time')
+    }
+  },
+)

@@ -1,5 +1,5 @@
-// The driver of Grid Engine, held to the suite of all drivers on a real one, then to what only a
-// real one shows.
+// Runs the common driver suite on a real Grid Engine, and tests behavior that only a real cluster
+// shows.
 // full suite only
 // takes 250 s
 
@@ -98,7 +98,7 @@ pointedAt('GRIDNODE_TEST_GRID_ENGINE', (config) =>
   }),
 )
 
-const t = suite('grid engine driver on a real one')
+const t = suite('grid engine driver on a real cluster')
 let own: GridEngineCluster | undefined
 t.before(async (ctx) => {
   own = await openCluster(ctx, {
@@ -139,7 +139,7 @@ async function until(driver: Driver, kind: TaskStatus['kind']): Promise<TaskStat
   })
 }
 
-t('finds the job whose submission had no answer, instead of submitting it again', async (ctx) => {
+t('finds the job of a submission that got no response, instead of resubmitting it', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   rig.bench.replace('qsub', '"$real" "$@" >/dev/null; echo "got send error" >&2; exit 1')
@@ -172,7 +172,7 @@ t('runs a task once even if it was submitted twice', async (ctx) => {
   assert.equal(readOutput(submission, 0).stdout, 'once\n')
 })
 
-t('shows whose job it is', async (ctx) => {
+t("shows the job's owner in qstat", async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const owner = { user: 'ada l', home: 'a.example' }
@@ -182,7 +182,7 @@ t('shows whose job it is', async (ctx) => {
   assert.match(shown, /^context: +owner=ada l@a\.example$/m)
 })
 
-t("takes no line of a task's command for a directive", async (ctx) => {
+t("does not interpret a line of a task's command as a directive", async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const command = 'echo ran\n#$ -q nosuchqueue\n#$ -h\nexit 0'
@@ -191,7 +191,7 @@ t("takes no line of a task's command for a directive", async (ctx) => {
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
 })
 
-t('passes exit codes on that mean something else to Grid Engine', async (ctx) => {
+t('preserves exit codes that have a special meaning in Grid Engine', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
@@ -206,7 +206,7 @@ t('passes exit codes on that mean something else to Grid Engine', async (ctx) =>
   assert.equal(codes, [99, 100])
 })
 
-t("tells an operator's qdel, and what it left nothing of", async (ctx) => {
+t('reports a task that an operator deletes with qdel as stopped', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const script = 'echo begun; sleep 4444; echo "never"'
@@ -218,7 +218,7 @@ t("tells an operator's qdel, and what it left nothing of", async (ctx) => {
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['stopped', 143])
 })
 
-t('gives up a job that Grid Engine holds in an error, and says why', async (ctx) => {
+t('reports a job in an error state as lost, with the reason, and deletes it', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const prolog = join(rig.bench.root, 'prolog')
@@ -230,45 +230,42 @@ t('gives up a job that Grid Engine holds in an error, and says why', async (ctx)
   assert.ok(ended.kind === 'ended')
   assert.equal([ended.how, ended.exitCode], ['lost', -1])
   assert.match(ended.words ?? '', /prolog/)
-  assert.equal((await rig.cluster.command(['qstat'])).trim(), '', 'it cannot start any more')
+  assert.equal((await rig.cluster.command(['qstat'])).trim(), '', 'the job can no longer start')
 })
 
-t(
-  'runs a task as another account, which the one query sees and which can be cancelled',
-  async (ctx) => {
-    if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
-    const rig = await prepare(ctx, own)
-    const driver = await open(ctx, rig)
-    const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
-    const asking = (tag: string, script: string): Submission => {
-      const submission = { ...submissionOf(rig, tag, script), account: nobody }
-      for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
-      return submission
-    }
-    const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
-    const long = asking('0000000000000aab', 'sleep 8000')
-    for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
-    const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
-      (await driver.query(never)).find((one) => one.tag === tag)?.status
-    const ended = await eventually(async () => {
-      const status = await statusOf(brief.tag)
-      return status?.kind === 'ended' ? status : undefined
-    })
-    assert.equal([ended.how, ended.exitCode], ['exited', 4])
-    // Grid Engine adds one group from the cluster's gid_range.
-    assert.match(readOutput(brief, 0).stdout, /^65534\n65534( \d{7})?\nnobody\n$/)
-    await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
-    const kill = { kind: 'signal', name: 'KILL' } as const
-    assert.accepted(await driver.control(long.tag, 'all', kill, never))
-    const killed = await eventually(async () => {
-      const status = await statusOf(long.tag)
-      return status?.kind === 'ended' ? status : undefined
-    })
-    assert.equal([killed.how, killed.exitCode], ['exited', 137])
-  },
-)
+t('runs, queries and cancels a task under another account', async (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
+  const rig = await prepare(ctx, own)
+  const driver = await open(ctx, rig)
+  const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
+  const asking = (tag: string, script: string): Submission => {
+    const submission = { ...submissionOf(rig, tag, script), account: nobody }
+    for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
+    return submission
+  }
+  const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
+  const long = asking('0000000000000aab', 'sleep 8000')
+  for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
+  const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
+    (await driver.query(never)).find((one) => one.tag === tag)?.status
+  const ended = await eventually(async () => {
+    const status = await statusOf(brief.tag)
+    return status?.kind === 'ended' ? status : undefined
+  })
+  assert.equal([ended.how, ended.exitCode], ['exited', 4])
+  // Grid Engine adds one group from the cluster's gid_range.
+  assert.match(readOutput(brief, 0).stdout, /^65534\n65534( \d{7})?\nnobody\n$/)
+  await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
+  const kill = { kind: 'signal', name: 'KILL' } as const
+  assert.accepted(await driver.control(long.tag, 'all', kill, never))
+  const killed = await eventually(async () => {
+    const status = await statusOf(long.tag)
+    return status?.kind === 'ended' ? status : undefined
+  })
+  assert.equal([killed.how, killed.exitCode], ['exited', 137])
+})
 
-t('shows a task its directory where the job was submitted, and whoever comes in', async (ctx) => {
+t("mounts a task's directory at the submission path, also for an attached command", async (ctx) => {
   if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) {
     ctx.skip('needs bwrap: apt install bubblewrap')
   }
@@ -296,10 +293,10 @@ t('shows a task its directory where the job was submitted, and whoever comes in'
   assert.accepted(await driver.control(submission.tag, 'all', hint, never))
   const ended = await until(driver, 'ended')
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 5])
-  assert.ok(!existsSync('/not'), 'nothing is made on the node')
+  assert.ok(!existsSync('/not'), 'no directory is created on the node')
 })
 
-t('is found on this machine, with a config that works', async (ctx) => {
+t('detects the local Grid Engine and generates a working config', async (ctx) => {
   const { cluster } = await prepare(ctx, own)
   const environment = { ...process.env, ...cluster.env }
   const {
@@ -317,7 +314,7 @@ t('is found on this machine, with a config that works', async (ctx) => {
   })
 })
 
-t('asks for complexes by the slot or by the job', async (ctx) => {
+t('requests complexes per slot or per job', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig, {
     gpuComplex: 'gpu',
@@ -344,7 +341,7 @@ t('asks for complexes by the slot or by the job', async (ctx) => {
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
 })
 
-t('ends a task that takes more memory than it asked for, and says so', async (ctx) => {
+t('terminates a task that exceeds its requested memory, and reports the reason', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig, { memoryComplex: 'h_vmem' })
   // Each of its processes is within the limit.
@@ -361,15 +358,18 @@ t('ends a task that takes more memory than it asked for, and says so', async (ct
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['memory', 137])
 })
 
-t('asks for memory by a load value, which Grid Engine cannot verify beforehand', async (ctx) => {
-  const rig = await prepare(ctx, own)
-  const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
-  const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
-    ...submissionOf(rig, tag, 'exit 0'),
-    resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
-  })
-  assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
-  assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
-  const ended = await until(driver, 'ended')
-  assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
-})
+t(
+  'requests memory through a load value, which Grid Engine cannot verify in advance',
+  async (ctx) => {
+    const rig = await prepare(ctx, own)
+    const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
+    const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
+      ...submissionOf(rig, tag, 'exit 0'),
+      resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
+    })
+    assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
+    assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
+    const ended = await until(driver, 'ended')
+    assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
+  },
+)

@@ -1,5 +1,5 @@
-// Scripts of Grid Engine, read here and by a real qsub: each is refused by both or means the same
-// to both. What Grid Engine honours and a federation cannot is told apart.
+// Compares the parsing of Grid Engine scripts with a real qsub. Each script is rejected by both or
+// means the same to both. Options that only Grid Engine supports are tested separately.
 // full suite only
 // takes 20 s
 
@@ -39,7 +39,7 @@ interface Meant {
   readonly name: string
   readonly slots: number
   readonly seconds: number
-  /** Of all slots. */
+  /** The total over all slots. */
   readonly memoryMib: number
   readonly tasks: string
   readonly joined: boolean
@@ -116,7 +116,7 @@ async function meantThere(script: string): Promise<Meant | undefined> {
 
 const script = (lines: string): string => `#!/bin/bash\n${lines}\n`
 
-/** Refused by both, or the same to both. */
+/** Scripts that both reject, or that both interpret identically. */
 const same: readonly string[] = [
   '#$ -N job -cwd -V -pe smp 4 -l h_vmem=4G,h_rt=12:00:00\n#$ -t 1-10:2 -tc 3 -j y\necho\n' +
     '#$ -l lic=2 # foo',
@@ -221,7 +221,10 @@ const same: readonly string[] = [
   '#$ -hold_jid a* -N h',
 ]
 
-/** Grid Engine can, or knows that it cannot; a federation refuses it by what it names. */
+/**
+ * Grid Engine supports these or detects that it cannot. gridnode rejects them with the given
+ * message.
+ */
 const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#$ -l h_rt=INFINITY', /expected a finite time limit/],
   ['#$ -N crlf\r', /DOS line ending/],
@@ -229,7 +232,7 @@ const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#GRID --place remote\n#$ -l hostname=*', /hostname/],
 ]
 
-t('refused by both, or the same to both', async () => {
+t('qsub and gridnode both reject a script or interpret it identically', async () => {
   const [here, there]: [unknown[], unknown[]] = [[], []]
   for (const lines of same) {
     here.push([lines, meantHere(script(lines))])
@@ -238,7 +241,7 @@ t('refused by both, or the same to both', async () => {
   assert.equal(here, there)
 })
 
-t('what a federation cannot honour is refused here alone, and named', async () => {
+t('only gridnode rejects options that a federation cannot support, and names them', async () => {
   for (const [lines, what] of ours) {
     const refused = assert.refused(
       readDirectives(script(lines), { dialect: 'grid_engine' }),

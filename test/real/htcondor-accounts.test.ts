@@ -1,4 +1,4 @@
-// Tasks for other accounts on an HTCondor that root has started, as sites have it.
+// Tests tasks under other accounts on an HTCondor that root has started, as in production.
 // full suite only
 // takes 20 s
 
@@ -9,10 +9,10 @@ import { readOutput } from './batch-rig.ts'
 import { allEnded, never, started } from './drills.ts'
 import { openCluster, prepare } from './htcondor-rig.ts'
 
-const t = suite('htcondor of root')
+const t = suite('htcondor started by root')
 const account: LocalAccount = { name: 'games', uid: 5, gid: 60, groups: [60], home: '/usr/games' }
 
-t('runs tasks as another account, which can be suspended, signalled and cancelled', async (ctx) => {
+t('runs, suspends, signals and cancels tasks under another account', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
   const rig = prepare(ctx, await openCluster(ctx), { graceSeconds: 1 })
   const driver = await started(ctx, await rig.open())

@@ -1,9 +1,9 @@
-// A private HTCondor pool on this machine: a collector, a negotiator, a schedd and a startd, with
-// all files in one directory and all listeners on 127.0.0.1. HTCondor takes no jobs of root. A pool
-// that root starts runs those of other users, and one of another user runs only the user's own.
+// Runs a private HTCondor pool on this machine: a collector, a negotiator, a schedd and a startd,
+// with all files in one directory and all listeners on 127.0.0.1. HTCondor rejects jobs of root. A
+// pool that root starts runs the jobs of other users; any other pool runs only its user's jobs.
 //
-// Invariants: nothing of an installed HTCondor is touched; every process is ended by its own id;
-// `stop` leaves no daemon and no job behind.
+// Invariants: an installed HTCondor is not touched; every process is killed by its own id; `stop`
+// leaves no daemon and no job behind.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -14,9 +14,9 @@ import { eventually, exitOf } from '../harness.ts'
 import { freePort } from './free-ports.ts'
 
 export interface HtcondorOptions {
-  /** 4 when left out. */
+  /** Default: 4. */
   readonly cores?: number
-  /** More lines of the configuration. */
+  /** Additional configuration lines. */
   readonly configuration?: readonly string[]
 }
 
@@ -24,35 +24,35 @@ export interface HtcondorCluster {
   /** The path of its configuration, CONDOR_CONFIG. */
   readonly confPath: string
   readonly coresTotal: number
-  /** Runs one of HTCondor's commands against this pool; its standard output. */
+  /** Runs an HTCondor command against this pool, and returns its standard output. */
   command(argv: readonly string[], input?: string): Promise<string>
-  /** Its schedd is killed, and none starts. */
+  /** Kills the schedd without restarting it. */
   stopSchedd(): Promise<void>
   startSchedd(): Promise<void>
   stopStartd(): Promise<void>
   startStartd(): Promise<void>
-  /** Ends all jobs and waits until none is left. */
+  /** Cancels all jobs and waits until none is left. */
   clear(): Promise<void>
   stop(): Promise<void>
 }
 
 const timeoutMs = 300_000
-/** Under whom the daemons of a pool of root do what needs no root. */
+/** The uid under which the daemons of a root-owned pool do unprivileged work. */
 const nobody = 65_534
 
-/** Holds `usr/bin` and `usr/sbin`, as Debian's package has them. */
+/** Contains `usr/bin` and `usr/sbin`, as in Debian's package. */
 const prefix = process.env['GRIDNODE_TEST_HTCONDOR_PREFIX'] ?? '/'
 export const htcondorBin = join(prefix, 'usr/bin')
 const sbin = join(prefix, 'usr/sbin')
 
-/** Names the programs that are missing; empty when a pool can be started. */
+/** Returns the missing programs, or an empty list if a pool can be started. */
 export function htcondorMissing(): string[] {
   return ['condor_collector', 'condor_negotiator', 'condor_schedd', 'condor_startd'].filter(
     (program) => !existsSync(join(sbin, program)),
   )
 }
 
-/** @param directory absolute and empty */
+/** @param directory an absolute, empty directory */
 export async function startHtcondor(
   directory: string,
   options: HtcondorOptions = {},
@@ -124,8 +124,8 @@ export async function startHtcondor(
     if (!ends.has('schedd')) await startSchedd()
     await command(['condor_rm', '-all']).catch(() => {})
     await eventually(async () => (await list('condor_status', '-af', 'Name')).length === 1)
-    // Jobs of ours stay in the queue after their end. With one that still runs, its machine would
-    // wait for an hour.
+    // The driver's jobs stay in the queue after they end. If one were still running, its machine
+    // would wait for an hour.
     await command(['condor_rm', '-all', '-forcex']).catch(() => {})
     await eventually(async () => (await list('condor_q', '-af', 'ClusterId')).length === 0)
   }
@@ -181,11 +181,11 @@ function configurationOf(
     'USE_SHARED_PORT = false',
     'UID_DOMAIN = pool.example',
     'FILESYSTEM_DOMAIN = pool.example',
-    // Its daemons are not started by a condor_master, and so are no family to each other.
+    // The daemons are not started by a condor_master, so they share no family session.
     'SEC_DEFAULT_AUTHENTICATION_METHODS = FS',
     'SEC_USE_FAMILY_SESSION = FALSE',
     ...['READ', 'WRITE', 'ADMINISTRATOR', 'DAEMON', 'NEGOTIATOR'].map((who) => `ALLOW_${who} = *`),
-    // As fast as it goes: it comes with a minute for most of these.
+    // The shortest intervals. Most of these default to one minute.
     'NEGOTIATOR_INTERVAL = 1',
     'NEGOTIATOR_MIN_INTERVAL = 1',
     // The first advertisement is lost if the collector is not listening yet.
@@ -197,7 +197,7 @@ function configurationOf(
     'UPDATE_INTERVAL = 5',
     'SHADOW_QUEUE_UPDATE_INTERVAL = 2',
     'STARTER_UPDATE_INTERVAL = 1',
-    // What it finds out about the machine takes longer than its start.
+    // Probing the machine takes longer than the rest of the startup.
     'RunBenchmarks = FALSE',
     'ENABLE_URL_TRANSFERS = FALSE',
     'FILETRANSFER_PLUGINS =',

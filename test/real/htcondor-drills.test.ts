@@ -1,5 +1,4 @@
-// What goes wrong at a scheduler, drilled on a real HTCondor. As root all of it runs once more as
-// another user.
+// Runs the failure drills on a real HTCondor. As root, the file runs again as another user.
 // full suite only
 // takes 100 s
 
@@ -35,13 +34,13 @@ asOrdinaryUser(import.meta.filename, () => {
   })
   drillTests(t, (ctx) => drillOn(ctx, shared))
 
-  t('its ids begin anew', async (ctx) => {
+  t('jobs are tracked correctly when job ids wrap around', async (ctx) => {
     const configuration = [
       'SCHEDD_CLUSTER_INITIAL_VALUE = 1001',
       'SCHEDD_CLUSTER_MAXIMUM_VALUE = 1004',
     ]
     const cluster = await openCluster(ctx, { configuration })
-    // An id is free when its job has left the queue. Then only the history knows of it.
+    // An id is free once its job has left the queue. After that, only the history has the job.
     await idsComeAgain(ctx, drillOn(ctx, cluster, ['leave_in_queue = False']))
   })
 })

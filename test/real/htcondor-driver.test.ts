@@ -1,5 +1,5 @@
-// The driver of HTCondor, held to the suite of all drivers on a real pool, then to what only a real
-// one shows. HTCondor takes no jobs of root, so as root all of it runs once more as another user.
+// Runs the common driver suite on a real HTCondor pool, and tests behavior that only a real pool
+// shows. HTCondor rejects jobs of root, so as root the file runs again as another user.
 // full suite only
 // takes 200 s
 
@@ -29,7 +29,7 @@ asOrdinaryUser(import.meta.filename, () => {
   ownTests()
 })
 
-/** Of a machine that suspends some jobs for its owner, and keeps an eye on their memory. */
+/** Configures a machine that suspends some jobs for its owner, and enforces their memory limit. */
 const configuration = [
   'use POLICY : HOLD_IF_MEMORY_EXCEEDED',
   'SOLVER_LIMIT = 3',
@@ -57,32 +57,35 @@ function ownTests(): void {
     return { rig, driver: await started(ctx, await rig.open()) }
   }
 
-  t('an administrator removes a job, and holds one that runs', async (ctx) => {
-    const { rig, driver } = await open(ctx)
-    for (const [program, how, words] of [
-      ['condor_rm', 'stopped', /by a user at the site/],
-      ['condor_hold', 'lost', /./],
-    ] as const) {
-      const submission = submissionOf(rig, 'echo begun; sleep 8000')
-      const { localId } = assert.accepted(await driver.submit(submission, never))
-      await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
-      await rig.cluster.command([program, localId])
-      if (program === 'condor_hold') {
-        await eventually(async () =>
-          (await driver.query(never)).some(
-            ({ tag, status }) =>
-              tag === submission.tag && status.kind === 'queued' && status.held === true,
-          ),
-        )
-        await rig.cluster.command(['condor_release', localId])
+  t(
+    'a job that an administrator removes is stopped, and one held while running is lost',
+    async (ctx) => {
+      const { rig, driver } = await open(ctx)
+      for (const [program, how, words] of [
+        ['condor_rm', 'stopped', /by a user at the site/],
+        ['condor_hold', 'lost', /./],
+      ] as const) {
+        const submission = submissionOf(rig, 'echo begun; sleep 8000')
+        const { localId } = assert.accepted(await driver.submit(submission, never))
+        await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
+        await rig.cluster.command([program, localId])
+        if (program === 'condor_hold') {
+          await eventually(async () =>
+            (await driver.query(never)).some(
+              ({ tag, status }) =>
+                tag === submission.tag && status.kind === 'queued' && status.held === true,
+            ),
+          )
+          await rig.cluster.command(['condor_release', localId])
+        }
+        const [ended] = await allEnded(driver, submission.tag)
+        assert.equal(ended?.how, how)
+        assert.match(ended?.words ?? '', words)
       }
-      const [ended] = await allEnded(driver, submission.tag)
-      assert.equal(ended?.how, how)
-      assert.match(ended?.words ?? '', words)
-    }
-  })
+    },
+  )
 
-  t('a task is lost whose machine is shut down, and is not run again', async (ctx) => {
+  t('a task whose machine shuts down is reported as lost, and is not run again', async (ctx) => {
     const { rig, driver } = await open(ctx)
     const submission = submissionOf(rig, 'echo begun; sleep 8000')
     assert.accepted(await driver.submit(submission, never))
@@ -97,7 +100,7 @@ function ownTests(): void {
     assert.equal(readOutput(submission, 0).stdout, 'begun\n')
   })
 
-  t('a machine holds a job that takes more memory than it asked for', async (ctx) => {
+  t('a machine holds a job that exceeds its requested memory', async (ctx) => {
     const { rig, driver } = await open(ctx, { memoryEnforced: true })
     const hungry = submissionOf(rig, "x=$(head -c 299000000 /dev/zero | tr '\\0' a); sleep 8000")
     const resources = { ...hungry.resources, memoryBytesPerTask: 32 * 2 ** 20 }
@@ -107,7 +110,7 @@ function ownTests(): void {
     assert.match(ended?.words ?? '', /: memory usage exceeded request_memory$/)
   })
 
-  t('time for which the site suspends a task is not charged, and its own is', async (ctx) => {
+  t('the time for which the site suspends a task is not charged', async (ctx) => {
     const { rig, driver } = await open(ctx, { extraLines: ['+Visited = true'] })
     const visited = submissionOf(rig, 'sleep 8; exit 3')
     const { localId } = assert.accepted(await driver.submit(visited, never))
@@ -128,7 +131,7 @@ function ownTests(): void {
     assert.ok(lastedMs(ended) <= (lasted - suspended + 1) * 1_000, JSON.stringify(ended))
   })
 
-  t('the history tells of jobs that have left the queue', async (ctx) => {
+  t('jobs that have left the queue are found in the history', async (ctx) => {
     const { rig, driver } = await open(ctx)
     const submission = submissionOf(rig, 'exit 4')
     const { localId } = assert.accepted(await driver.submit(submission, never))
@@ -151,7 +154,7 @@ function ownTests(): void {
     assert.equal([ended?.how, ended?.exitCode], ['exited', 4])
   })
 
-  t('licences are counted by the negotiator', async (ctx) => {
+  t('the negotiator enforces license counts', async (ctx) => {
     const { driver } = await open(ctx, { licences: ['nosuch', 'solver'] })
     const { licences, reasons } = await driver.capacity(never)
     assert.equal(licences, [
@@ -163,7 +166,7 @@ function ownTests(): void {
     ])
   })
 
-  t('is found on this machine, with a config that works', async (ctx) => {
+  t('detects the local HTCondor and generates a working config', async (ctx) => {
     const { rig } = await open(ctx)
     const PATH = `${htcondorBin}:${process.env['PATH']}`
     const environment = { ...process.env, PATH, CONDOR_CONFIG: rig.cluster.confPath }

@@ -1,5 +1,5 @@
-// What the tests of HTCondor's driver share: a private pool, its commands behind scripts that count
-// them, and a driver that uses them.
+// Shared setup for the HTCondor driver tests: a private pool, wrapper scripts that count its
+// commands, and a driver that uses them.
 
 import { join } from 'node:path'
 import { htcondorDriver, type HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'

@@ -1,9 +1,9 @@
-// Scripts of PBS Pro, read here and by the qsub of somebody's own OpenPBS, side by side:
+// Compares the parsing of PBS Pro scripts with the qsub of an existing OpenPBS installation:
 //
 //   node_modules/.bin/node test/real/pbs-reading.ts [SCRIPT...]
 //
-// Prints where the two differ. Jobs are held, looked at and deleted. What is learnt from it stands
-// in test/protocol/scripts/pbs-lsf.test.ts.
+// Prints the differences. Jobs are submitted on hold, inspected and deleted. The findings are
+// recorded in test/protocol/scripts/pbs-lsf.test.ts.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatDirectiveError, readDirectives } from '../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../protocol/scripts/job-document.ts'
 
-/** Each field as text; `refused` with the words alone when it was refused. */
+/** Each field as a string. A rejected script has only `refused`, with the message. */
 type Meant = Readonly<Record<string, string | number | boolean>>
 
 function meantHere(script: string): Meant {
@@ -60,7 +60,7 @@ function meantThere(path: string): Meant {
   } catch (error) {
     return { refused: String((error as { stderr?: string }).stderr ?? error).trim() }
   }
-  // -x, as a job that waits for an unknown one has ended at once.
+  // Uses -x, because a job that depends on an unknown job ends immediately.
   const shown = execFileSync('qstat', ['-x', '-f', '-F', 'json', id], { encoding: 'utf8' })
   execFileSync('qdel', ['-x', id])
   const attributes = parsePbsJson(shown, 'Jobs')?.[0]?.attributes ?? new Map<string, string>()

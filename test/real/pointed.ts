@@ -1,9 +1,9 @@
-// The suite of all drivers on a scheduler that somebody has: an environment variable names a
-// directory that its nodes share, and the scheduler's commands are in the PATH.
+// Runs the common driver suite on an existing scheduler. An environment variable names a directory
+// that its nodes share, and the scheduler's commands are in the PATH.
 //
 //   GRIDNODE_TEST_PBS=/shared/tmp node_modules/.bin/node test/node/scheduler/pbs/driver.test.ts
 //
-// The suite wants the cluster to itself: it takes all of it, and waits for it.
+// The suite needs exclusive use of the cluster: it requests all resources, and waits for them.
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,9 @@ import { driverSuite } from '../suites/driver.ts'
 
 const never = new AbortController().signal
 
-/** Registers the suite when the variable is set; `holdsOnlyWhole` as in the rig. */
+/**
+ * Registers the suite if the variable is set. `holdsOnlyWhole` has the same meaning as in the rig.
+ */
 export function pointedAt(
   variable: string,
   dialect: (config: BatchConfig) => SchedulerDialect,
@@ -52,7 +54,7 @@ export function pointedAt(
           mkdirSync(directory)
           return directory
         },
-        // What a real scheduler was asked is not counted.
+        // Queries to an existing scheduler are not counted.
         queriesAsked: () => 0,
       }
     },

@@ -1,4 +1,5 @@
-// A real Prometheus reads a real site; alert rules and dashboard name only metrics that are there.
+// Tests that a real Prometheus scrapes a real site, and that the alert rules and the dashboard use
+// only existing metrics.
 // full suite only
 // takes 25 s
 
@@ -23,7 +24,7 @@ function promtool(ctx: Context, words: readonly string[], input = ''): string {
   return stdout
 }
 
-/** As Grafana fills them in. */
+/** Substitutes the variables as Grafana does. */
 function expressions(): string[] {
   const { panels } = JSON.parse(readFileSync(join(deploy, 'grafana/gridnode.json'), 'utf8')) as {
     panels: { targets?: { expr: string }[] }[]
@@ -33,12 +34,12 @@ function expressions(): string[] {
     .map(({ expr }) => expr.replaceAll('$site', '.*').replaceAll('$__rate_interval', '1m'))
 }
 
-t('each alert comes when it should, and not otherwise', (ctx) => {
+t('each alert fires only under its condition', (ctx) => {
   promtool(ctx, ['check', 'rules', rules])
   promtool(ctx, ['test', 'rules', join(deploy, 'prometheus/gridnode.rules.test.yml')])
 })
 
-t('a site is scraped, and all that rules and dashboard name is there', async (ctx) => {
+t('a scraped site exposes every metric that the rules and the dashboard use', async (ctx) => {
   promtool(ctx, ['--version'])
   const [sitePort, port] = [await freePort(), await freePort()]
   const federation = await openFederation(ctx, {

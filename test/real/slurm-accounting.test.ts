@@ -1,5 +1,5 @@
-// The driver of Slurm at a site whose accounting is a slurmdbd with MariaDB, as most have it: how
-// tasks ended that squeue has forgotten, associations that are enforced, and a database that hangs.
+// Tests the Slurm driver with accounting in slurmdbd and MariaDB, the usual setup: the outcome of
+// tasks that squeue no longer lists, enforced associations, and a database that hangs.
 // full suite only
 // takes 80 s
 
@@ -40,9 +40,9 @@ interface Site {
   readonly bench: Bench
   open(): Promise<Driver>
   submission(tag: number, script: string, tasks?: number): Submission
-  /** Whether jobs that wait may start. */
+  /** Controls whether pending jobs may start. */
   setNode(state: 'drain' | 'resume'): Promise<void>
-  /** Waits until squeue knows nothing any more. */
+  /** Waits until squeue lists no jobs. */
   forgotten(): Promise<void>
 }
 
@@ -107,56 +107,59 @@ function letGo({ tasks }: Submission): void {
 
 const told = ({ how, exitCode }: EndedTask): unknown => [how, exitCode]
 
-t('knows how tasks ended that squeue has forgotten and that left no record', async (ctx) => {
-  const site = siteOf(ctx)
-  const { cluster, bench } = site
-  const first = await site.open()
-  const killed = site.submission(
-    1,
-    `x=$(head -c 50000000 /dev/zero | tr '\\0' a)
+t(
+  'reports the outcome of tasks that left no record and that squeue no longer lists',
+  async (ctx) => {
+    const site = siteOf(ctx)
+    const { cluster, bench } = site
+    const first = await site.open()
+    const killed = site.submission(
+      1,
+      `x=$(head -c 50000000 /dev/zero | tr '\\0' a)
     until [ -e go ]; do sleep 1; done
     kill -9 $(ps -o ppid= -p $PPID)`,
-  )
-  const done = site.submission(2, 'exit 7')
-  const waiting = site.submission(3, 'echo ran')
-  const array = site.submission(4, 'echo ran', 3)
-  const { localId } = assert.accepted(await first.submit(killed, never))
-  const ids = [localId, assert.accepted(await first.submit(done, never)).localId]
-  const record = join(done.tasks[0]!.directory, '.gridnode', `${done.tag}.end`)
-  await eventually(() => existsSync(record))
-  // Slurm measures once a second.
-  const measure = ['sstat', '-nP', '--noconvert', '-oMaxRSS', `${localId}.batch`]
-  await eventually(async () => Number(await cluster.command(measure)) > 50_000_000, {})
-  await site.setNode('drain')
-  for (const one of [waiting, array]) {
-    const { localId: id } = assert.accepted(await first.submit(one, never))
-    await cluster.command(['scancel', id])
-    ids.push(id)
-  }
-  await first.stop()
-  rmSync(record)
-  letGo(killed)
-  await site.forgotten()
-  await site.setNode('resume')
-  // Slurm writes it down a moment later.
-  await eventually(async () => {
-    const text = await cluster.command(['sacct', '-nXPa', '-oState', '-j', ids.join()])
-    const over = text.split('\n').filter((state) => /^(CANCELLED|COMPLETED|FAILED)/.test(state))
-    return over.length >= ids.length
-  })
-  const driver = await site.open()
-  const [end] = await ends(driver, killed)
-  assert.equal([end?.how, end?.exitCode], ['exited', 137])
-  assert.ok((end?.memoryBytesPeak ?? 0) > 50_000_000, `peak: ${end?.memoryBytesPeak}`)
-  assert.ok((end?.cpuMs ?? 0) > 0)
-  assert.equal((await ends(driver, done)).map(told), [['exited', 7]])
-  assert.equal((await ends(driver, waiting)).map(told), [['stopped', -1]])
-  const never3 = ['stopped', -1]
-  assert.equal((await ends(driver, array)).map(told), [never3, never3, never3])
-  assert.equal(bench.asked('sacct'), 1, 'one command for all of them')
-})
+    )
+    const done = site.submission(2, 'exit 7')
+    const waiting = site.submission(3, 'echo ran')
+    const array = site.submission(4, 'echo ran', 3)
+    const { localId } = assert.accepted(await first.submit(killed, never))
+    const ids = [localId, assert.accepted(await first.submit(done, never)).localId]
+    const record = join(done.tasks[0]!.directory, '.gridnode', `${done.tag}.end`)
+    await eventually(() => existsSync(record))
+    // Slurm samples once per second.
+    const measure = ['sstat', '-nP', '--noconvert', '-oMaxRSS', `${localId}.batch`]
+    await eventually(async () => Number(await cluster.command(measure)) > 50_000_000, {})
+    await site.setNode('drain')
+    for (const one of [waiting, array]) {
+      const { localId: id } = assert.accepted(await first.submit(one, never))
+      await cluster.command(['scancel', id])
+      ids.push(id)
+    }
+    await first.stop()
+    rmSync(record)
+    letGo(killed)
+    await site.forgotten()
+    await site.setNode('resume')
+    // Slurm records it slightly later.
+    await eventually(async () => {
+      const text = await cluster.command(['sacct', '-nXPa', '-oState', '-j', ids.join()])
+      const over = text.split('\n').filter((state) => /^(CANCELLED|COMPLETED|FAILED)/.test(state))
+      return over.length >= ids.length
+    })
+    const driver = await site.open()
+    const [end] = await ends(driver, killed)
+    assert.equal([end?.how, end?.exitCode], ['exited', 137])
+    assert.ok((end?.memoryBytesPeak ?? 0) > 50_000_000, `peak: ${end?.memoryBytesPeak}`)
+    assert.ok((end?.cpuMs ?? 0) > 0)
+    assert.equal((await ends(driver, done)).map(told), [['exited', 7]])
+    assert.equal((await ends(driver, waiting)).map(told), [['stopped', -1]])
+    const never3 = ['stopped', -1]
+    assert.equal((await ends(driver, array)).map(told), [never3, never3, never3])
+    assert.equal(bench.asked('sacct'), 1, 'one command covers all tasks')
+  },
+)
 
-t('says what to do when a user has no association', async (ctx) => {
+t('explains the fix when a user has no association', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
   const site = siteOf(ctx)
   const driver = await site.open()
@@ -171,7 +174,7 @@ t('says what to do when a user has no association', async (ctx) => {
 })
 
 for (const name of ['slurmdbd', 'mariadbd'] as const) {
-  t(`goes on while ${name} hangs, and hears the last words when it is back`, async (ctx) => {
+  t(`keeps working while ${name} hangs, and hears the last words when it is back`, async (ctx) => {
     const site = siteOf(ctx)
     const { cluster, bench } = site
     const daemon = cluster.database![name]
@@ -189,14 +192,14 @@ for (const name of ['slurmdbd', 'mariadbd'] as const) {
     const { localId } = assert.accepted(await driver.submit(waiting, never))
     letGo(running)
     assert.equal((await ends(driver, running)).map(told), [['exited', 5]])
-    // From here on nobody looks until squeue has forgotten it.
+    // The driver does not poll again until squeue no longer lists the job.
     await cluster.command(['scancel', localId])
     await site.forgotten()
     await site.setNode('resume')
     const seen = new Set<string | undefined>()
     await eventually(async () => {
       seen.add((await statuses(driver, waiting))[0]?.kind)
-      // It is asked again only after it has not answered.
+      // A second sacct call shows that the first one got no response.
       return bench.asked('sacct') > 1
     })
     assert.equal([...seen], ['queued'])

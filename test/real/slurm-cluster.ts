@@ -1,8 +1,8 @@
-// A private Slurm cluster on this machine, from Debian's packages: munged, slurmctld and a slurmd
-// for each node, with all files in one directory and all listeners on 127.0.0.1.
+// Runs a private Slurm cluster on this machine, from Debian's packages: munged, slurmctld and a
+// slurmd for each node, with all files in one directory and all listeners on 127.0.0.1.
 //
-// Invariants: nothing of an installed Slurm is touched; every process is ended by its own id;
-// `stop` leaves no daemon and no job step behind.
+// Invariants: an installed Slurm is not touched; every process is killed by its own id; `stop`
+// leaves no daemon and no job step behind.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, userInfo } from 'node:os'
@@ -21,26 +21,26 @@ import {
 } from './slurm-database.ts'
 
 export interface SlurmClusterOptions {
-  /** `gn` when left out; two clusters side by side need different names. */
+  /** Default: `gn`. Concurrent clusters need different names. */
   readonly clusterName?: string
-  /** One node of 4 CPUs when left out. */
+  /** Default: one node with 4 CPUs. */
   readonly nodes?: readonly NodeOptions[]
-  /** `tuned` schedules within fractions of a second, `default` as Slurm comes. */
+  /** `tuned` schedules within fractions of a second; `default` uses Slurm's default settings. */
   readonly scheduling?: 'tuned' | 'default'
-  /** Seconds for which Slurm itself remembers an ended job; 300 when left out. */
+  /** The number of seconds for which Slurm retains a finished job. Default: 300. */
   readonly minJobAgeSeconds?: number
-  /** With a slurmdbd and its MariaDB; without the log of completed jobs. */
+  /** Uses slurmdbd and MariaDB instead of the job completion log. */
   readonly accounting?: boolean
-  /** More lines of slurm.conf. */
+  /** Additional lines of slurm.conf. */
   readonly configuration?: readonly string[]
-  /** More lines that define partitions; `main` holds all nodes and is the default. */
+  /** Additional partition definitions. `main` contains all nodes and is the default. */
   readonly partitions?: readonly string[]
 }
 
 export interface NodeOptions {
   readonly name: string
   readonly cpus: number
-  /** Graphics processors, files in their place; none when left out. */
+  /** The number of GPUs, which are simulated by files. Default: none. */
   readonly gpus?: number
   /** Their `Type` in gres.conf. */
   readonly gpuModel?: string
@@ -52,17 +52,17 @@ export interface NodeOptions {
 
 export interface SlurmCluster {
   readonly confPath: string
-  /** What the commands need besides PATH: SLURM_CONF. */
+  /** The variable that the commands need besides PATH: SLURM_CONF. */
   readonly env: Readonly<Record<string, string>>
   readonly coresTotal: number
   /** Undefined without `accounting`. */
   readonly database: SlurmDatabase | undefined
-  /** Runs one of Slurm's commands against this cluster; its standard output. */
+  /** Runs a Slurm command against this cluster, and returns its standard output. */
   command(argv: readonly string[], input?: string): Promise<string>
   stopController(): Promise<void>
   startController(): Promise<void>
   stopNode(name: string): Promise<void>
-  /** Ends all jobs and waits until none is left. */
+  /** Cancels all jobs and waits until none is left. */
   clear(): Promise<void>
   stop(): Promise<void>
 }
@@ -70,13 +70,13 @@ export interface SlurmCluster {
 const timeoutMs = 300_000
 const programs = ['munged', 'slurmctld', 'slurmd', 'sbatch']
 
-/** The folder of another Slurm than the installed one, as its `make install` has made it. */
+/** The `make install` prefix of a Slurm to use instead of the installed one. */
 const prefix = process.env['GRIDNODE_TEST_SLURM_PREFIX']
 
-/** Where the commands are. */
+/** The directory of the commands. */
 export const slurmBin = prefix === undefined ? '/usr/bin' : join(prefix, 'bin')
 
-/** Where Debian and others put daemons, which is not in everybody's PATH. */
+/** The directory in which Debian and others install daemons. It is not in every user's PATH. */
 const path = [
   ...(prefix === undefined ? [] : [slurmBin, join(prefix, 'sbin')]),
   process.env['PATH'] ?? '',
@@ -85,20 +85,20 @@ const path = [
   '/sbin',
 ].join(':')
 
-/** Names the programs that are missing; empty when a cluster can be started. */
+/** Returns the missing programs, or an empty list if a cluster can be started. */
 export function slurmMissing({ accounting = false }: SlurmClusterOptions = {}): string[] {
   const directories = path.split(':')
   const wanted = [...programs, ...(accounting ? databasePrograms : [])]
   return wanted.filter((program) => !directories.some((dir) => existsSync(join(dir, program))))
 }
 
-/** @param directory absolute and empty; its path must be short, because of unix sockets */
+/** @param directory an absolute, empty directory; Unix sockets require a short path */
 export async function startSlurmCluster(
   directory: string,
   options: SlurmClusterOptions = {},
 ): Promise<SlurmCluster> {
   const nodes = options.nodes ?? [{ name: 'n1', cpus: 4 }]
-  // munged wants directories that others may pass through but not write to.
+  // munged requires directories that others can traverse but not write to.
   chmodSync(directory, 0o755)
   const spools = nodes.map((node) => `spool-${node.name}`)
   for (const name of ['munge', 'state', 'log', 'run', ...spools]) {
@@ -138,7 +138,7 @@ export async function startSlurmCluster(
     return stdout
   }
   const daemon: StartDaemon = async (argv, pidFile, environment) => {
-    // That of the one before would be taken for the new one's.
+    // The pid file of the previous process would be mistaken for that of the new one.
     rmSync(pidFile, { force: true })
     await command(argv, '', environment)
     const pid = await eventually(() => Number(readFileSync(pidFile, 'utf8').trim()))

@@ -1,7 +1,7 @@
-// The accounting of a private Slurm cluster: a MariaDB that listens on a socket alone, and a
+// Runs the accounting of a private Slurm cluster: a MariaDB that listens only on a socket, and a
 // slurmdbd on 127.0.0.1, with all files in the cluster's directory.
 //
-// Invariant: nothing of an installed MariaDB is read or written.
+// Invariant: no file of an installed MariaDB is read or written.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { eventually } from '../harness.ts'
 import { freePorts } from './free-ports.ts'
 
-/** Runs a program that puts itself into the background and writes its id to the file. */
+/** Runs a program that daemonizes and writes its pid to the file. */
 export type StartDaemon = (
   argv: readonly string[],
   pidFile: string,
@@ -19,7 +19,7 @@ export type StartDaemon = (
 
 export interface Daemon {
   end(): Promise<void>
-  /** Sends it a signal, as long as it is there. */
+  /** Sends a signal to the process, if it still exists. */
   signal(name: NodeJS.Signals): void
 }
 
@@ -32,7 +32,7 @@ export interface SlurmDatabase {
 
 export const databasePrograms = ['mariadbd', 'mariadb-install-db', 'slurmdbd', 'sacctmgr', 'sacct']
 
-/** @param directory of a cluster whose munged runs */
+/** @param directory the directory of a cluster whose munged is running */
 export async function startSlurmDatabase(
   directory: string,
   {
@@ -59,7 +59,7 @@ export async function startSlurmDatabase(
   const socket = inDatabase('socket')
   const mariadbd = await daemon(
     [
-      // It stays where it was started, and so would the pipes of whoever started it.
+      // The program does not daemonize, so it would keep the caller's pipes open.
       'sh',
       '-c',
       'setsid -f "$@" >/dev/null 2>&1',
@@ -100,7 +100,7 @@ export async function startSlurmDatabase(
   )
   const environment = { SLURM_CONF: join(directory, 'slurm.conf'), MYSQL_UNIX_PORT: socket }
   const slurmdbd = await daemon(['slurmdbd'], join(directory, 'run/slurmdbd.pid'), environment)
-  // It makes its tables first, and slurmctld starts only if it answers.
+  // slurmdbd first creates its tables, and slurmctld starts only if slurmdbd responds.
   await eventually(() => answers(port))
   return {
     mariadbd,
@@ -109,7 +109,7 @@ export async function startSlurmDatabase(
       'AccountingStorageType=accounting_storage/slurmdbd',
       'AccountingStorageHost=127.0.0.1',
       `AccountingStoragePort=${port}`,
-      // The connection to slurmdbd has a munge of its own.
+      // The connection to slurmdbd needs its own setting for the munge socket.
       `AccountingStoragePass=${join(directory, 'munge/socket')}`,
     ],
   }

@@ -1,5 +1,5 @@
-// What goes wrong at a scheduler, drilled on a real Slurm; and what that does to a task which takes
-// too much memory.
+// Runs the failure drills on a real Slurm, and tests how it handles a task that uses too much
+// memory.
 // takes 80 s
 // full suite only
 
@@ -54,9 +54,9 @@ t.before(async (ctx) => {
 })
 drillTests(t, (ctx) => drillOn(ctx, shared))
 
-const own = suite('drills: slurm of its own')
+const own = suite('drills: slurm, dedicated cluster')
 
-own('its ids begin anew', async (ctx) => {
+own('jobs are tracked correctly when job ids wrap around', async (ctx) => {
   const cluster = await openCluster(ctx, {
     minJobAgeSeconds: 2,
     configuration: ['FirstJobId=1001', 'MaxJobId=1004'],
@@ -64,7 +64,7 @@ own('its ids begin anew', async (ctx) => {
   await idsComeAgain(ctx, drillOn(ctx, cluster))
 })
 
-own('it ends a task that takes more memory than it asked for', async (ctx) => {
+own('Slurm terminates a task that exceeds its requested memory', async (ctx) => {
   const cluster = await openCluster(ctx, {
     configuration: [
       'JobAcctGatherType=jobacct_gather/linux',

@@ -1,5 +1,5 @@
-// The driver of Slurm, held to the suite of all drivers on a real cluster, then to what only a real
-// one shows.
+// Runs the common driver suite on a real Slurm cluster, and tests behavior that only a real cluster
+// shows.
 // full suite only
 // takes 110 s
 
@@ -14,7 +14,7 @@ import { pointedAt } from './pointed.ts'
 import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, submissionOf, until } from './slurm-rig.ts'
 
-/** One cluster for the suite: to start and stop one takes longer than most tests. */
+/** The suite shares one cluster, because starting and stopping one takes longer than most tests. */
 let shared: SlurmCluster | undefined
 
 const common = driverSuite('driver: slurm', (ctx) => prepare(ctx, shared), { outages: true })
@@ -28,7 +28,7 @@ common.after.each(async () => {
 pointedAt('GRIDNODE_TEST_SLURM', slurmDialect)
 
 const t = suite('slurm driver on a real cluster')
-/** Slurm forgets an ended job after two seconds, which is the least it can be told. */
+/** Slurm purges a finished job after two seconds, which is the minimum setting. */
 let forgetful: SlurmCluster | undefined
 t.before(async (ctx) => {
   forgetful = await openCluster(ctx, {
@@ -43,7 +43,7 @@ t.after.each(async () => {
   await forgetful?.clear()
 })
 
-t('finds the job whose submission had no answer, instead of submitting it again', async (ctx) => {
+t('finds the job of a submission that got no response, instead of resubmitting it', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const driver = await open(ctx, rig)
   const lost = 'echo "sbatch: error: Socket timed out" >&2; exit 1'
@@ -54,7 +54,7 @@ t('finds the job whose submission had no answer, instead of submitting it again'
   const error = await assert.rejects(driver.submit(submission, never), /timed out/)
   assert.equal((error as { code?: string }).code, 'unreachable')
   rig.bench.restore('squeue')
-  assert.equal(await driver.query(never), [], 'nothing is said of a task that may not exist')
+  assert.equal(await driver.query(never), [], 'a task that may not exist is not reported')
   await driver.stop()
   const again = await open(ctx, rig)
   assert.accepted(await again.submit(submission, never))
@@ -80,7 +80,7 @@ $real "$@" <'${rig.root}/script' >'${rig.root}/second'`,
   assert.equal(readOutput(submission, 0).stdout, 'once\n')
 })
 
-t('knows how a task ended that Slurm has already forgotten', async (ctx) => {
+t('reports the outcome of a task that Slurm has already purged', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const first = await open(ctx, rig)
   const done = submissionOf(rig, '00000000000003aa', 'exit 4')
@@ -108,7 +108,7 @@ t('knows how a task ended that Slurm has already forgotten', async (ctx) => {
   )
 })
 
-t("an operator's scancel is no cancel of the owner", async (ctx) => {
+t("an operator's scancel is not reported as a cancellation by the owner", async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const driver = await open(ctx, rig)
   const submission = submissionOf(rig, '00000000000004aa', 'echo begun; sleep 8000')
@@ -123,55 +123,52 @@ t("an operator's scancel is no cancel of the owner", async (ctx) => {
   ])
 })
 
-t('calls a task lost when its node is', async (ctx) => {
+t('reports a task as lost when its node goes down', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const driver = await open(ctx, rig)
   assert.accepted(await driver.submit(submissionOf(rig, '00000000000005aa', 'sleep 8000'), never))
   await until(driver, 'running')
   const node = (await rig.cluster.command(['squeue', '-h', '-o', '%N'])).trim()
   await rig.cluster.command(['scontrol', 'update', `nodename=${node}`, 'state=down', 'reason=test'])
-  // It may have come back by itself: slurmd is alive.
+  // The node may have recovered automatically, because slurmd is still running.
   const resume = ['scontrol', 'update', `nodename=${node}`, 'state=resume']
   ctx.after(() => rig.cluster.command(resume).catch(() => {}))
   const ended = await until(driver, 'ended')
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['lost', -1])
 })
 
-t(
-  'runs a task as another account, which the one query sees and which can be cancelled',
-  async (ctx) => {
-    if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
-    const rig = await prepare(ctx, forgetful)
-    const driver = await open(ctx, rig)
-    const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
-    const asking = (tag: string, script: string): Submission => {
-      const submission = { ...submissionOf(rig, tag, script), account: nobody }
-      for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
-      return submission
-    }
-    const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
-    const long = asking('0000000000000aab', 'sleep 8000')
-    for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
-    const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
-      (await driver.query(never)).find((one) => one.tag === tag)?.status
-    const ended = await eventually(async () => {
-      const status = await statusOf(brief.tag)
-      return status?.kind === 'ended' ? status : undefined
-    })
-    assert.equal([ended.how, ended.exitCode], ['exited', 4])
-    assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
-    await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
-    const kill = { kind: 'signal', name: 'KILL' } as const
-    assert.accepted(await driver.control(long.tag, 'all', kill, never))
-    const killed = await eventually(async () => {
-      const status = await statusOf(long.tag)
-      return status?.kind === 'ended' ? status : undefined
-    })
-    assert.equal([killed.how, killed.exitCode], ['exited', 137])
-  },
-)
+t('runs, queries and cancels a task under another account', async (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
+  const rig = await prepare(ctx, forgetful)
+  const driver = await open(ctx, rig)
+  const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
+  const asking = (tag: string, script: string): Submission => {
+    const submission = { ...submissionOf(rig, tag, script), account: nobody }
+    for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
+    return submission
+  }
+  const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
+  const long = asking('0000000000000aab', 'sleep 8000')
+  for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
+  const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
+    (await driver.query(never)).find((one) => one.tag === tag)?.status
+  const ended = await eventually(async () => {
+    const status = await statusOf(brief.tag)
+    return status?.kind === 'ended' ? status : undefined
+  })
+  assert.equal([ended.how, ended.exitCode], ['exited', 4])
+  assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
+  await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
+  const kill = { kind: 'signal', name: 'KILL' } as const
+  assert.accepted(await driver.control(long.tag, 'all', kill, never))
+  const killed = await eventually(async () => {
+    const status = await statusOf(long.tag)
+    return status?.kind === 'ended' ? status : undefined
+  })
+  assert.equal([killed.how, killed.exitCode], ['exited', 137])
+})
 
-t('is found on this machine, with a config that works', async (ctx) => {
+t('detects the local Slurm and generates a working config', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const PATH = `${slurmBin}:${process.env['PATH']}`
   const environment = { ...process.env, PATH, SLURM_CONF: rig.cluster.confPath }
@@ -184,7 +181,7 @@ t('is found on this machine, with a config that works', async (ctx) => {
   )
 })
 
-const several = suite('slurm driver with nodes of several kinds')
+const several = suite('slurm driver with heterogeneous nodes')
 let kinds: SlurmCluster | undefined
 several.before(async (ctx) => {
   kinds = await openCluster(ctx, {
@@ -200,50 +197,53 @@ several.after.each(async () => {
   await kinds?.clear()
 })
 
-several('places processors, nodes, chunks and licences, and shows what there is', async (ctx) => {
-  const rig = await prepare(ctx, kinds)
-  const driver = await open(ctx, rig)
-  const { nodesTotal, gpusTotal, gpusFree, licences } = await driver.capacity(never)
-  assert.equal(
-    [nodesTotal, gpusTotal, gpusFree, licences],
-    [3, 2, 2, [{ name: 'solver', count: 3 }]],
-  )
-  const asking = (tag: string, changes: Partial<Submission['resources']>): Submission => ({
-    ...submissionOf(rig, tag, 'sleep 8000'),
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000, ...changes },
-  })
-  const two = { nodes: 2, coresPerNode: 2, memoryBytesPerNode: 0, gpusPerNode: 0 }
-  const one = { nodes: 1, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 2 }
-  const wide = asking('00000000000006aa', {
-    coresPerTask: 5,
-    gpusPerTask: 2,
-    chunks: [one, two],
-    licences: [{ name: 'solver', count: 2 }],
-  })
-  const { localId } = assert.accepted(await driver.submit(wide, never))
-  await until(driver, 'running')
-  const shown = await rig.cluster.command(['squeue', '-h', '-o', '%N|%W|%D', '-S', 'i'])
-  assert.equal(shown.trim().split('\n'), ['n1|solver:2|1', 'n[2-3]|(null)|2'])
-  await eventually(async () => (await driver.capacity(never)).gpusFree === 0)
-  const more = asking('00000000000006ab', { gpusPerTask: 1 })
-  assert.accepted(await driver.submit(more, never))
-  await driver.cancel(wide.tag, 'all', never)
-  await eventually(async () => {
-    const seen = await driver.query(never)
-    const kindOf = (tag: string): string | undefined =>
-      seen.find((one) => one.tag === tag)?.status.kind
-    return kindOf(wide.tag) === 'ended' && kindOf(more.tag) === 'running'
-  })
-  await eventually(async () => (await driver.capacity(never)).gpusFree === 1)
-  assert.ok(localId.length > 0)
-  assert.refused(
-    await driver.submit(asking('00000000000006ac', { gpusPerTask: 3 }), never),
-    'tooLarge',
-  )
-  const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
-  const mixed = { ...asking('00000000000006ad', { coresPerTask: 5, chunks: [one, two] }), tasks }
-  assert.match(
-    assert.refused(await driver.submit(mixed, never), 'tooLarge').words,
-    /submit the tasks individually/,
-  )
-})
+several(
+  "requests GPUs, nodes, chunks and licenses, and reports the cluster's capacity",
+  async (ctx) => {
+    const rig = await prepare(ctx, kinds)
+    const driver = await open(ctx, rig)
+    const { nodesTotal, gpusTotal, gpusFree, licences } = await driver.capacity(never)
+    assert.equal(
+      [nodesTotal, gpusTotal, gpusFree, licences],
+      [3, 2, 2, [{ name: 'solver', count: 3 }]],
+    )
+    const asking = (tag: string, changes: Partial<Submission['resources']>): Submission => ({
+      ...submissionOf(rig, tag, 'sleep 8000'),
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000, ...changes },
+    })
+    const two = { nodes: 2, coresPerNode: 2, memoryBytesPerNode: 0, gpusPerNode: 0 }
+    const one = { nodes: 1, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 2 }
+    const wide = asking('00000000000006aa', {
+      coresPerTask: 5,
+      gpusPerTask: 2,
+      chunks: [one, two],
+      licences: [{ name: 'solver', count: 2 }],
+    })
+    const { localId } = assert.accepted(await driver.submit(wide, never))
+    await until(driver, 'running')
+    const shown = await rig.cluster.command(['squeue', '-h', '-o', '%N|%W|%D', '-S', 'i'])
+    assert.equal(shown.trim().split('\n'), ['n1|solver:2|1', 'n[2-3]|(null)|2'])
+    await eventually(async () => (await driver.capacity(never)).gpusFree === 0)
+    const more = asking('00000000000006ab', { gpusPerTask: 1 })
+    assert.accepted(await driver.submit(more, never))
+    await driver.cancel(wide.tag, 'all', never)
+    await eventually(async () => {
+      const seen = await driver.query(never)
+      const kindOf = (tag: string): string | undefined =>
+        seen.find((one) => one.tag === tag)?.status.kind
+      return kindOf(wide.tag) === 'ended' && kindOf(more.tag) === 'running'
+    })
+    await eventually(async () => (await driver.capacity(never)).gpusFree === 1)
+    assert.ok(localId.length > 0)
+    assert.refused(
+      await driver.submit(asking('00000000000006ac', { gpusPerTask: 3 }), never),
+      'tooLarge',
+    )
+    const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
+    const mixed = { ...asking('00000000000006ad', { coresPerTask: 5, chunks: [one, two] }), tasks }
+    assert.match(
+      assert.refused(await driver.submit(mixed, never), 'tooLarge').words,
+      /submit the tasks individually/,
+    )
+  },
+)

@@ -85,7 +85,7 @@ t('a Slurm job keeps its id over a takeover during an array', async () => {
   assertRanOnce(await ended(site, job), array.runs(), 6)
 })
 
-t('a leader that wakes before sbatch makes no task run twice or count as lost', async () => {
+t('no task runs twice or is lost if a former leader wakes up before its sbatch', async () => {
   await eventually(async () => (await queued()).length === 0)
   const former = leader
   const array = gatedArray('frozen')
@@ -166,7 +166,7 @@ async function queued(states = 'pending,running,completing'): Promise<string[]> 
   return lines.split('\n').filter(Boolean).toSorted()
 }
 
-/** The driver may already have cancelled a job whose task another job has started. */
+/** The driver may already have canceled a job whose task another job has started. */
 async function startNow(slurmJobs: readonly string[]): Promise<void> {
   for (const id of slurmJobs) {
     try {

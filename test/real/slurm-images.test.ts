@@ -31,7 +31,7 @@ function scancel(jobId: string): void {
   assert.equal(spawnSync(join(slurmBin, 'scancel'), [jobId], { env }).status, 0)
 }
 
-t('with bubblewrap', async (ctx) => {
+t('a task runs in an image with bubblewrap', async (ctx) => {
   await checkImageTask(
     ctx,
     await openDriver(ctx),
@@ -40,12 +40,12 @@ t('with bubblewrap', async (ctx) => {
   )
 })
 
-t('with bubblewrap, under a job account and at the submission path', async (ctx) => {
+t('a task runs with bubblewrap under a job account and at the submission path', async (ctx) => {
   const more = { image: busyboxImage(ctx, 'bubblewrap'), account: nobody, seenAt: '/home/ada/run' }
   await checkImageTask(ctx, await openDriver(ctx), more, scancel)
 })
 
-t('with Apptainer, under a job account', async (ctx) => {
+t('a task runs with Apptainer under a job account', async (ctx) => {
   usesProgram(ctx, 'apptainer')
   const more = { image: busyboxImage(ctx, 'apptainer'), account: nobody }
   await checkImageTask(ctx, await openDriver(ctx), more, scancel)

@@ -1,5 +1,5 @@
-// Scripts of Slurm that start several processes, at a site with Slurm: srun and mpirun start as
-// many as under plain sbatch, with as many cores, on one node and on several.
+// Tests Slurm scripts that start several processes at a Slurm site. srun and mpirun start as many
+// processes, with as many cores, as under plain sbatch, on one node and on several.
 // takes 15 s
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -33,7 +33,7 @@ const stepLines = [
   'srun sh -c \'echo "$SLURM_PROCID at $SLURMD_NODENAME with ${SLURM_CPUS_PER_TASK:-1}"\'',
 ]
 
-/** What the node hands to its driver for a script. */
+/** Returns what the daemon passes to its driver for a script. */
 function submissionOf(
   rig: Rig,
   tag: string,

@@ -1,5 +1,5 @@
-// Scripts of Slurm, read here and by a real sbatch: each is refused by both or means the same to
-// both. What Slurm honours and a federation cannot is told apart.
+// Compares the parsing of Slurm scripts with a real sbatch. Each script is rejected by both or
+// means the same to both. Options that only Slurm supports are tested separately.
 // full suite only
 
 import { writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ const t = suite('scripts as a real sbatch reads them')
 let cluster: SlurmCluster | undefined
 let directory = ''
 
-/** Nodes that nobody starts: jobs are held, and only looked at. */
+/** These nodes are never started: jobs are submitted on hold and only inspected. */
 const bigNodes =
   `NodeName=f[1-64] NodeHostname=${hostname()} NodeAddr=127.0.0.1 ` +
   'Port=[20001-20064] Sockets=4 CoresPerSocket=16 ThreadsPerCore=1 RealMemory=1024000 ' +
@@ -37,9 +37,9 @@ t.before(async (ctx) => {
 interface Meant {
   readonly name: string
   readonly cores: number
-  /** As many as srun starts. */
+  /** The number of processes that srun starts. */
   readonly processes: number
-  /** 0 = nothing was said. */
+  /** 0 means not specified. */
   readonly nodes: number
   readonly memoryMib: number
   readonly seconds: number
@@ -49,7 +49,7 @@ interface Meant {
   readonly licences: string
 }
 
-/** What was said: of the rest Slurm has defaults of its own. */
+/** Returns only the specified options, because Slurm has its own defaults for the others. */
 function meantHere(script: string, asked: ReadOptions = {}): Meant | undefined {
   const read = readDirectives(script, asked)
   if (!read.ok) return undefined
@@ -132,7 +132,7 @@ function secondsOf(text: string): number {
   return Number(days) * 86_400 + Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds)
 }
 
-/** `1,4,7-9%2` and `1-9:3`, as ranges. */
+/** Parses `1,4,7-9%2` and `1-9:3` into ranges. */
 function arrayOf(text: string): string {
   const numbers: number[] = []
   for (const part of text
@@ -148,7 +148,7 @@ function arrayOf(text: string): string {
 
 const script = (lines: string): string => `#!/bin/bash\n${lines.trim()}\n`
 
-/** Refused by both, or the same to both. */
+/** Scripts that both reject, or that both interpret identically. */
 const same: readonly string[] = [
   '#SBATCH -N 4 -n 10 -c 2 --mem=4G',
   '#SBATCH -N 8 -B 2:10',
@@ -245,7 +245,7 @@ const same: readonly string[] = [
   '#SBATCH -N 1-1 -n 12 --mem-per-cpu=100M',
 ]
 
-/** Slurm can, a federation cannot: refused here by what it names. */
+/** Slurm supports these, but a federation cannot. gridnode rejects them with the given message. */
 const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#SBATCH --exclusive', /--exclusive/],
   ['#SBATCH --mem=0', /node sizes vary/],
@@ -255,7 +255,7 @@ const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#SBATCH --tmp=1G', /--tmp/],
 ]
 
-/** All ways to say how many tasks there are, alone and together. */
+/** All options that specify the number of tasks, alone and combined. */
 const countsOfTasks: readonly string[] = [
   '-N 2 --gpus-per-node=4 --ntasks-per-gpu=1',
   '--gpus=2 --gpus-per-task=1',
@@ -285,7 +285,7 @@ const countsOfTasks: readonly string[] = [
   '--gpus=4 --ntasks-per-gpu=1 --gpus-per-task=1',
 ]
 
-t('refused by both, or the same to both', async () => {
+t('sbatch and gridnode both reject a script or interpret it identically', async () => {
   const [all, there]: [unknown[], unknown[]] = [[], []]
   for (const lines of [...same, ...countsOfTasks.map((words) => `#SBATCH ${words}`)]) {
     const here = meantHere(script(lines))
@@ -295,7 +295,7 @@ t('refused by both, or the same to both', async () => {
   assert.equal(all, there)
 })
 
-/** Variables, a script and a command line that ask for memory in several ways. */
+/** Variables, a script and a command line that request memory in several ways. */
 const memories: readonly (readonly [variables: string, script: string, args: string])[] = [
   ['CPU=2G', '--mem=1G', ''],
   ['NODE=2G', '--mem-per-cpu=1G', ''],
@@ -311,7 +311,7 @@ const memories: readonly (readonly [variables: string, script: string, args: str
   ['', '', '--mem=3G --mem-per-cpu=1G'],
 ]
 
-t('of memory that is asked for in several ways the same counts for both', async () => {
+t('sbatch and gridnode give the same precedence to conflicting memory requests', async () => {
   const [all, there]: [unknown[], unknown[]] = [[], []]
   for (const row of memories) {
     const [variables, lines, line] = row
@@ -331,7 +331,7 @@ t('of memory that is asked for in several ways the same counts for both', async 
   assert.equal(all, there)
 })
 
-t('what a federation cannot honour is refused here alone, and named', async () => {
+t('only gridnode rejects options that a federation cannot support, and names them', async () => {
   for (const [lines, what] of ours) {
     const refused = assert.refused(readDirectives(script(lines)), 'bad_script')
     assert.match(`${refused.faults[0]!.option} ${refused.faults[0]!.detail}`, what)
@@ -339,7 +339,7 @@ t('what a federation cannot honour is refused here alone, and named', async () =
   }
 })
 
-t('DOS line breaks and a missing interpreter are refused by both', async () => {
+t('sbatch and gridnode both reject DOS line endings and a missing interpreter', async () => {
   for (const text of ['#!/bin/sh\r\n#SBATCH -n 2\r\n', '#SBATCH -n 2\n', '']) {
     assert.equal([text, meantHere(text)], [text, undefined])
     assert.equal(await meantThere(text, undefined), undefined)

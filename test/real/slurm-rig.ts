@@ -1,5 +1,5 @@
-// What the tests of Slurm's driver share: a private cluster, its commands behind scripts that count
-// them, and a driver that uses them.
+// Shared setup for the Slurm driver tests: a private cluster, wrapper scripts that count its
+// commands, and a driver that uses them.
 
 import { join } from 'node:path'
 import type { Driver, Submission, TaskStatus } from '../../node/scheduler/driver.ts'

@@ -1,5 +1,5 @@
-// Slurm as sites set it up: hidden partitions, prologs that fail, jobs that are preempted or
-// suspended, partitions that are down, and a queue that is full.
+// Tests the Slurm driver with common site configurations: hidden partitions, failing prologs,
+// preempted or suspended jobs, partitions that are down, and a full queue.
 // full suite only
 // takes 50 s
 
@@ -12,9 +12,9 @@ import { readOutput } from './batch-rig.ts'
 import type { SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, submissionOf, until, type Rig } from './slurm-rig.ts'
 
-const t = suite('slurm driver at sites of many kinds')
+const t = suite('slurm driver with various site configurations')
 let cluster: SlurmCluster | undefined
-/** While this file is there, the prolog of every node fails. */
+/** The prolog of every node fails while this file exists. */
 let broken = ''
 
 t.before(async (ctx) => {
@@ -55,7 +55,7 @@ function isEnded(status: TaskStatus): status is EndedTask {
   return status.kind === 'ended'
 }
 
-/** Takes the whole of both nodes from whoever is there. */
+/** Takes all of both nodes, preempting the jobs that run there. */
 async function hostsOwnJob(): Promise<void> {
   await cluster?.command([
     'sbatch',
@@ -68,29 +68,26 @@ async function hostsOwnJob(): Promise<void> {
   ])
 }
 
-t(
-  'a hidden partition gives its cores and shows its jobs to a node that is not root',
-  async (ctx) => {
-    if (process.getuid?.() !== 0) ctx.skip('needs root to become somebody else')
-    const rig = await rigOf(ctx, { partition: 'guests' })
-    const other = 'exec setpriv --reuid=65534 --regid=65534 --clear-groups "$real" "$@"'
-    for (const program of ['squeue', 'sinfo']) rig.bench.replace(program, other)
-    const driver = await open(ctx, rig)
-    const { coresTotal, queues } = await driver.capacity(never)
-    assert.equal([coresTotal, queues.map(({ name }) => name)], [4, ['guests']])
-    const submission = submissionOf(rig, '00000000000010aa', 'echo begun; sleep 8000')
-    await control('update', 'partition=guests', 'state=down')
-    ctx.after(() => control('update', 'partition=guests', 'state=up'))
-    assert.accepted(await driver.submit(submission, never))
-    const waits = await eventually(async () => {
-      const [seen] = await driver.query(never)
-      return seen?.status.kind === 'queued' && seen.status.words ? seen.status : undefined
-    })
-    assert.equal(waits.words, 'PartitionDown')
-  },
-)
+t('an unprivileged daemon sees the cores and jobs of a hidden partition', async (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('needs root, to change user')
+  const rig = await rigOf(ctx, { partition: 'guests' })
+  const other = 'exec setpriv --reuid=65534 --regid=65534 --clear-groups "$real" "$@"'
+  for (const program of ['squeue', 'sinfo']) rig.bench.replace(program, other)
+  const driver = await open(ctx, rig)
+  const { coresTotal, queues } = await driver.capacity(never)
+  assert.equal([coresTotal, queues.map(({ name }) => name)], [4, ['guests']])
+  const submission = submissionOf(rig, '00000000000010aa', 'echo begun; sleep 8000')
+  await control('update', 'partition=guests', 'state=down')
+  ctx.after(() => control('update', 'partition=guests', 'state=up'))
+  assert.accepted(await driver.submit(submission, never))
+  const waits = await eventually(async () => {
+    const [seen] = await driver.query(never)
+    return seen?.status.kind === 'queued' && seen.status.words ? seen.status : undefined
+  })
+  assert.equal(waits.words, 'PartitionDown')
+})
 
-t('a preempted task is lost, so that it is placed again', async (ctx) => {
+t('a preempted task is reported as lost, so that it is rescheduled', async (ctx) => {
   const rig = await rigOf(ctx, { partition: 'guests' })
   const driver = await open(ctx, rig)
   const submission = submissionOf(rig, '00000000000011aa', 'echo begun; sleep 8000')
@@ -128,34 +125,37 @@ t('[SPARE-5] preempted interruptible tasks are stopped, even if they exit with 0
   assert.equal(outputs(), ['begun\nsaved\n', 'begun\nsaved\n'])
 })
 
-t('a task whose node cannot start it is lost; one that its owner cancels is not', async (ctx) => {
-  const rig = await rigOf(ctx)
-  const driver = await open(ctx, rig)
-  const resume = async (): Promise<void> => {
-    rmSync(broken, { force: true })
-    const states = await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-o', '%N %T'])
-    for (const line of states?.trim().split('\n') ?? []) {
-      const [node, state = ''] = line.split(' ')
-      if (/drain/.test(state)) await control('update', `nodename=${node}`, 'state=resume')
+t(
+  'a task that its node cannot start is lost, but one that its owner cancels is not',
+  async (ctx) => {
+    const rig = await rigOf(ctx)
+    const driver = await open(ctx, rig)
+    const resume = async (): Promise<void> => {
+      rmSync(broken, { force: true })
+      const states = await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-o', '%N %T'])
+      for (const line of states?.trim().split('\n') ?? []) {
+        const [node, state = ''] = line.split(' ')
+        if (/drain/.test(state)) await control('update', `nodename=${node}`, 'state=resume')
+      }
     }
-  }
-  ctx.after(resume)
-  writeFileSync(broken, '')
-  assert.accepted(await driver.submit(submissionOf(rig, '00000000000012aa', 'echo ran'), never))
-  const ended = await until(driver, 'ended')
-  assert.equal(isEnded(ended) && [ended.how, ended.exitCode], ['lost', -1])
-  await driver.forget('00000000000012aa')
-  await resume()
-  await control('update', 'partition=main', 'state=down')
-  ctx.after(() => control('update', 'partition=main', 'state=up'))
-  const waiting = submissionOf(rig, '00000000000012ab', 'echo ran')
-  assert.accepted(await driver.submit(waiting, never))
-  await driver.cancel(waiting.tag, 'all', never)
-  const cancelled = await until(driver, 'ended')
-  assert.equal(isEnded(cancelled) && cancelled.how, 'cancelled')
-})
+    ctx.after(resume)
+    writeFileSync(broken, '')
+    assert.accepted(await driver.submit(submissionOf(rig, '00000000000012aa', 'echo ran'), never))
+    const ended = await until(driver, 'ended')
+    assert.equal(isEnded(ended) && [ended.how, ended.exitCode], ['lost', -1])
+    await driver.forget('00000000000012aa')
+    await resume()
+    await control('update', 'partition=main', 'state=down')
+    ctx.after(() => control('update', 'partition=main', 'state=up'))
+    const waiting = submissionOf(rig, '00000000000012ab', 'echo ran')
+    assert.accepted(await driver.submit(waiting, never))
+    await driver.cancel(waiting.tag, 'all', never)
+    const cancelled = await until(driver, 'ended')
+    assert.equal(isEnded(cancelled) && cancelled.how, 'cancelled')
+  },
+)
 
-t('a job that an operator puts back and holds is held', async (ctx) => {
+t('a job that an operator requeues with a job hold is reported as held', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   const submission = submissionOf(rig, '00000000000013aa', 'echo begun; sleep 8000')
@@ -167,7 +167,7 @@ t('a job that an operator puts back and holds is held', async (ctx) => {
   assert.equal(held.kind === 'queued' && held.held, true)
 })
 
-t('a partition that is down offers nothing and says so', async (ctx) => {
+t('a partition that is down offers no cores, and the reason is reported', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   const seen = await driver.capacity(never)
@@ -188,7 +188,7 @@ t('a partition that is down offers nothing and says so', async (ctx) => {
   assert.match(refusal.words, /inactive or drain/)
 })
 
-t('several partitions can be named, and a wrong name is told', async (ctx) => {
+t('several partitions can be configured, and an unknown one is reported', async (ctx) => {
   const rig = await rigOf(ctx, { partition: 'main,guests' })
   const driver = await open(ctx, rig)
   const { coresTotal, queues } = await driver.capacity(never)
@@ -200,7 +200,11 @@ t('several partitions can be named, and a wrong name is told', async (ctx) => {
   }
   assert.accepted(await driver.submit(long('00000000000015aa'), never))
   const ended = await until(driver, 'ended')
-  assert.equal(isEnded(ended) && ended.exitCode, 4, 'it fits into one of them alone')
+  assert.equal(
+    isEnded(ended) && ended.exitCode,
+    4,
+    'a task that fits only one of the partitions runs',
+  )
   const wrong = slurmDriver({ ...rig.config, partition: 'nosuch', stateDirectory: ctx.tmp() })
   await wrong.start()
   ctx.after(() => wrong.stop())
@@ -209,27 +213,30 @@ t('several partitions can be named, and a wrong name is told', async (ctx) => {
   ])
 })
 
-t('a partition of the price list is looked at by itself, and takes what names it', async (ctx) => {
-  const rig = await rigOf(ctx)
-  const driver = await open(ctx, rig)
-  driver.trackQueues?.(['guests', 'nosuch'])
-  const { queues, named = [] } = await driver.capacity(never)
-  assert.equal(
-    queues.map(({ name }) => name),
-    ['main'],
-    'other tasks go where they went',
-  )
-  const [guests, nosuch] = named.map(({ capacity }) => capacity)
-  assert.equal([guests?.coresTotal, guests?.queues[0]?.walltimeSecondsMax], [4, 7 * 86_400])
-  assert.match(nosuch?.reasons?.join() ?? '', /no partition nosuch/)
-  const submission = submissionOf(rig, '00000000000017aa', 'echo "$SLURM_JOB_PARTITION"')
-  const resources = { ...submission.resources, walltimeSeconds: 3 * 86_400 }
-  assert.accepted(await driver.submit({ ...submission, resources, queue: 'guests' }, never))
-  await until(driver, 'ended')
-  assert.equal(readOutput(submission, 0).stdout, 'guests\n')
-})
+t(
+  'a partition in the price list is monitored separately, and runs tasks that name it',
+  async (ctx) => {
+    const rig = await rigOf(ctx)
+    const driver = await open(ctx, rig)
+    driver.trackQueues?.(['guests', 'nosuch'])
+    const { queues, named = [] } = await driver.capacity(never)
+    assert.equal(
+      queues.map(({ name }) => name),
+      ['main'],
+      'other tasks still use the default partition',
+    )
+    const [guests, nosuch] = named.map(({ capacity }) => capacity)
+    assert.equal([guests?.coresTotal, guests?.queues[0]?.walltimeSecondsMax], [4, 7 * 86_400])
+    assert.match(nosuch?.reasons?.join() ?? '', /no partition nosuch/)
+    const submission = submissionOf(rig, '00000000000017aa', 'echo "$SLURM_JOB_PARTITION"')
+    const resources = { ...submission.resources, walltimeSeconds: 3 * 86_400 }
+    assert.accepted(await driver.submit({ ...submission, resources, queue: 'guests' }, never))
+    await until(driver, 'ended')
+    assert.equal(readOutput(submission, 0).stdout, 'guests\n')
+  },
+)
 
-t('nodes that are planned for a larger job count', async (ctx) => {
+t('nodes that are planned for a larger job count toward the capacity', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   assert.accepted(await driver.submit(submissionOf(rig, '00000000000016aa', 'sleep 8000'), never))
@@ -248,7 +255,7 @@ t('nodes that are planned for a larger job count', async (ctx) => {
   assert.equal((await driver.capacity(never)).coresTotal, 4)
 })
 
-t('a task that is suspended by its site has its whole walltime', async (ctx) => {
+t('a task that its site suspends still gets its full walltime', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   const work = 'echo begun; until [ -e go ]; do sleep 0.2; done; exit 4'
@@ -257,16 +264,19 @@ t('a task that is suspended by its site has its whole walltime', async (ctx) => 
   const { localId } = assert.accepted(await driver.submit({ ...submission, resources }, never))
   await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
   await control('suspend', localId)
-  // Longer than the walltime, by the clock of the machine that counts it.
+  // Longer than the walltime, by the clock of the machine that enforces it.
   await cluster?.command(['sleep', '32'])
   await control('resume', localId)
   writeFileSync(join(submission.tasks[0]!.directory, 'go'), '')
   const ended = await until(driver, 'ended')
   assert.equal(isEnded(ended) && [ended.how, ended.exitCode], ['exited', 4])
-  assert.ok(isEnded(ended) && ended.endedEpochMs - ended.startedEpochMs <= 30_000, 'it is not paid')
+  assert.ok(
+    isEnded(ended) && ended.endedEpochMs - ended.startedEpochMs <= 30_000,
+    'the suspended time is not charged',
+  )
 })
 
-t('a queue that is full is told as such', async (ctx) => {
+t('a submission to a full queue is refused with the reason full', async (ctx) => {
   const rig = await rigOf(ctx, { commandTimeoutMs: 8_000 })
   const full = await openCluster(ctx, { configuration: ['MaxJobCount=2'] })
   const driver = slurmDriver({ ...rig.config, confPath: full.confPath })
@@ -274,7 +284,7 @@ t('a queue that is full is told as such', async (ctx) => {
   ctx.after(() => driver.stop())
   const submission = submissionOf(rig, '00000000000018aa', 'sleep 8000')
   const tasks = [0, 1, 2].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
-  // A busy machine may not have heard within that time why sbatch waits.
+  // On a busy machine, sbatch may not report why it is waiting before the timeout.
   const answer = await eventually(() => driver.submit({ ...submission, tasks }, never))
   assert.refused(answer, 'full')
   assert.equal(existsSync(join(rig.root, 'state/tranches/00000000000018aa')), false)

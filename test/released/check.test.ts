@@ -19,7 +19,7 @@ const releasedData = process.env['GRIDNODE_TEST_RELEASED_DATA']
 
 if (releasedData) {
   t(
-    'what released versions left opens, and holds',
+    'data written by released versions opens with the same content',
     async ({ signal }) => {
       try {
         await promisify(execFile)(resolve(releasedData, 'check'), { cwd: checkout, signal })
@@ -49,7 +49,7 @@ for (const version of releasedData ? [] : released) {
   })
 }
 
-/** Such as `submit --array`, from the tables in the program's help. */
+/** For example `submit --array`, taken from the tables in the program's help. */
 async function optionsOf(own: string, listAll: string[]): Promise<string[]> {
   const commands = (await run(own, listAll)).out.matchAll(/^ {2}([a-z][a-z-]*) {2}/gm)
   const options: string[] = []

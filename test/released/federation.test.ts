@@ -1,6 +1,7 @@
-// Each released version and today's in one federation: they admit one another, run one another's
-// jobs on credit and on allocations, and agree on the books, which both find in order. A site is
-// upgraded while a job runs there: today's program finds what the earlier one has stored.
+// Runs each released version in one federation with the current version. The sites admit each
+// other, run each other's jobs on credit and on allocations, and agree on the ledgers, which both
+// verify. A site is upgraded while a job runs there, and the current program reads what the earlier
+// one stored.
 // full suite only
 // takes 150 s
 // time limit: 1800 s
@@ -34,7 +35,7 @@ const set = [
   'tariff.core_hour=3600 cr',
   'scheduler.sandbox=none',
   'log.level=debug',
-  // A contract keeps its price for at least so long.
+  // A contract keeps its price for at least this long.
   'market.bid_validity=5s',
 ].flatMap((value) => ['--set', value])
 
@@ -52,7 +53,7 @@ for (const version of released) {
   const today = (): Site => sites[1]!
   const late = (): Site => sites[2]!
 
-  /** Four, so that a quorum of the witnesses is there without the one that pays. */
+  /** Four sites, so that the witnesses have a quorum without the payer. */
   const plan = (): [string, string][] => [
     ['founder', earlier],
     ['today', program],
@@ -83,7 +84,7 @@ for (const version of released) {
         ...(sites.length === 0 ? ['--found', 'testers'] : []),
         `${name}.example`,
       )
-      // Each is admitted by the one before, which is of the other version.
+      // Each site is admitted by the previous one, which runs the other version.
       const sponsor = sites.at(-1)
       if (sponsor) {
         await done(own, 'join', '--dir', directory, (await as(sponsor, 'invite')).trim())
@@ -109,7 +110,7 @@ for (const version of released) {
     return (JSON.parse(answer) as { job: string }).job
   }
 
-  /** An array with inputs and results, handed in at one site for the other. */
+  /** Submits an array with inputs and results at one site, to run at the other. */
   const work = async (
     home: Site,
     host: Site,
@@ -142,10 +143,10 @@ mkdir out; sleep 1
       assert.equal(text, `one two\ntask ${task} at ${host.name}\n`)
     }
     await settled({ sites })
-    assert.ok(BigInt((await jobOf(home, job)).spent) > 0n, 'it was paid for')
+    assert.ok(BigInt((await jobOf(home, job)).spent) > 0n, 'the job was charged')
   }
 
-  /** Every site exports its ledger; each version finds nothing wrong in all of them. */
+  /** Every site exports its ledger, and both versions verify all exports without findings. */
   const verifyLedgers = async (): Promise<void> => {
     await settled({ sites })
     for (const own of [earlier, program]) {
@@ -158,16 +159,16 @@ mkdir out; sleep 1
     }
   }
 
-  t('each runs the jobs of the other, and both find the books in order', async () => {
+  t('each version runs the jobs of the other, and both verify the ledgers', async () => {
     await work(founder(), today(), 4)
-    // Wishes stay at the home.
+    // Constraints are evaluated only at the home.
     const wishes = ['--deadline', 'now+1hour', '--at-most', 'core-hour=9000', '--sites-max', '1']
     await work(today(), late(), 4, ...wishes)
     await verifyLedgers()
   })
 
   t(
-    '[PLACE-1] a second job and a child job run at the released host that has the bytes',
+    '[PLACE-1] a second job and a child job run at the released host that has their data',
     async () => {
       const size = 17 * 2 ** 20
       writeFileSync(join(folder, 'reference'), randomBytes(size))
@@ -260,7 +261,7 @@ mkdir out; sleep 1
     })
   }
 
-  t('the earlier one takes part in quotes, and runs a plan that was taken', async () => {
+  t('the released version takes part in quotes, and runs a selected plan', async () => {
     const names = [founder().name, late().name]
     const wish = ['--array', '1-4', '--sites', names.join(',')]
     const path = join(folder, 'job.sh')
@@ -269,7 +270,7 @@ mkdir out; sleep 1
       JSON.parse(
         await as(today(), 'quote', '--json', '--walltime', '2m', '--budget', '5000', ...wish, path),
       ) as QuoteResponse
-    // A busy machine may keep a bid from coming within the window.
+    // On a busy machine, a bid may miss the bid window.
     const answered = (): Promise<QuoteResponse> =>
       eventually(
         async () => {
@@ -281,7 +282,8 @@ mkdir out; sleep 1
         { what: 'both sites answer a quote' },
       )
     await answered()
-    // What the first one asked for is free again: both have all of their cores for the second.
+    // The first quote's reservations are released, so both sites have all their cores for the
+    // second.
     const { plans, sites } = await answered()
     assert.equal(
       sites.filter(({ verdict }) => verdict === 'bid').map(({ slots }) => slots),
@@ -295,7 +297,7 @@ mkdir out; sleep 1
     await verifyLedgers()
   })
 
-  /** Gives the founder a price of its own at today's site, per core-hour. */
+  /** Sets a separate core-hour price for the founder at the site of the current version. */
   const charge = async (credits: number): Promise<void> => {
     const file = join(today().directory, configFileName)
     const [config] = readFileSync(file, 'utf8').split('\n[price.earlier]\n')
@@ -311,31 +313,34 @@ load_factor_max = 1
     await today().bringUp()
   }
 
-  t('an array of the earlier one pays two prices when the list changes meanwhile', async () => {
-    await charge(1_800)
-    // Of brief tasks all would be there before the change, and keep their price.
-    const tasks = ['--array', '1-20%4', '--sites', today().name]
-    const gate = join(folder, 'cheaper')
-    const job = await submit(
-      founder(),
-      `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 0.1; done; sleep 1`,
-      ...tasks,
-    )
-    await untilJob(founder(), job, (one) => one.tasks.done > 0)
-    await charge(900)
-    writeFileSync(gate, '')
-    const last = await ended(founder(), job)
-    assert.equal([last.state, last.tasks.done], ['done', 20], last.note)
-    await settled({ sites })
-    const invoice = await as(today(), 'invoice', founder().name, '--json')
-    const { lines } = JSON.parse(invoice) as { lines: readonly PaidLine[] }
-    const paid = new Set(lines.map(({ amount, used }) => Number(amount) / used.core_s))
-    // Microcredits for a second of a core.
-    assert.equal([paid.has(500_000), paid.has(250_000)], [true, true], [...paid].join())
-    await verifyLedgers()
-  })
+  t(
+    'an array from the released version pays two prices if the list changes while it runs',
+    async () => {
+      await charge(1_800)
+      // Short tasks would all be committed before the change, and would keep their price.
+      const tasks = ['--array', '1-20%4', '--sites', today().name]
+      const gate = join(folder, 'cheaper')
+      const job = await submit(
+        founder(),
+        `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 0.1; done; sleep 1`,
+        ...tasks,
+      )
+      await untilJob(founder(), job, (one) => one.tasks.done > 0)
+      await charge(900)
+      writeFileSync(gate, '')
+      const last = await ended(founder(), job)
+      assert.equal([last.state, last.tasks.done], ['done', 20], last.note)
+      await settled({ sites })
+      const invoice = await as(today(), 'invoice', founder().name, '--json')
+      const { lines } = JSON.parse(invoice) as { lines: readonly PaidLine[] }
+      const paid = new Set(lines.map(({ amount, used }) => Number(amount) / used.core_s))
+      // Microcredits per core-second.
+      assert.equal([paid.has(500_000), paid.has(250_000)], [true, true], [...paid].join())
+      await verifyLedgers()
+    },
+  )
 
-  t('an allocation is spent under witnesses of both, at a host of the other', async () => {
+  t('an allocation is spent at a host of the other version, with witnesses of both', async () => {
     const witnesses = sites.flatMap(({ name }) => ['--witness', name])
     await as(founder(), 'federation', 'policy', ...witnesses, '--authority', 'founder.example')
     await as(founder(), 'federation', 'grant', 'today.example', 'physics', '1000')
@@ -349,10 +354,10 @@ load_factor_max = 1
         { what: `${site.name} has the policy and the allocations` },
       )
     }
-    // A host of version 1 takes no more of them than have a free core.
+    // A host of version 1 accepts only as many of these tasks as it has free cores.
     await work(today(), founder(), 2, '--allocation', 'physics')
     await work(late(), today(), 4, '--allocation', 'biology')
-    // The receipt stands in the log of the earlier version, too.
+    // The receipt is also in the log of the released version.
     await as(
       today(),
       'ledger',
@@ -366,7 +371,10 @@ load_factor_max = 1
     await verifyLedgers()
   })
 
-  /** What a site says of its jobs, its books and its allocations, and what it says more later. */
+  /**
+   * Returns what a site reports about its jobs, ledger and allocations. Later versions may report
+   * more.
+   */
   const heldBy = async (site: Site): Promise<Held> => {
     const asked = async <T>(...words: string[]): Promise<T> =>
       JSON.parse(await as(site, ...words, '--json')) as T
@@ -374,7 +382,7 @@ load_factor_max = 1
     const { pairs } = await asked<LedgerSummary>('ledger')
     const { policy, grants } = await asked<FederationResponse>('federation')
     return {
-      // Rounds of a job that nobody can run begin and end by themselves.
+      // The bidding rounds of a job that no site can run start and end in the background.
       jobs: jobs.map(({ job, name, state, tasks }) => [
         job,
         name,
@@ -388,7 +396,7 @@ load_factor_max = 1
     }
   }
 
-  t('a site is upgraded while a job runs there, and has all that it had', async (ctx) => {
+  t('a site that is upgraded while a job runs there retains all its data', async (ctx) => {
     const gate = join(folder, 'go')
     const script = `until [ -e ${gate} ]; do sleep 0.1; done; echo "$GRIDNODE_SITE"`
     const job = await submit(late(), script, '--sites', 'founder.example')
@@ -428,7 +436,7 @@ interface Held {
   readonly entries: readonly unknown[]
 }
 
-/** A command without a node: what it printed. */
+/** Runs a command that needs no daemon, and returns its output. */
 async function done(own: string, ...words: string[]): Promise<string> {
   const ran = await run(own, words)
   assert.equal([words[0], ran.code], [words[0], 0], ran.err)

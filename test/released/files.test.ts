@@ -1,6 +1,6 @@
-// Files between today's site and a site of each released version, in both directions: the
-// attributes file never reaches a user, and results beyond a limit fail once. Since version 3, links
-// are preserved.
+// Tests file transfers between the current version and each released version, in both directions.
+// The attributes file never reaches a user, and results beyond a limit fail once. Since version 3,
+// links are preserved.
 // full suite only
 // takes 45 s
 
@@ -74,8 +74,8 @@ for (const version of released) {
     assert.match(large.detail.note, "results of 1 GiB exceed the host's limit of 100 MiB")
     assert.equal(readFileSync(join(large.results, 'stdout'), 'utf8'), 'hi\n')
 
-    // [RUN-14] The earlier host starts from a checkpoint of today's host, even if it ignores the
-    // patterns. Since version 3, it also keeps the earlier output.
+    // [RUN-14] The earlier host starts from a checkpoint of the current host, even if it ignores
+    // the patterns. Since version 3, it also keeps the earlier output.
     const as = { user: 'ada', folder }
     const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
     const options = [
@@ -129,44 +129,47 @@ for (const version of released) {
   })
 }
 
-t('[DATA-14] URLs that differ in their query or token have their own content', async (ctx) => {
-  const directives = [
-    'location = /get { rewrite ^ /$arg_file break; }',
-    'location = /dated { etag off; rewrite ^ /$arg_file break; }',
-    'location = /mine { if ($http_authorization ~ " (.)$") { set $own $1; } rewrite ^ /$own break; }',
-  ]
-  const { origin, root } = await startFileServer(ctx, { directives })
-  for (const name of ['a', 'b']) {
-    writeFileSync(join(root, name), name)
-    utimesSync(join(root, name), 1e9, 1e9)
-  }
-  const site = ['--scheduler', 'embedded', '--cores', '1', '--set', `data.from=["${origin}"]`]
-  const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
-  const { folder, earlier, today } = await openPair(ctx, version, { earlier: site, today: site })
-  const as = { user: 'ada', folder }
-  Object.assign(process.env, { TOKEN_A: 'a', TOKEN_B: 'b' })
-  const contentOf = async (home: Site, host: Site, paths: readonly string[]): Promise<string> => {
-    const inputs = paths.flatMap((path, at) => ['--in', `${origin}/${path},name=in${at}`])
-    const options = ['-q', '-t', '1m', '--mem', '64M', '--sites', host.name, ...inputs]
-    const ran = await gridnodeAs(home, ['submit', ...options, '--', 'sh', '-c', 'cat in*'], as)
-    assert.equal(ran.code, 0, ran.err)
-    await ended(home, ran.out.trim())
-    return await logOf(home, ran.out.trim())
-  }
-  const pairOf = (names: string): string[] =>
-    [...names].flatMap((name) => [
-      `get?file=${name}`,
-      `dated?file=${name}`,
-      `mine,token=TOKEN_${name.toUpperCase()}`,
-    ])
-  for (const [home, host] of [
-    [today, earlier],
-    [earlier, today],
-    [today, today],
-  ] as const) {
-    assert.equal(await contentOf(home, host, pairOf('ab')), 'aaabbb')
-    assert.equal(await contentOf(home, host, pairOf('b')), 'bbb')
-  }
-  const many = Array.from({ length: 300 }, (_, at) => `get?file=b&part=${at}`)
-  assert.equal(await contentOf(today, earlier, many), 'b'.repeat(300))
-})
+t(
+  '[DATA-14] URLs that differ in their query or token are treated as different content',
+  async (ctx) => {
+    const directives = [
+      'location = /get { rewrite ^ /$arg_file break; }',
+      'location = /dated { etag off; rewrite ^ /$arg_file break; }',
+      'location = /mine { if ($http_authorization ~ " (.)$") { set $own $1; } rewrite ^ /$own break; }',
+    ]
+    const { origin, root } = await startFileServer(ctx, { directives })
+    for (const name of ['a', 'b']) {
+      writeFileSync(join(root, name), name)
+      utimesSync(join(root, name), 1e9, 1e9)
+    }
+    const site = ['--scheduler', 'embedded', '--cores', '1', '--set', `data.from=["${origin}"]`]
+    const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
+    const { folder, earlier, today } = await openPair(ctx, version, { earlier: site, today: site })
+    const as = { user: 'ada', folder }
+    Object.assign(process.env, { TOKEN_A: 'a', TOKEN_B: 'b' })
+    const contentOf = async (home: Site, host: Site, paths: readonly string[]): Promise<string> => {
+      const inputs = paths.flatMap((path, at) => ['--in', `${origin}/${path},name=in${at}`])
+      const options = ['-q', '-t', '1m', '--mem', '64M', '--sites', host.name, ...inputs]
+      const ran = await gridnodeAs(home, ['submit', ...options, '--', 'sh', '-c', 'cat in*'], as)
+      assert.equal(ran.code, 0, ran.err)
+      await ended(home, ran.out.trim())
+      return await logOf(home, ran.out.trim())
+    }
+    const pairOf = (names: string): string[] =>
+      [...names].flatMap((name) => [
+        `get?file=${name}`,
+        `dated?file=${name}`,
+        `mine,token=TOKEN_${name.toUpperCase()}`,
+      ])
+    for (const [home, host] of [
+      [today, earlier],
+      [earlier, today],
+      [today, today],
+    ] as const) {
+      assert.equal(await contentOf(home, host, pairOf('ab')), 'aaabbb')
+      assert.equal(await contentOf(home, host, pairOf('b')), 'bbb')
+    }
+    const many = Array.from({ length: 300 }, (_, at) => `get?file=b&part=${at}`)
+    assert.equal(await contentOf(today, earlier, many), 'b'.repeat(300))
+  },
+)

@@ -1,5 +1,5 @@
-// A site of each released version buys graphics processors of today's, which it knows no price of:
-// it pays them with the core-hour, accuses nobody, and finds the books in order.
+// A site of each released version buys GPU time from the current version, without knowing the GPU
+// price. It pays through the core-hour rate, accuses no site, and verifies the ledgers.
 // full suite only
 // takes 15 s
 
@@ -12,7 +12,7 @@ import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { bothVerify, openPair } from './pair.ts'
 import { released } from './versions.ts'
 
-const t = suite('graphics processors')
+const t = suite('GPUs and released versions')
 
 for (const version of released) {
   t(`[PRICE-1] version ${version.name} buys them at the listed price`, async (ctx) => {
@@ -59,7 +59,7 @@ for (const version of released) {
     const { job } = JSON.parse(answer.out) as { job: string }
     assert.equal((await ended(home, job)).state, 'done')
     await settled({ sites: [home, today] })
-    // For each second a credit for each core and two for the processor.
+    // Each second costs one credit per core and two credits for the GPU.
     const spent = BigInt((await jobOf(home, job)).spent)
     assert.ok(spent >= 4_000_000n && spent % 2_000_000n === 0n, String(spent))
     await bothVerify(pair)

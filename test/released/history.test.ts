@@ -1,5 +1,5 @@
-// The latest release leaves a long history. Today's daemon archives it although it is killed during
-// the conversion, and the commands show the same jobs and results.
+// The latest release leaves a long history. The current daemon archives it although it is killed
+// during the conversion, and the commands show the same jobs and results.
 // full suite only
 // takes 25 s
 

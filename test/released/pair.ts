@@ -1,4 +1,4 @@
-// Starts a federation of two sites: one of a released version, and one of today's program.
+// Starts a federation of two sites: one of a released version, and one of the current version.
 
 import { join } from 'node:path'
 import { run } from '../e2e/command.ts'

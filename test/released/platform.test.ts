@@ -1,4 +1,4 @@
-// Jobs that load modules, between today's site and a site of the last released version.
+// Tests jobs that load modules, between the current version and the last released version.
 // full suite only
 // takes 10 s
 

@@ -1,6 +1,5 @@
-// Sites of a later version may say more: a message and an offer with a key that is not known here,
-// in whichever record of theirs, are what they would be without it. The records are those of the
-// codecs' own tables, so that a new one is held to it from its first day.
+// Tests forward compatibility: an unknown key in any record of a message or an offer is ignored.
+// The records come from the codecs' tables, so that a new record is covered automatically.
 // full suite only
 
 import { encode, type Value } from '../../protocol/base/encoding.ts'
@@ -21,13 +20,13 @@ import { sampleFrames } from '../fuzz/session-targets.ts'
 import { assert, suite } from '../harness.ts'
 import { fed, goodOffer, host, nowMs, verifierFor } from '../protocol/rules/market/notes.ts'
 
-const t = suite('keys of a later version')
+const t = suite('unknown keys from a later version')
 
 const free = microcredits(0n)
-/** Signed or hashed as a whole: who passed a key over would find another hash. */
+/** These are signed or hashed as a whole, so ignoring a key would change the hash. */
 const whole = ['documents.document', 'documents.document.inputs']
 
-t('are passed over in every record of every message', () => {
+t('are ignored in every record of every message', () => {
   const places = new Set(placesOf(messageShape, ''))
   const tried = new Set<string>()
   for (const message of corpus().messages) {
@@ -41,10 +40,14 @@ t('are passed over in every record of every message', () => {
       else assert.equal(read, { ok: true, value: known }, place)
     }
   }
-  assert.equal([...tried].toSorted(), [...places].toSorted(), 'a message has each record')
+  assert.equal(
+    [...tried].toSorted(),
+    [...places].toSorted(),
+    'the sample messages cover every record',
+  )
 })
 
-t('are passed over in every record of an offer', () => {
+t('are ignored in every record of an offer', () => {
   const offer = goodOffer({
     attributes: [
       { kind: 'text', name: 'os', value: 'linux' },
@@ -127,7 +130,7 @@ t('are ignored in every frame of a session', () => {
   }
 })
 
-/** The records that the table of a codec has, by place, such as `reports.reports[].tasks[]`. */
+/** Returns the records in a codec's table, by path, such as `reports.reports[].tasks[]`. */
 function placesOf(shape: Shape<unknown>, place: string): string[] {
   const { fields, item, variants } = shape as Partial<
     RecordShape<unknown> & ListShape<unknown> & UnionShape<unknown>
@@ -145,7 +148,10 @@ function placesOf(shape: Shape<unknown>, place: string): string[] {
   ]
 }
 
-/** The value with one key more, once in each record that it has, and the place of that record. */
+/**
+ * For each record in the value, yields a copy with an extra key in that record, and the record's
+ * path.
+ */
 function* withMore(value: unknown, place: string): Generator<[place: string, more: Value]> {
   if (typeof value !== 'object' || value === null) return
   if (Array.isArray(value)) {

@@ -1,5 +1,5 @@
-// The released versions of the program, oldest first, and each of them ready to run beside today's.
-// A row is added with each release (test/README.md).
+// Lists the released versions, oldest first, and installs each to run beside the current one. Each
+// release adds a row (test/README.md).
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -35,7 +35,7 @@ export function lastBefore(name: string): Released {
   return allReleased[indexOf(name) - 1]!
 }
 
-/** The latest release, for tests of features that it shares with today's version. */
+/** The latest release, for tests of features that it shares with the current version. */
 export const latest = allReleased.at(-1)!
 
 /** Omits the versions that CI cannot install. */
@@ -49,7 +49,7 @@ function indexOf(name: string): number {
   return index
 }
 
-/** Why a commit is not in the history of this checkout; undefined when it is. */
+/** Returns why a commit is missing from this checkout's history, or undefined if it is present. */
 function missing(commit: string): string | undefined {
   const known = spawnSync('git', ['-C', checkout, 'cat-file', '-e', `${commit}^{commit}`])
   return known.status === 0 ? undefined : (known.error?.message ?? String(known.stderr).trim())

@@ -1,6 +1,7 @@
-// Every system call on the way of a statement to the disk fails once, and kills the process once:
-// in a new database, in one that is opened again, and while the write-ahead log becomes tables.
-// After each: what was told is there, the log verifies, and it goes on as one history.
+// Injects faults into every system call on a statement's path to the disk. Each call fails once and
+// kills the process once: in a new database, in a reopened one, and while the write-ahead log is
+// compacted. Afterwards every acknowledged entry must exist, and the log must verify and continue
+// without a fork.
 // takes 180 s
 // time limit: 3600 s
 
@@ -20,10 +21,10 @@ t.before(async (ctx) => {
   program = await bundled(ctx, 'test/reliability/programs/say-statements.ts')
 })
 
-/** Plain `npm test` takes every so many-th fault. */
+/** Plain `npm test` runs only every nth fault. */
 const quickStep = 11
 
-/** What an opening, a commit or a mark does to its files. */
+/** The calls with which an open, a commit or a mark modifies files. */
 const changing = [
   'write',
   'pwrite64',
@@ -37,9 +38,12 @@ const changing = [
   'rmdir',
   'mkdir',
 ]
-/** What it asks of them: these fail, but kill nothing that the others do not. */
+/** Read-only calls. They are made to fail, but a kill there would add no coverage. */
 const asking = ['read', 'pread64', 'mmap', 'access', 'getdents64']
-/** In no run so far; a test fails when one appears, so that it is made to fail as well. */
+/**
+ * Calls that no run has made so far. A test fails if one appears, so that it gets fault injection
+ * too.
+ */
 const unheard = [
   'writev',
   'pwritev',
@@ -63,7 +67,7 @@ interface Scenario {
   readonly statements: number
   readonly fillerBytes: number
   readonly calls: readonly string[]
-  /** Prepares the directory; tells what was told by then. */
+  /** Prepares the directory, and returns what has been acknowledged by then. */
   prepare(directory: string, scratch: string): Promise<readonly Told[]>
 }
 
@@ -123,7 +127,7 @@ for (const scenario of scenarios) {
       const outcomes = await sweep(ctx, scenario)
       report(outcomes, (performance.now() - begin) / 1_000)
       const hit = outcomes.filter(({ injected }) => injected)
-      assert.equal(hit.length, outcomes.length, 'each fault came to pass')
+      assert.equal(hit.length, outcomes.length, 'every fault was injected')
       for (const { fault, ran } of hit)
         assert.equal(ran.signal === 'SIGKILL', fault.kind === 'kill')
       assert.ok(
@@ -132,7 +136,7 @@ for (const scenario of scenarios) {
       )
       assert.ok(
         hit.some(({ size, toldSize }) => size > toldSize && toldSize > 0),
-        'some statements were on the disk before anybody was told',
+        'some statements reached the disk before they were acknowledged',
       )
     },
     { timeoutSeconds: 3_000 },
@@ -148,7 +152,7 @@ async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
   assert.equal(rehearsal.ran.code, 0, rehearsal.ran.errors)
   const counts = countsOf(readFileSync(join(scratch, 'trace-no-fault'), 'utf8'))
   const unforeseen = [...counts.keys()].filter((call) => unheard.includes(call))
-  assert.equal(unforeseen, [], 'calls that change files and are not made to fail here')
+  assert.equal(unforeseen, [], 'calls that modify files but get no fault injection')
   const faults = [
     ...sampled(
       scenario.calls.flatMap((call) => faultsOf(call, counts.get(call) ?? 0)),
@@ -166,7 +170,7 @@ async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
   return outcomes
 }
 
-/** A long record is written in hundreds of pieces that are all alike: some of them do. */
+/** A long record is written in hundreds of similar pieces, so a sample is enough. */
 const countsMost = 16
 
 function faultsOf(call: string, count: number): Fault[] {
@@ -207,7 +211,10 @@ async function runCase(
   try {
     const isOrderly = ran.code === 0 || (ran.code === 3 && ran.errors.length > 0)
     assert.ok(isOrderly || ran.signal === 'SIGKILL', `ended with ${ran.code} ${ran.signal}`)
-    assert.ok((readMark(join(directory, 'ledger.mark'))?.size ?? 0) >= marked, 'the mark is there')
+    assert.ok(
+      (readMark(join(directory, 'ledger.mark'))?.size ?? 0) >= marked,
+      'the mark is preserved',
+    )
     const size = await goesOn(directory, told, scratch)
     assert.ok(size >= last)
     const injected = /\(INJECTED\)|SIGKILL/.test(readFileSync(trace, 'utf8'))
@@ -219,7 +226,7 @@ async function runCase(
   }
 }
 
-/** What was done, and how it ended, by call. */
+/** Prints the number of faults and their outcomes, by system call. */
 function report(outcomes: readonly Outcome[], seconds: number): void {
   interface Row {
     cases: number
@@ -241,7 +248,7 @@ function report(outcomes: readonly Outcome[], seconds: number): void {
   for (const [call, { cases, killed, stopped, ignored }] of rows) {
     process.stdout.write(
       `    ${call}: ${cases}, of them ${killed} killed, ${stopped} stopped by ` +
-        `the error, ${ignored} went on without harm\n`,
+        `the error, ${ignored} continued without harm\n`,
     )
   }
 }

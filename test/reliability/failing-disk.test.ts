@@ -1,5 +1,5 @@
-// The disk of a real node fails under it: every sync of its database is refused from one moment on.
-// It stops, has told nobody anything that is not on the disk, and starts again as one history.
+// Tests a real daemon whose disk fails: from some point on, every sync of its database fails. The
+// daemon stops, has sent nothing that is not on disk, and restarts without forking its ledger.
 // takes 20 s
 
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
@@ -22,7 +22,7 @@ t.before(async (ctx) => {
   federation = await openFederation(ctx, { sites: [{ name: 'a.example' }, { name: 'b.example' }] })
 })
 
-/** From now on `call` fails on the files of the site's database. */
+/** Makes `call` fail on the site's database files from now on. */
 async function failFromNow(ctx: Context, site: Site, call: string, error: string): Promise<void> {
   const strace = await attach(site.pid(), [
     '-o',
@@ -43,12 +43,12 @@ function grant(limit: number): { site: string; limit: string } {
   return { site: 'b.example', limit: String(limit) }
 }
 
-/** The statements of one site in the log of another, in the order of their numbers. */
+/** Returns one site's statements in another site's log, ordered by number. */
 async function saidBy(name: string, at: Site): Promise<LedgerEntryRow[]> {
   return (await entriesOf(at)).filter(({ from, to }) => from === name && to === at.name)
 }
 
-/** The sites may have said more by themselves. */
+/** The sites may have issued more statements in the background. */
 function lastLimit(said: readonly LedgerEntryRow[]): unknown {
   return said.findLast(({ kind }) => kind === 'credit')?.body['limit']
 }
@@ -77,7 +77,7 @@ for (const { call, error, told } of faults) {
     await eventually(() => !a.running(), { what: 'the node has stopped' })
     assert.match(a.log(), /the daemon cannot continue; fix the error and restart it/)
     assert.match(a.log(), told)
-    assert.equal(await saidBy(a.name, b), before, 'the other site was told nothing')
+    assert.equal(await saidBy(a.name, b), before, 'the other site received no new statement')
 
     await a.start()
     await waitForLinks(federation)
@@ -94,7 +94,7 @@ for (const { call, error, told } of faults) {
     assert.equal(
       own.slice(0, after.length).map(({ sid }) => sid),
       after.map(({ sid }) => sid),
-      'both have the same',
+      'both sites have the same statements',
     )
     await verifyLedgers(federation)
   })

@@ -1,5 +1,6 @@
-// Exported ledgers with one thing wrong: every byte of a small one changed, a sample of the bytes
-// of one of several tiles, and files that are cut, extended, removed or exchanged. None may verify.
+// Tests exported ledgers with a single corruption: every byte of a small ledger, a sample of the
+// bytes of a multi-tile ledger, and files that are truncated, extended, removed or swapped. None
+// may verify.
 // takes 14 s
 
 import { verifyLogs } from '../../cli/verify/verify.ts'
@@ -20,16 +21,16 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 import { seed } from '../seed.ts'
 import { seededRandom } from '../sim/random.ts'
-// Only what a change has touched is verified anew.
+// Only the parts that a change affects are verified again.
 import '../sim/signatures.ts'
 
 const t = suite('flips')
 const largeEntries = 300
 const largeSample = 60
-/** Plain `npm test` changes every so many-th byte. */
+/** Plain `npm test` changes only every nth byte. */
 const quickStep = 9
 
-/** Two sites; one hold is paid. */
+/** Two sites with one paid hold. */
 function paid(): [home: TestSite, host: TestSite] {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host)
@@ -41,7 +42,7 @@ function paid(): [home: TestSite, host: TestSite] {
   return [home, host]
 }
 
-/** A log of two tiles of entries and two levels of hashes. */
+/** A log with two tiles of entries and two levels of hashes. */
 function large(): TestSite {
   const [home, host] = paid()
   for (let limit = 0; limit < largeEntries; limit++) {
@@ -50,7 +51,7 @@ function large(): TestSite {
   return home
 }
 
-/** Fails unless the changed log is found to be no longer what was exported. */
+/** Fails unless verification detects that the log differs from the export. */
 async function found(what: string, ...logs: readonly Files[]): Promise<void> {
   const report = await verifyLogs(logs.map((files, at) => memoryFiles(`log-${at}`, files)))
   const named = report.findings.length + report.unusable.length
@@ -70,7 +71,7 @@ function flipped(files: Files, path: string, at: number, mask: number): Files {
   return new Map(files).set(path, bytes)
 }
 
-/** Changes every byte of every file once, by the bits that `masksOf` gives. */
+/** Changes every byte of every file once, flipping the bits that `masksOf` returns. */
 async function flipAll(files: Files, masksOf: (at: number) => readonly number[]): Promise<number> {
   let count = 0
   for (const [path, { length }] of files) {
@@ -84,7 +85,7 @@ async function flipAll(files: Files, masksOf: (at: number) => readonly number[])
   return count
 }
 
-t('a random bit of every byte of a small ledger', async (ctx) => {
+t('a random bit flip in any byte of a small ledger is detected', async (ctx) => {
   const [home, host] = paid()
   const logs = [await exportOf(home, ctx.tmp()), await exportOf(host, ctx.tmp())] as const
   await holds(...logs)
@@ -93,7 +94,7 @@ t('a random bit of every byte of a small ledger', async (ctx) => {
   process.stdout.write(`  ${count} bits flipped, each found\n`)
 })
 
-t('the highest bit of every byte of a ledger that has just begun', async (ctx) => {
+t('a flip of the highest bit in any byte of a new ledger is detected', async (ctx) => {
   const [, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const files = await exportOf(host, ctx.tmp())
   await holds(files)
@@ -101,7 +102,7 @@ t('the highest bit of every byte of a ledger that has just begun', async (ctx) =
   process.stdout.write(`  ${count} bits flipped, each found\n`)
 })
 
-t('random bytes of a ledger of several tiles', async (ctx) => {
+t('changes to random bytes of a multi-tile ledger are detected', async (ctx) => {
   const files = await exportOf(large(), ctx.tmp())
   const names = [...files.keys()].toSorted((a, b) => (a < b ? -1 : 1))
   assert.equal(
@@ -125,7 +126,7 @@ t('random bytes of a ledger of several tiles', async (ctx) => {
   }
 })
 
-t('files that are cut, extended or gone', async (ctx) => {
+t('truncated, extended and missing files are detected', async (ctx) => {
   const files = await exportOf(large(), ctx.tmp())
   const zeros = new Uint8Array(32)
   let count = 0
@@ -155,7 +156,7 @@ t('files that are cut, extended or gone', async (ctx) => {
   process.stdout.write(`  ${count} files changed, each found\n`)
 })
 
-t('two files of one ledger exchanged', async (ctx) => {
+t('swapping two files of a ledger is detected', async (ctx) => {
   const files = await exportOf(large(), ctx.tmp())
   const names = [...files.keys()]
   for (const [at, one] of names.entries()) {
@@ -168,7 +169,7 @@ t('two files of one ledger exchanged', async (ctx) => {
   }
 })
 
-t('a file of another ledger, or of an older export, in place of its own', async (ctx) => {
+t('a file from another ledger or from an older export is detected', async (ctx) => {
   const [home, host] = paid()
   const older = await exportOf(home, ctx.tmp())
   const mirror = await exportOf(host, ctx.tmp())
@@ -182,7 +183,8 @@ t('a file of another ledger, or of an older export, in place of its own', async 
     const grown: TestSite = { ...home, tables: copyOf(home) }
     say(grown, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
     const newer = await exportOf(grown, ctx.tmp())
-    // A partial tile has its width in its name: an older one lies beside the newer and is harmless.
+    // A partial tile has its width in its name, so an older one coexists harmlessly with the newer
+    // one.
     const mixed = new Map(newer).set(path, bytes)
     if (newer.has(path)) await found(`an older ${path}`, mixed)
     else await holds(mixed)

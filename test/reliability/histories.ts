@@ -1,5 +1,5 @@
-// What must be true of a ledger after whatever happened to the program that wrote it or to its
-// files: everything that was told is there, the log verifies, and it goes on as one history.
+// Checks a ledger after any failure of its writer or its files: every acknowledged entry exists,
+// and the log verifies and continues without a fork.
 
 import { join } from 'node:path'
 import { directoryFiles } from '../../cli/verify/log-files.ts'
@@ -12,7 +12,7 @@ import { entryKey } from '../../protocol/rules/ledger/tables.ts'
 import { assert } from '../harness.ts'
 import { founders, openWriter, type Told, type Writer } from './writer.ts'
 
-/** The lines of a program's output that it had finished. */
+/** Returns the complete lines of a program's output. */
 export function toldIn(output: string): Told[] {
   return [...output.matchAll(/^(committed|marked) (\d+) ([0-9a-f]{64})\n/gm)].map((line) => ({
     kind: line[1] as Told['kind'],
@@ -22,8 +22,8 @@ export function toldIn(output: string): Told[] {
 }
 
 /**
- * Opens the directory again and fails unless it goes on from all that was told. Gives the size that
- * was found. Throws a StoreError when the store refuses.
+ * Reopens the directory, and fails unless the ledger continues from everything that was
+ * acknowledged. Returns the size that was found. Throws a StoreError if the store refuses to open.
  */
 export async function goesOn(
   directory: string,
@@ -39,9 +39,8 @@ export async function goesOn(
 }
 
 /**
- * Fails unless all that was told is there with the very bytes, the log goes on, and a stranger who
- * has nothing but its export finds nothing wrong with it. Throws a StoreError when something cannot
- * be read.
+ * Fails unless every acknowledged entry exists with the same bytes, the log can be extended, and
+ * its export verifies on its own. Throws a StoreError if a read fails.
  */
 export async function goesOnFrom(
   writer: Writer,
@@ -51,12 +50,12 @@ export async function goesOnFrom(
   await verifies(writer.store, scratch)
   const roots = await rootsOf(writer.store)
   const found = writer.head()
-  assert.equal(roots.length - 1, found.size, 'the head counts the entries')
+  assert.equal(roots.length - 1, found.size, 'the size of the head is the number of entries')
   assert.equal(roots[found.size], found.root, 'the head commits to the entries')
   for (const { kind, size, root: rootHash } of told) {
-    assert.equal(roots[size], rootHash, `${kind} ${size} is there as it was told`)
+    assert.equal(roots[size], rootHash, `${kind} ${size} is stored as it was acknowledged`)
   }
-  // Another run says other things: a second history could not pass for the first.
+  // Each run issues different statements, so that a fork cannot pass for the original history.
   await writer.say(999_999_000 + found.size)
   await writer.say(999_999_500 + found.size)
   writer.mark()
@@ -74,7 +73,7 @@ async function verifies(store: Store, scratch: string): Promise<void> {
   assert.equal(report.verdict, 'holds')
 }
 
-/** The root at each size from 0 on, from the stored entries alone. */
+/** Computes the root at each size from 0, using only the stored entries. */
 async function rootsOf(store: Store): Promise<string[]> {
   let frontier = emptyFrontier
   const roots = [toHex(root(frontier))]

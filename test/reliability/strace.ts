@@ -1,4 +1,5 @@
-// Programs under strace, whose system calls on given files fail or kill them at a chosen count.
+// Runs programs under strace, so that the nth system call on given files fails or kills the
+// process.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -7,7 +8,7 @@ import type { Context } from '../harness.ts'
 export type Fault =
   | { readonly kind: 'none' }
   | { readonly kind: 'error'; readonly call: string; readonly error: string; readonly at: number }
-  /** The process is killed as it enters the call, which is then not made. */
+  /** The process is killed on entry to the call, which is not executed. */
   | { readonly kind: 'kill'; readonly call: string; readonly at: number }
 
 export interface Ran {
@@ -17,14 +18,16 @@ export interface Ran {
   readonly errors: string
 }
 
-/** Ends the test as skipped where nothing can be traced. */
+/** Skips the test if tracing is unavailable. */
 export function requireStrace(ctx: Context): void {
   const probe = spawnSync('strace', ['-f', '-o', '/dev/null', 'true'], { encoding: 'utf8' })
   if (probe.status === 0) return
   ctx.skip(`strace does not work here: ${probe.error?.message ?? probe.stderr.slice(0, 200)}`)
 }
 
-/** What a data directory may hold, by path: only calls on these are counted and made to fail. */
+/**
+ * The paths that a data directory may contain. Only calls on these are counted and made to fail.
+ */
 export function filesUnder(directory: string): readonly string[] {
   const database = join(directory, 'db')
   const numbered = Array.from({ length: 16 }, (_, at) => String(at + 1).padStart(6, '0'))
@@ -51,10 +54,9 @@ export function faultText(fault: Fault): string {
 }
 
 /**
- * Runs Node on `program`, which says `ready` and waits for a byte of its standard input, with the
- * fault in all that follows: tracing the start of Node as well would cost as much as the rest. One
- * thread does all work on the database, so that counts mean the same from run to run; strace counts
- * for each thread.
+ * Runs Node.js on `program`, which prints `ready` and waits for a byte on standard input. The fault
+ * applies only after that, because tracing the startup would double the cost. One thread does all
+ * database work, so that the counts, which strace keeps per thread, are reproducible.
  */
 export async function runTraced(
   program: string,
@@ -109,7 +111,10 @@ export async function runTraced(
   return ended
 }
 
-/** Traces all threads of a process from now on; `over` when that process or strace has ended. */
+/**
+ * Traces all threads of a process from now on. `over` resolves when the process or strace has
+ * exited.
+ */
 export async function attach(
   pid: number | undefined,
   args: readonly string[],
@@ -130,7 +135,7 @@ export async function attach(
   return { over, stop: () => void strace.kill('SIGTERM') }
 }
 
-/** The calls of a trace, counted as strace counts them: for each thread from 1. */
+/** Counts the calls in a trace as strace does: per thread, starting at 1. */
 export function countsOf(trace: string): Map<string, number> {
   const threads = new Map<string, number>()
   const counts = new Map<string, number>()

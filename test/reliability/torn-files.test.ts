@@ -1,10 +1,11 @@
-// Damage to the files of a database that is closed: cut, zeroed, flipped, removed, or all of them
-// an older copy. What opens holds every entry that was told, or the store stays closed.
+// Damages the files of a closed database: they are truncated, zeroed, flipped, removed, or all
+// replaced by an older copy. The store either opens with every acknowledged entry or refuses to
+// open.
 //
-// The count of commits beside the database is not synced, so a power cut may leave it behind. All
-// damage is therefore tried without it as well. Then LevelDB may lose the newest commits unseen,
-// but never an entry that the mark names: nothing that a checkpoint has shown is ever said anew.
-// The rest a peer finds, by its counter of our statements ([DELIVER-3]).
+// The commit count beside the database is not synced, so it may lag after a power failure. All
+// damage is therefore also tested without it. LevelDB may then lose the newest commits unnoticed,
+// but never an entry that the mark covers: no entry of a published checkpoint is ever reissued. A
+// peer detects any other loss from its count of our statements ([DELIVER-3]).
 // takes 9 s
 
 import { spawn, type ChildProcess } from 'node:child_process'
@@ -29,11 +30,11 @@ import { openWriter, type Told } from './writer.ts'
 
 const t = suite('torn files')
 const flipsPerFile = 20
-/** Plain `npm test` tries every so many-th damage. */
+/** Plain `npm test` runs only every nth case. */
 const quickStep = 5
 const blockBytes = 512
 const program = join(import.meta.dirname, 'programs', 'try-damage.ts')
-/** Serves one attempt after the other; another one follows when it was ended by one. */
+/** The child process that runs the attempts in turn. It is replaced if an attempt kills it. */
 const trials: { child: ChildProcess | undefined; ended: number } = { child: undefined, ended: 0 }
 
 t.after(() => {
@@ -42,7 +43,7 @@ t.after(() => {
 
 interface History {
   readonly source: string
-  /** The database as it was before the last start, and what was told by then. */
+  /** The database before the last start, and what had been acknowledged by then. */
   readonly older: string
   readonly told: readonly Told[]
 }
@@ -53,17 +54,17 @@ interface Damage {
 }
 
 type Ending =
-  /** Found while opening. */
+  /** The damage was detected while opening. */
   | { readonly kind: 'closed'; readonly error: Said }
-  /** Found in the ledger's own entries when they were read; the head was right. */
+  /** The damage was detected when the ledger's entries were read. The head was correct. */
   | { readonly kind: 'unreadable'; readonly error: Said }
   | { readonly kind: 'went on'; readonly size: number }
-  /** LevelDB itself gave up, and the process with it: nothing was said. */
+  /** LevelDB aborted the process, so no statement was issued. */
   | { readonly kind: 'gave up' }
 
 type Said = Pick<StoreError, 'code' | 'message'>
 
-/** Tables and a write-ahead log; a mark in its middle, and statements after it. */
+/** Creates tables and a write-ahead log that has a mark in the middle and statements after it. */
 async function history(scratch: string): Promise<History> {
   const source = join(scratch, 'source')
   const older = join(scratch, 'older')
@@ -96,7 +97,7 @@ async function tryDamage(
   told: readonly Told[],
   scratch: string,
 ): Promise<Ending> {
-  // A new process begins to number its exports anew.
+  // A new process restarts the numbering of its exports.
   const own = join(scratch, `trials-${trials.ended}`)
   mkdirSync(own, { recursive: true })
   const line = `${JSON.stringify({ directory, told, scratch: own } satisfies Attempt)}\n`
@@ -201,39 +202,42 @@ for (const counted of [true, false]) {
     process.stdout.write(
       `  ${endings.length} damages: ${closed} kept it closed, ${unreadable} ` +
         `were found when entries were read, ${gaveUp} made LevelDB give up, ${harmless} harmed ` +
-        `nothing that was told (${shorter} lost unmarked entries at the end)\n`,
+        `no acknowledged entry (${shorter} lost unmarked entries at the end)\n`,
     )
     assert.ok(closed > 0)
     if (counted || !isQuick) assert.equal(shorter > 0, !counted)
   })
 }
 
-/** What a person is told names a file or directory and what to do. */
+/** The error message names a file or directory, and states what to do. */
 function requireClear(what: string, { code, message }: Said): void {
   assert.ok(code === 'QUARANTINE' || code === 'CORRUPT', `${what}: ${code}: ${message}`)
   assert.match(message, /damaged|missing|has lost|only \d+|published/)
 }
 
-t('an older copy of the database stays closed, by its mark or by its count', async (ctx) => {
-  const scratch = ctx.tmp()
-  const { source, older, told } = await history(scratch)
-  for (const without of ['', 'db.commits', 'ledger.mark']) {
-    const directory = join(scratch, `without-${without}`)
-    cpSync(source, directory, { recursive: true })
-    rmSync(join(directory, 'db'), { recursive: true })
-    cpSync(older, join(directory, 'db'), { recursive: true })
-    if (without !== '') rmSync(join(directory, without))
-    const ending = await tryDamage(directory, told, scratch)
-    assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
-    assert.match(ending.error.message, /Restore the newest copy of db/)
-    // Nothing was changed by the attempt: with the newest copy it goes on.
-    rmSync(join(directory, 'db'), { recursive: true })
-    cpSync(join(source, 'db'), join(directory, 'db'), { recursive: true })
-    await goesOn(directory, told, scratch)
-  }
-})
+t(
+  'an older copy of the database is detected by the mark or the count, and is not opened',
+  async (ctx) => {
+    const scratch = ctx.tmp()
+    const { source, older, told } = await history(scratch)
+    for (const without of ['', 'db.commits', 'ledger.mark']) {
+      const directory = join(scratch, `without-${without}`)
+      cpSync(source, directory, { recursive: true })
+      rmSync(join(directory, 'db'), { recursive: true })
+      cpSync(older, join(directory, 'db'), { recursive: true })
+      if (without !== '') rmSync(join(directory, without))
+      const ending = await tryDamage(directory, told, scratch)
+      assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
+      assert.match(ending.error.message, /Restore the newest copy of db/)
+      // The attempt changed nothing, so the newest copy still opens and continues.
+      rmSync(join(directory, 'db'), { recursive: true })
+      cpSync(join(source, 'db'), join(directory, 'db'), { recursive: true })
+      await goesOn(directory, told, scratch)
+    }
+  },
+)
 
-t('a refused opening leaves every file as it was', async (ctx) => {
+t('a refused open leaves every file unchanged', async (ctx) => {
   const scratch = ctx.tmp()
   const { source, told } = await history(scratch)
   const log = readdirSync(join(source, 'db')).find((name) => name.endsWith('.log')) as string
@@ -250,7 +254,7 @@ t('a refused opening leaves every file as it was', async (ctx) => {
   await goesOn(source, told, scratch)
 })
 
-t('the whole database gone is no new beginning', async (ctx) => {
+t('a missing database causes a quarantine instead of a new ledger', async (ctx) => {
   const scratch = ctx.tmp()
   const { source, told } = await history(scratch)
   rmSync(join(source, 'db'), { recursive: true })
@@ -258,11 +262,11 @@ t('the whole database gone is no new beginning', async (ctx) => {
   assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
 })
 
-t('an opening that was cut short is taken up again', async (ctx) => {
+t('an interrupted open is resumed', async (ctx) => {
   const scratch = ctx.tmp()
   const { source, told } = await history(scratch)
   const database = join(source, 'db')
-  // As when the process is killed between the two renamings that put the files back.
+  // Simulates a kill between the two renames that restore the files.
   cpSync(database, join(source, 'db.opening'), { recursive: true })
   rmSync(database, { recursive: true })
   assert.ok((await goesOn(source, told, scratch)) >= lastOf(told))

@@ -1,5 +1,5 @@
-// A ledger in a real database: opened as a node does, then written one statement after the other.
-// It loads little, since programs that are started hundreds of times begin with it.
+// Opens a ledger in a real database as the daemon does, and writes statements one at a time. It has
+// few imports, because programs that are started hundreds of times load it.
 
 import { join } from 'node:path'
 import { checkMark, markOf, raiseMark, type Mark } from '../../node/store/high-water-mark.ts'
@@ -20,7 +20,7 @@ import {
   type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
 
-/** A commit or a mark that somebody was told of. */
+/** A commit or a mark that has been acknowledged. */
 export interface Told {
   readonly kind: 'committed' | 'marked'
   readonly size: number
@@ -31,13 +31,13 @@ export interface Writer {
   readonly store: Store
   readonly tables: Tables
   head(): Mark
-  /** One more entry, in a commit of its own with `fillerBytes` of other records. */
+  /** Appends one entry, in its own commit with `fillerBytes` of other records. */
   say(limit: number, fillerBytes?: number): Promise<void>
   mark(): void
   close(): Promise<void>
 }
 
-/** Opens as a node does when it starts; founds a ledger where there is none. */
+/** Opens the ledger as a starting daemon does, and creates it if none exists. */
 export async function openWriter(directory: string): Promise<Writer> {
   const store = await openStore(join(directory, 'db'))
   try {
@@ -83,13 +83,13 @@ async function writerOn(directory: string, store: Store): Promise<Writer> {
 
 let made: TestSite[] | undefined
 
-/** The same two sites whenever they are asked for. */
+/** Returns the same two sites on every call. */
 export function founders(): [home: TestSite, host: TestSite] {
   made ??= federation('home.example', 'host.example')
   return made as [TestSite, TestSite]
 }
 
-/** Text that does not compress away. */
+/** Returns incompressible text. */
 function noise(seed: number, bytes: number): string {
   const words = new Uint32Array(Math.ceil(bytes / 8))
   let state = seed >>> 0

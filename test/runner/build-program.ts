@@ -1,5 +1,5 @@
-// The program in the form that it is installed in, made once a run: tests that start real nodes
-// start it. Its folder is named by its content, so that later runs find its compiled form again.
+// Builds the program in its installed form once per run, for tests that start real daemons. The
+// directory is named by its content, so that later runs reuse its compile cache.
 
 import { createHash } from 'node:crypto'
 import {
@@ -17,7 +17,7 @@ import { join } from 'node:path'
 
 const keptMs = 86_400_000
 
-/** @returns the environment that tells the tests where it is; none in a tree without a program */
+/** @returns the environment that gives tests its location; empty in a tree without a program */
 export async function buildProgram(
   root: string,
   scratch: string,
@@ -42,7 +42,7 @@ export async function buildProgram(
   return { GRIDNODE_TEST_PROGRAM: join(built, 'cli/gridnode') }
 }
 
-/** Another run may have made the same meanwhile. */
+/** Another run may have created the same build in the meantime. */
 function moveInto(scratch: string, built: string): void {
   try {
     renameSync(scratch, built)

@@ -1,10 +1,13 @@
-// How many cores of this machine have nothing to do, so that a run can begin one more file while
-// the others wait for their nodes and schedulers. On a machine that others keep busy it is none.
+// Measures the idle cores of this machine, so that a run can start another file while the others
+// wait for their daemons and schedulers. The result is zero on a machine that is otherwise busy.
 
 import { cpus } from 'node:os'
 
 const sampleMs = 500
-/** Seconds that are looked at; a file that was begun within them is not seen whole yet. */
+/**
+ * The sampling window in seconds. The load of a file that started within it is not fully visible
+ * yet.
+ */
 const samplesKept = 6
 
 interface Times {
@@ -13,7 +16,7 @@ interface Times {
 }
 
 export interface IdleCores {
-  /** `undefined` until enough was seen since the last call of `reset`. */
+  /** Returns `undefined` until enough samples exist since the last call of `reset`. */
   now(): number | undefined
   reset(): void
   stop(): void
@@ -36,7 +39,7 @@ export function watchIdleCores(): IdleCores {
   }
 }
 
-/** The share of the time between two samples in which cores were idle: 0 to 1. */
+/** Returns the idle fraction of the time between two samples, from 0 to 1. */
 export function idleBetween(first: Times, last: Times): number {
   const all = last.all - first.all
   return all > 0 ? (last.idle - first.idle) / all : 0

@@ -1,9 +1,9 @@
-// Finds and ends the processes that a test file has left running.
+// Finds and kills the processes that a test file has left running.
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { sendSignal } from '../../node/scheduler/processes/process-table.ts'
 
-/** A stray may start another process while it is being ended. */
+/** A leftover process may start another one while it is being killed. */
 const roundsMax = 10
 
 interface Seen {
@@ -13,7 +13,7 @@ interface Seen {
   readonly hasTerminal: boolean
 }
 
-/** As `name (pid)`. */
+/** Formatted as `name (pid)`. */
 export function groupMembers(group: number): string[] {
   return living()
     .filter((one) => one.group === group)
@@ -25,9 +25,9 @@ export function endGroup(group: number | undefined): void {
 }
 
 /**
- * Ends what works in the file's folder or has it among its arguments. Tasks and daemons have groups
- * of their own, and a task outlives its node on purpose. A process with a terminal is spared:
- * it may be the shell of somebody who looks into the folder.
+ * Kills processes that run in the file's directory or have it in their arguments. Tasks and daemons
+ * have their own process groups, and a task outlives its daemon by design. A process with a
+ * terminal is spared, because it may be the shell of a developer who is inspecting the directory.
  */
 export function endStrays(folder: string): void {
   const isStray = ({ pid, hasTerminal }: Seen): boolean =>
@@ -53,7 +53,7 @@ function living(): Seen[] {
     })
 }
 
-/** A process may end while it is read, or be somebody else's. */
+/** A process may exit while it is being read, or belong to another user. */
 function orEmpty(read: () => string): string {
   try {
     return read()

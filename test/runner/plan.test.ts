@@ -1,5 +1,5 @@
-// Which tests a run takes: all of them in the full suite, the quick ones under plain `npm test`,
-// which says what it left out.
+// Tests which tests a run selects: all in the full suite, and the quick ones under plain `npm
+// test`, which reports what it omitted.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ function plant(ctx: Context, files: Readonly<Record<string, string>>): string {
 
 const plans = suite('a plan')
 
-plans('begins with the longest file, and lets small ones share a process', (ctx) => {
+plans('starts with the longest file, and groups small files into one process', (ctx) => {
   const { batches, leftOut } = planOf(plant(ctx, heads), [], false)
   assert.equal(leftOut, [])
   assert.equal(
@@ -44,7 +44,7 @@ plans('begins with the longest file, and lets small ones share a process', (ctx)
   )
 })
 
-plans('leaves out what only the full suite runs when it is to be quick', (ctx) => {
+plans('omits full-suite files from a quick run', (ctx) => {
   const root = plant(ctx, heads)
   assert.equal(planOf(root, [], true).leftOut, ['test/real/slurm.test.ts'])
   assert.equal(
@@ -55,7 +55,7 @@ plans('leaves out what only the full suite runs when it is to be quick', (ctx) =
 
 const runs = suite('a quick run')
 
-runs('says in its last lines what it left out and how to run that', (ctx) => {
+runs('ends by reporting the omitted tests and how to run them', (ctx) => {
   const root = plant(ctx, {
     'a.test.ts': `import { assert, isQuick, sampled, suite } from '${harness}'
       const t = suite('s')
@@ -75,6 +75,6 @@ runs('says in its last lines what it left out and how to run that', (ctx) => {
   assert.equal(quick.at(-1), '1 passed, 0 failed')
   assert.match(quick.at(-3)!, /^left out: 1 files? and 1 tests? .*npm run test:all$/)
   assert.equal(lines('--all').at(-1), '3 passed, 0 failed')
-  // Who names a file wants all of it.
+  // Naming a file runs all of its tests.
   assert.equal(lines('a.test').at(-1), '2 passed, 0 failed')
 })

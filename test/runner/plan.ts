@@ -1,16 +1,19 @@
-// Which test files a run takes, in which order, and which of them share a process. What a file says
-// in its opening comment decides:
+// Selects the test files of a run, their order, and which of them share a process. Markers in a
+// file's opening comment control this:
 //
-//   // takes 80 s              how long all its cases take: the longest files begin first
-//   // full suite only        plain `npm test` leaves it out
-//   // time limit: 60 s        when it is ended as hanging, if not after half an hour
+//   // takes 80 s              the total duration; the longest files start first
+//   // full suite only        plain `npm test` omits the file
+//   // time limit: 60 s        when the file is killed as hung (default: 30 minutes)
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const limitSecondsDefault = 1_800
 const headLines = 20
-/** Small files of these folders share processes: loading the modules costs more than the tests. */
+/**
+ * Small files in these directories share processes, because loading modules costs more than the
+ * tests.
+ */
 const shared = new RegExp(
   `^test/(${[
     'protocol/(base|rules|scripts|accounting|machine)',
@@ -21,7 +24,7 @@ const shared = new RegExp(
 )
 const sharedMax = 12
 
-/** What one process runs: one file, or several small ones of a folder. */
+/** The work of one process: one file, or several small files from one directory. */
 export interface Batch {
   readonly name: string
   readonly paths: readonly string[]
@@ -42,7 +45,7 @@ interface TestFile {
   readonly wholeOnly: boolean
 }
 
-/** @param words take only files whose path contains one of them; all files when there is none */
+/** @param words selects the files whose path contains one of them; if empty, all files */
 export function planOf(root: string, words: readonly string[], quick: boolean): Plan {
   const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.ts'))

@@ -1,5 +1,5 @@
-// One process of the run: starts it, keeps what it prints within bounds, ends what hangs and what
-// is left behind, and reads the result line of the harness.
+// Runs one test process: starts it, bounds its captured output, kills it if it hangs, kills its
+// leftover processes, and parses the harness's result line.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync } from 'node:fs'
@@ -11,12 +11,17 @@ import type { FileResult } from '../harness.ts'
 import { endGroup, endStrays, groupMembers } from './leftovers.ts'
 import type { Batch } from './plan.ts'
 
-/** From SIGTERM, on which the harness runs its cleanups, to SIGKILL for the whole process group. */
+/**
+ * The delay between SIGTERM, on which the harness runs its cleanups, and SIGKILL for the process
+ * group.
+ */
 const graceSeconds = 330
 const leftoverSeconds = Number(process.env['GRIDNODE_TEST_OPEN_SECONDS'] ?? 60)
-/** A process that left the group may hold the pipe open; its output is not waited for longer. */
+/** How long to wait for remaining output. A process that left the group may hold the pipe open. */
 const outputSeconds = 5
-/** Waits are counted in pauses of this length, so that a machine that stands still ends none. */
+/**
+ * Timeouts are counted in pauses of this length, so that a stalled machine does not trigger them.
+ */
 const stepMs = 50
 const describedProcessesMax = 10
 const outputHeadMax = 64 * 1_024
@@ -29,13 +34,13 @@ export interface Report {
   readonly result: FileResult
   readonly output: string
   readonly seconds: number
-  /** Of the process and of all that it waited for. */
+  /** Includes the process and all children that it waited for. */
   readonly cpuSeconds: number
 }
 
 export interface Place {
   readonly root: string
-  /** A fresh folder for this process alone. */
+  /** A new directory for the exclusive use of this process. */
   readonly folder: string
   readonly env: Readonly<Record<string, string>>
 }
@@ -94,7 +99,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
   }
   if (result.failures.length === 0 && how !== 'exit code 0') result.failures.push(how)
   if (leftovers.length > 0) result.failures.push(`left running: ${leftovers.join(', ')}`)
-  // If something still writes there, the end of the run removes it.
+  // If a process is still writing there, the directory is removed at the end of the run.
   await rm(folder, { recursive: true, force: true, maxRetries: 10 }).catch(() => {})
   return {
     name: batch.name,
@@ -128,7 +133,7 @@ export function describeRunning(): string[] {
   })
 }
 
-/** Kills whatever still runs, for a run that is stopped. */
+/** Kills all running processes when a run is stopped. */
 export function endAll(): void {
   for (const [child, { folder }] of running) {
     endGroup(child.pid)
@@ -199,7 +204,9 @@ function readText(path: string): string {
   }
 }
 
-/** What is alive in the process group of a file that has ended, after a moment to end by itself. */
+/**
+ * Returns the processes that remain in a finished file's process group after a short grace period.
+ */
 async function leftoversOf(group: number | undefined): Promise<string[]> {
   for (let left = (leftoverSeconds * 1_000) / stepMs; ; left--) {
     const members = group === undefined ? [] : groupMembers(group)

@@ -1,4 +1,4 @@
-// Tests the few lines about failures at the end of a run.
+// Tests the summary of failures at the end of a run.
 
 import { assert, suite, type FileResult } from '../harness.ts'
 import { summaryOf } from './summary.ts'
@@ -19,7 +19,7 @@ const report = (result: Partial<FileResult>, output = ''): Parameters<typeof sum
   },
 })
 
-t('has the name and the cause of each', () => {
+t('lists the name and the cause of each failure', () => {
   assert.equal(summaryOf([report({ passed: 3 })], []), [])
   const failed = report({ failures: ['s › one'], causes: { 's › one': 'Error: no\n\n    at x' } })
   const ended = report({ failures: ['no result'], complete: false }, 'begun\nout of memory\n')
@@ -34,7 +34,7 @@ t('has the name and the cause of each', () => {
   ])
 })
 
-t('stays short whatever has failed', () => {
+t('stays short regardless of the number and size of the failures', () => {
   const failures = Array.from({ length: 100 }, (_, at) => `s › ${at}`)
   const long = 'x'.repeat(999)
   const causes = Object.fromEntries(failures.map((name) => [name, `${long}\n`.repeat(50)]))

@@ -1,15 +1,15 @@
-// The causes of all failures in a few lines, for the end of a run: who reads only the end of a long
-// log learns what went wrong.
+// Summarizes the causes of all failures in a few lines, so that the end of a long log shows what
+// went wrong.
 
 import type { Report } from './process.ts'
 
 const linesMax = 60
 const columnsMax = 200
-/** Of one failure, its name included. */
+/** The limit for one failure, including its name. */
 const eachMin = 3
 const eachMax = 12
 
-/** @param broken what failed without a test */
+/** @param broken failures that belong to no test */
 export function summaryOf(
   reports: readonly Pick<Report, 'name' | 'result' | 'output'>[],
   broken: readonly string[],
@@ -18,7 +18,7 @@ export function summaryOf(
     ...reports.flatMap(({ name, result, output }) =>
       result.failures.map((failure) => ({
         head: `${name}: ${failure}`,
-        // What ended without a result may have said why.
+        // If a process ended without a result, its output may explain why.
         cause: result.causes[failure] ?? (result.complete ? '' : output),
         isEnd: result.causes[failure] === undefined,
       })),

@@ -1,5 +1,5 @@
-// Runs the life of a job between a home and a host with N and with 10 N other jobs, and compares the
-// records in memory and the records read. A new scan of finished or open jobs fails here.
+// Runs a job's life cycle between a home and a host with N and with 10 N other jobs, and compares
+// the records in memory and the records read. A new scan of finished or open jobs fails here.
 // takes 10 s
 
 import { microcredits } from '../../protocol/base/units.ts'
@@ -107,7 +107,7 @@ t('finished jobs occupy no memory, and no event reads them', async () => {
   assert.equal(grown(reads, added), [])
 })
 
-t('no event reads the open jobs of others', async () => {
+t('no event reads unrelated open jobs', async () => {
   const { submit, measure } = scene()
   const reads: Map<string, number>[] = []
   for (const jobs of [4 * few, 4 * added]) {

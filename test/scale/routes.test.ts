@@ -18,7 +18,7 @@ const t = suite('cost of routes')
 const few = 100
 const added = 9 * few
 const resident = 10
-/** They return every job, never end, or read a fixed number of jobs that exceeds 10 N. */
+/** These routes return every job, never end, or read a fixed number of jobs that exceeds 10 N. */
 const unbounded = ['/v1/view/jobs/csv', '/v1/tunnel', '/v1/view/jobs/values']
 
 async function scene(ctx: Context) {
@@ -85,11 +85,11 @@ for (const state of ['finished', 'open']) {
     for (const jobs of [few, added]) {
       await add(bob, jobs, state)
       reads.push(new Map())
-      // The order of the queue is reused while this time stands still.
+      // The queue order is reused while this time does not advance.
       const frozen = real.now()
       clock.now = () => frozen
       for (const [name, request] of requests) {
-        // A request may rebuild an order, or coincide with the daemon's own work.
+        // A request may rebuild a sort order, or coincide with the daemon's own work.
         const counts: number[] = []
         while (counts.length < 3) {
           // The cached responses expire.

@@ -11,7 +11,7 @@ const machine = join(import.meta.dirname, '../../protocol/machine')
 const tables = [...tablesByJob, 'auctionKeys', 'homeContracts', 'homeTranches', 'trancheOrders']
 const scan = new RegExp(`entries\\(\\s*'(${[...tables, 'timers'].join('|')})'`, 'g')
 
-/** By the rare occasion on which they run. */
+/** The functions that may scan, grouped by the rare occasion on which they run. */
 const allowed = {
   'startup or reload': [
     'onStarted',

@@ -1,6 +1,5 @@
-// People with allowances, and what must come of them: the sums that a home keeps are those of its
-// tranches and months at any moment, nobody has more than was said, and at the end people have
-// spent what the site's ledger says, to the microcredit.
+// Checks allowances. A home's totals always equal the sums over its tranches and months, no user
+// exceeds an allowance, and the users' final spending matches the site's ledger to the microcredit.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { draft, type View } from '../../protocol/base/tables.ts'
@@ -14,7 +13,7 @@ import { requireThat } from './checks/oracle.ts'
 import { holdSums } from './checks/sums.ts'
 import type { Machine } from './site/machine.ts'
 
-/** `physics`, `physics/ada`, or `/ada`: all that a job's money counts for. */
+/** Returns every name that a job's cost is charged to: `physics`, `physics/ada` or `/ada`. */
 function namesFor({ user, project: named }: Pick<JobDocument, 'user' | 'project'>): string[] {
   return named === project ? [`${project}/`, `${project}/${user}`] : [`/${user}`]
 }
@@ -44,7 +43,7 @@ function sumsOf(site: SiteName, view: View<CoreTables>): Map<string, Sums> {
   return sums
 }
 
-/** After each commit. */
+/** Runs after each commit. */
 export function checkAllowances({ identity: { site }, people, process }: Machine): void {
   if (!people || !process) return
   const view = draft<CoreTables>(process.loop.tables)
@@ -84,7 +83,7 @@ function mostOf({ everybody, people, projects }: UsersRules, name: string): bigi
   return beyond === 'warn' ? undefined : beyond === 'slow' ? gets + over : gets
 }
 
-/** At the end of a run: what people have spent elsewhere is what the ledger says. */
+/** Runs at the end. The users' spending at other sites must match the ledger. */
 export function checkSpent(machine: Machine): void {
   const {
     identity: { site },
@@ -108,6 +107,6 @@ export function checkSpent(machine: Machine): void {
   requireThat(
     spent === accepted,
     'ALLOW-3',
-    () => `${site}: people have spent ${spent} elsewhere, its ledger has paid ${accepted}`,
+    () => `${site}: users have spent ${spent} elsewhere, its ledger has paid ${accepted}`,
   )
 }

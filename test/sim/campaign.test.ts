@@ -1,5 +1,5 @@
-// The simulator's command line from inside: a campaign is bounded and counted, a command replays
-// what it says, a failing run is made smaller.
+// Tests the simulator's command line in process: campaigns are bounded and counted, replay commands
+// reproduce a run, and failing runs are shrunk.
 
 import { assert, suite } from '../harness.ts'
 import { campaign, summed } from './campaign.ts'
@@ -8,7 +8,7 @@ import { lawOf, shrink } from './shrink.ts'
 
 const t = suite('campaigns')
 
-t('a campaign says each seed and counts them', () => {
+t('a campaign reports each seed and the totals', () => {
   const lines: string[] = []
   const wanted = {
     first: 1,
@@ -27,12 +27,12 @@ t('a campaign says each seed and counts them', () => {
   assert.match(summed(counts, wanted).join('\n'), /2 seeds: 2 jobs.*\n0 failed/)
 })
 
-t('a campaign that is out of time begins no other seed', () => {
+t('a campaign starts no further seed after its time limit', () => {
   const counts = campaign({ first: 1, last: 9, secondsMax: 0, overrides: {} }, () => undefined)
   assert.equal(counts.seeds, 0)
 })
 
-t('what was said instead of the seed is in the command that replays it', () => {
+t('the replay command includes the overrides of the profile', () => {
   const overrides = { kind: 'lossy', sites: 2, length: 1, without: ['loss', 'skew'] }
   const command = 'npm run sim -- --seed 7 --kind lossy --sites 2 --length 1 --without loss,skew'
   assert.equal(commandFor(7, overrides), command)
@@ -42,14 +42,14 @@ t('what was said instead of the seed is in the command that replays it', () => {
   assert.ok(profile.sites.every(({ skewMs }) => skewMs === 0))
 })
 
-t('what is left out shifts nothing else of a profile', () => {
+t('omitting faults changes nothing else in a profile', () => {
   const { command: _, ...whole } = profileOf(9, { kind: 'all' })
   const without = ['loss', 'garbageEveryMs']
   const { command: __, ...less } = profileOf(9, { kind: 'all', without })
   assert.equal(less, { ...whole, faults: { ...whole.faults, loss: 0, garbageEveryMs: 0 } })
 })
 
-t('a failing run is made smaller as long as the same law breaks', () => {
+t('a failing run is shrunk as long as it violates the same invariant', () => {
   const said: string[] = []
   const shrunk = shrink(
     3,
@@ -72,12 +72,12 @@ t('a failing run is made smaller as long as the same law breaks', () => {
   assert.ok(said.length > 3)
 })
 
-t('a run that does not fail is not made smaller', () => {
+t('a passing run is not shrunk', () => {
   const options = { secondsMax: 1, say: () => undefined, attempt: () => undefined }
   assert.equal(shrink(1, {}, options), undefined)
 })
 
-t('the law that broke is read from the error', () => {
+t('the violated invariant is parsed from the error', () => {
   const of = (text: string) => lawOf(new Error('seed 1 failed', { cause: new Error(text) }))
   assert.equal(of('laws 1 and 5: still open'), 'laws 1 and 5')
   assert.equal(of('law 2: site-a started x 2 times'), 'law 2')

@@ -1,5 +1,5 @@
-// Many seeds, one after the other, each said with what it came to; at the end the counts. The
-// seeds of a random campaign are said first, so that all of it can be run again.
+// Runs many seeds in sequence, and prints the outcome of each and the totals. A random campaign
+// prints its seeds first, so that it can be reproduced.
 
 import { commandFor, profileOf, type Overrides } from './profile.ts'
 import { run } from './run.ts'
@@ -7,7 +7,7 @@ import { run } from './run.ts'
 export interface Campaign {
   readonly first: number
   readonly last: number
-  /** No new seed is begun after so long. */
+  /** No new seed is started after this time. */
   readonly secondsMax?: number
   readonly overrides: Overrides
   readonly trace?: (line: string) => void
@@ -26,7 +26,7 @@ export interface Counts {
   outcomes: Record<string, number>
 }
 
-/** Says a line for each seed, and what is wrong with those that fail. */
+/** Prints a line for each seed, and the error of each seed that fails. */
 export function campaign(
   { first, last, secondsMax, overrides, trace }: Campaign,
   say: (line: string) => void,
@@ -74,7 +74,7 @@ export function campaign(
   return { ...counts, seconds: seconds() }
 }
 
-/** The counts in a sentence, and how to run again what failed. */
+/** Formats the totals, and the commands that reproduce the failures. */
 export function summed(counts: Counts, { overrides }: Campaign): string[] {
   const { seeds, failed, jobs, crashes, commits, messages, virtualHours, seconds } = counts
   const outcomes = Object.entries(counts.outcomes).map(([name, count]) => `${count} ${name}`)

@@ -1,6 +1,6 @@
-// What goes wrong: crashes at random times and at random points, broken and cut connections,
-// schedulers that do not answer, disks that fail. Each kind comes at exponential-like distances,
-// drawn from its own stream.
+// Injects faults: crashes at random times and crash points, broken connections, partitions,
+// unresponsive schedulers and failing disks. Each kind occurs at roughly exponential intervals,
+// drawn from its own random stream.
 
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
@@ -19,9 +19,9 @@ export interface FaultWorld {
 }
 
 export interface FaultPlan {
-  /** True: this machine crashes at this point. */
+  /** Returns true if this machine crashes at this point. */
   point(machine: Machine, what: string): boolean
-  /** No new faults from here on, and the present ones end. */
+  /** Stops injecting faults, and ends the current ones. */
   heal(): void
 }
 
@@ -53,7 +53,7 @@ export function planFaults(world: FaultWorld): FaultPlan {
     const up = running()
     if (up.length === 0) return
     const machine = random.pick(up)
-    // Most crashes come at a point between two writes or effects, which is where they hurt.
+    // Most crashes occur between two writes or effects, where they are most harmful.
     if (random.bernoulli(550)) traps.set(machine, random.pick(painful))
     else if (random.bernoulli(600)) fuses.set(machine, random.int(12))
     else crash(machine, 'power')
@@ -136,7 +136,7 @@ export function planFaults(world: FaultWorld): FaultPlan {
 
 type Every = (name: string, meanMs: number, act: (random: Random) => void) => void
 
-/** Links that are slow or dead in one direction, clocks that are set, sites that are drained. */
+/** Injects slow or one-way links, clock changes and drained sites. */
 function planSlowerFaults(
   { time, network, profile, machines, log }: FaultWorld,
   every: Every,
@@ -171,7 +171,7 @@ function planSlowerFaults(
     const machine = random.pick(machines)
     machine.draining = !machine.draining
     log(`${machine.identity.site} ${machine.draining ? 'takes no new work' : 'takes work again'}`)
-    // It is read at a start.
+    // The setting is read at startup.
     if (machine.process) crash(machine, 'restarted by its operator')
   })
 }
@@ -184,7 +184,7 @@ function eachLink(machines: readonly Machine[], act: (left: string, right: strin
   }
 }
 
-/** Points at which a crash leaves something half done. */
+/** Points at which a crash leaves an operation incomplete. */
 const painful: readonly string[] = [
   'stageTranche',
   'submitTranche',
@@ -217,7 +217,9 @@ const painful: readonly string[] = [
     ].map((event) => `result ${event}`),
   )
 
-/** Cuts every connection between `side` and the others; returns how to mend them. */
+/**
+ * Cuts every connection between `side` and the other sites. Returns a function that restores them.
+ */
 export function cutBetween(
   network: Network,
   machines: readonly Machine[],

@@ -1,4 +1,5 @@
-// The IMAGE experiment: on virtual time, so that no machine is too slow for it.
+// Runs the IMAGE experiment in virtual time, so that the result does not depend on the machine's
+// speed.
 // takes 7 s
 // full suite only
 
@@ -7,10 +8,10 @@ import { imageTasks, runImage } from './image.ts'
 
 const t = suite('1,500 equal tasks on two sites')
 
-t('are done within half a percent of the least time that is possible', () => {
+t('finish within 0.5% of the optimal makespan', () => {
   const run = runImage({ seed: 1, queueAheadPermille: 1_000, taskMs: 600_000 })
   assert.ok(run.ratio <= 1.005, `${run.ratio} of 17 task lengths`)
-  assert.ok(run.ratio >= 1, 'nobody is faster than is possible')
+  assert.ok(run.ratio >= 1, 'no run beats the optimum')
   assert.equal(
     run.tasks.reduce((sum, count) => sum + count, 0),
     imageTasks,

@@ -1,6 +1,6 @@
-// The IMAGE experiment on virtual time: one array of 1,500 equal tasks, a home of 64 slots at speed
-// 1 and a second site of 36 slots at speed 3/4, each with the production core and loop. Nobody
-// could be done before 17 task lengths: 17 rounds of 64 and 12 of 36 are 1,520 tasks.
+// Runs the IMAGE experiment in virtual time: one array of 1,500 equal tasks, a home with 64 slots
+// at speed 1, and a second site with 36 slots at speed 3/4. Both run the production core and loop.
+// The optimum is 17 task lengths, because 17 rounds of 64 and 12 of 36 are 1,520 tasks.
 
 import type { Ran } from './swf/central.ts'
 import { runFederation } from './swf/federation.ts'
@@ -9,7 +9,7 @@ import type { TraceJob, Workload } from './swf/workload.ts'
 export interface ImageOptions {
   readonly seed: number
   readonly queueAheadPermille: number
-  /** How long a task takes at speed 1. */
+  /** The duration of a task at speed 1. */
   readonly taskMs: number
 }
 
@@ -18,16 +18,16 @@ export interface ImageRun {
   readonly firstStartMs: number
   /** From the first start to the last end. */
   readonly makespanMs: number
-  /** By the least that is possible. */
+  /** The ratio to the optimal makespan. */
   readonly ratio: number
   readonly tasks: readonly number[]
-  /** Slots of each site that stood empty before its last end, in task lengths of that site. */
+  /** The idle slot time of each site before its last task ended, in that site's task lengths. */
   readonly idle: readonly number[]
   readonly messages: number
 }
 
 export const imageTasks = 1_500
-/** Task lengths at speed 1. */
+/** In task lengths at speed 1. */
 export const idealRounds = 17
 export const imageSites = [
   { name: 'fast', processors: 64, speedPermille: 1_000 },
@@ -41,7 +41,7 @@ export function runImage({ seed, queueAheadPermille, taskMs }: ImageOptions): Im
     cores: 1,
     runMs: taskMs,
     tasks: imageTasks,
-    // People ask for more than they need.
+    // Users request more time than they need.
     walltimeSeconds: Math.ceil((2 * taskMs) / 1_000),
   }
   const workloads = imageSites.map((one, site): Workload => ({
@@ -83,7 +83,7 @@ function most(values: readonly number[]): number {
   return values.reduce((found, value) => Math.max(found, value), -Infinity)
 }
 
-/** One row for each depth of the queue, as docs/BENCHMARKS.md has them. */
+/** Formats one row for each queue depth, as in docs/BENCHMARKS.md. */
 export function imageTable(
   depths: readonly number[],
   options: Omit<ImageOptions, 'queueAheadPermille'>,

@@ -1,12 +1,12 @@
 // Lists the kinds of runs, and the rates of the faults in each.
 
 export interface Faults {
-  /** Of messages, in a thousand. */
+  /** Per thousand messages. */
   readonly loss: number
   readonly doubled: number
   readonly overtaking: number
   readonly delayMsMax: number
-  /** Mean time between such events, over all sites; 0 = never. */
+  /** The mean time between such events across all sites; 0 means never. */
   readonly crashEveryMs: number
   readonly breakEveryMs: number
   readonly partitionEveryMs: number
@@ -14,31 +14,31 @@ export interface Faults {
   /** A site is stopped or cut off from all others for up to six leases. */
   readonly silenceEveryMs: number
   readonly diskFailureEveryMs: number
-  /** A disk is put back to an earlier state, at one site or at two. */
+  /** The disk of one or two sites is restored to an earlier state. */
   readonly restoreEveryMs: number
   readonly garbageEveryMs: number
-  /** One direction of a link is dead; a link is slow; a clock is set; a site takes no new work. */
+  /** One direction of a link fails; a link is slow; a clock is set; a site drains. */
   readonly deafEveryMs: number
   readonly slowEveryMs: number
   readonly clockEveryMs: number
   readonly drainEveryMs: number
-  /** A record on a disk has rotted: no process starts on it. */
+  /** A record on a disk is corrupt, so no process can start on it. */
   readonly rotEveryMs: number
-  /** Of batches that a crash finds on their way: a part of them is on the disk, and is dropped. */
+  /** The share of batches in progress at a crash that are partly written, and later discarded. */
   readonly torn: number
-  /** An authority grants an allocation, and jobs name them; an operator makes a snapshot. */
+  /** An authority grants allocations, which jobs name; an operator creates a snapshot. */
   readonly grantEveryMs: number
   readonly snapshotEveryMs: number
-  /** After so long one site leaves for good. */
+  /** One site leaves permanently after this time. */
   readonly leaveAfterMs: number
-  /** Tasks lost and submissions refused by schedulers, collections that fail; in a thousand. */
+  /** Lost tasks, submissions that schedulers refuse, and failed collections; per thousand. */
   readonly lost: number
   readonly refused: number
   readonly collectFails: number
   readonly stagingFails: number
-  /** Restarts after which the clock, the price or the credit is another one. */
+  /** Restarts that change the clock, the price or the credit limit. */
   readonly changes: number
-  /** Crashes after which a standby on another machine takes over; in a thousand. */
+  /** Crashes after which a standby on another machine takes over; per thousand. */
   readonly takeovers: number
 }
 
@@ -130,9 +130,9 @@ export const kinds: readonly Kind[] = [
   },
 ]
 
-/** Run only when they are asked for, so that no seed changes its kind. */
+/** These run only on request, so that the kind of each seed stays the same. */
 export const askedKinds: typeof kinds = [
-  // A host that is cut off starts its tasks whenever it can, so links do not part here.
+  // A disconnected host starts its tasks whenever it can, so this kind has no partitions.
   {
     name: 'deadlines',
     faults: {

@@ -1,15 +1,15 @@
-// The command line of the simulator:
-//   npm run sim -- --seed N [--trace]      one seed; with --trace its whole transcript
-//   npm run sim -- --seed N --shrink       a smaller run that breaks the same law
-//   npm run sim -- --seeds A-B             many seeds; a failing one prints how to replay it
-//   npm run sim -- --minutes M             so long, from a seed that is drawn and printed
+// The simulator's command line:
+//   npm run sim -- --seed N [--trace]      run one seed; --trace prints its transcript
+//   npm run sim -- --seed N --shrink       find a smaller run that violates the same law
+//   npm run sim -- --seeds A-B             run many seeds; a failure prints its replay command
+//   npm run sim -- --minutes M             run for M minutes from a random seed, which is printed
 //   npm run sim -- --swf A B C --hours H --from SECOND,… --rank R,… --queue-ahead Q --svg FILE
-//       --quick, --strategies S,…, --market, --interruptible    by rules alone; prices; a sweep
+//       --quick, --strategies S,…, --market, --interruptible    rules only; prices; a sweep
 //   npm run sim -- --image --queue-ahead Q,… --task-seconds S
 //   npm run sim -- --scale 10,100,1000 --jobs J --seconds S
 //   npm run sim -- --scale 40,1000 --waves W --task-seconds S    one array that fills all sites
 //   --kind K --liar LIE --sites S --jobs J --tasks T --length MINUTES --without FAULT,…
-//                                          instead of what the seed says
+//                                          override the seed's profile
 
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'

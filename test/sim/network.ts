@@ -1,6 +1,6 @@
-// The network between simulated sites: connections that come and go, seen at different times at
-// their two ends; messages that are late, lost, doubled and out of order; partitions. A connection
-// is between two processes, so it ends with either of them.
+// Simulates the network between sites: connections that open and close at different times at their
+// two ends; delayed, lost, duplicated and reordered messages; and partitions. A connection joins
+// two processes, and ends with either of them.
 
 import type { GossipTopic } from '../../protocol/machine/federation/gossip.ts'
 import type { Random } from './random.ts'
@@ -13,18 +13,18 @@ export interface Gossip {
   readonly isFlooded?: boolean
 }
 
-/** What the network needs of a process. */
+/** The interface that the network needs from a process. */
 export interface Endpoint {
   readonly name: string
-  /** Whether it would talk to that site: both have to. */
+  /** Whether the process accepts a connection with that site. Both ends must accept it. */
   knows(name: string): boolean
-  /** Whether it stays linked to that site: one of them has to want it. */
+  /** Whether the process keeps a permanent link to that site. One end is enough. */
   keeps(name: string): boolean
   cameUp(peer: string): void
   wentDown(peer: string): void
   notReached(peer: string): void
   received(from: string, encoded: string): void
-  /** Gossip of `from`. */
+  /** Receives gossip from `from`. */
   heard(from: string, gossip: Gossip): void
 }
 
@@ -32,10 +32,12 @@ export interface NetworkOptions {
   readonly time: VirtualTime
   readonly random: Random
   readonly delayMsMax: number
-  /** In a thousand. */
+  /** Per thousand. */
   loss: number
   doubled: number
-  /** Messages that overtake others; the rest of a direction stays in order, as in a stream. */
+  /**
+   * Messages that overtake others. All other messages in a direction stay in order, as in a stream.
+   */
   readonly overtaking: number
 }
 
@@ -43,22 +45,27 @@ export interface Network {
   attach(endpoint: Endpoint): void
   detach(endpoint: Endpoint): void
   connected(left: string, right: string): boolean
-  /** A link on demand: it is made, or the asker is told that it is not. */
+  /** Opens an on-demand link, or notifies the caller of the failure. */
   reach(from: string, to: string): void
   send(from: string, to: string, encoded: string): void
-  /** Gossip: to everybody connected. */
+  /** Gossips to all connected sites. */
   publish(from: string, gossip: Gossip): void
-  /** Connections between these two are cut and refused until `mend`. */
+  /** Cuts and refuses connections between these two sites until `mend`. */
   cut(left: string, right: string): void
   mend(left: string, right: string): void
-  /** From here on nothing is lost or doubled. */
+  /** Stops losing and duplicating messages. */
   calm(): void
-  /** The connection breaks once. */
+  /** Breaks the connection once. */
   breakOff(left: string, right: string): void
-  /** What one says to the other vanishes until `hear`; nobody is told, until pings are missed. */
+  /**
+   * Drops messages from one site to the other until `hear`. Neither notices until pings time out.
+   */
   deafen(from: string, to: string): void
   hear(from: string, to: string): void
-  /** Bytes in a millisecond and direction between these two; undefined: as many as there are. */
+  /**
+   * The bandwidth between these two sites, in bytes per millisecond and direction; undefined is
+   * unlimited.
+   */
   narrow(left: string, right: string, bytesPerMs: number | undefined): void
 }
 
@@ -71,28 +78,28 @@ interface Message {
 interface Pair {
   readonly names: readonly [string, string]
   cut: boolean
-  /** Grows with every connection; undefined while there is none. */
+  /** Increases with every connection; undefined while disconnected. */
   session: number | undefined
   sessions: number
-  /** Which connection each end was told of. */
+  /** The connection that each end was last notified of. */
   readonly told: [number | undefined, number | undefined]
-  /** When the newest message in order arrives, by direction. */
+  /** The arrival time of the latest in-order message, by direction. */
   readonly arrives: Map<string, number>
-  /** A try to connect is under way. */
+  /** A connection attempt is in progress. */
   trying: boolean
-  /** Ends that wait for a link on demand. */
+  /** The ends that are waiting for an on-demand link. */
   readonly wanted: Set<string>
-  /** When something was last said. */
+  /** When the last message was sent. */
   usedMs: number
-  /** Who hears nothing of the other. */
+  /** The ends that receive nothing from the other end. */
   readonly deaf: Set<string>
   bytesPerMs: number | undefined
-  /** Until when the line to each end is taken by what was sent before. */
+  /** Until when earlier messages occupy the line to each end. */
   readonly taken: Map<string, number>
 }
 
 const retryMs = 700
-/** Links on demand that nobody uses end: sooner than in life, so that it happens often. */
+/** Idle on-demand links close sooner than in production, so that it happens often. */
 const idleMs = 60_000
 const pingsMissedMs = [5_000, 20_000] as const
 
@@ -147,7 +154,7 @@ export function createNetwork(options: NetworkOptions): Network {
       pair.wanted.clear()
       return left && right ? tryLater(pair) : undefined
     }
-    // Somebody may be admitted, and change who is whose neighbour.
+    // A site may be admitted later, which changes which sites are neighbors.
     if (!isKept && pair.wanted.size === 0) return tryLater(pair)
     pair.wanted.clear()
     pair.session = ++pair.sessions
@@ -159,7 +166,7 @@ export function createNetwork(options: NetworkOptions): Network {
     const endpoint = endpoints.get(pair.names[end])
     time.after(random.int(options.delayMsMax), () => {
       if (pair.session !== session || endpoints.get(pair.names[end]) !== endpoint) return
-      // An end that had not noticed the break sees a new connection in place of the old one.
+      // An end that has not noticed the break sees a new connection replace the old one.
       if (pair.told[end] !== undefined && random.bernoulli(500))
         endpoint?.wentDown(other(pair, end))
       pair.told[end] = session
@@ -208,7 +215,7 @@ export function createNetwork(options: NetworkOptions): Network {
     })
   }
 
-  /** When the last byte has gone into the line. */
+  /** When the last byte has been sent. */
   const throughAt = ({ bytesPerMs, taken }: Pair, { to, encoded }: Message): number => {
     if (bytesPerMs === undefined) return time.now()
     const from = Math.max(time.now(), taken.get(to) ?? 0)

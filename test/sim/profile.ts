@@ -1,5 +1,5 @@
-// What a seed stands for: how many sites, how large, what their users want, what goes wrong. Drawn
-// once, so that it can be printed and overridden.
+// Derives the profile of a run from its seed: the number and size of the sites, the workload and
+// the faults. It is drawn once, so that it can be printed and overridden.
 
 import { microcredits, type Microcredits } from '../../protocol/base/units.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
@@ -14,11 +14,11 @@ export interface SiteProfile {
   readonly coreHour: Microcredits
   readonly task: Microcredits
   readonly speedPermille: number
-  /** What this site lets each other one owe. */
+  /** The credit limit that this site grants to each other site. */
   readonly creditLimit: Microcredits
   readonly skewMs: number
   readonly attributes: readonly { readonly name: string; readonly value: string | number }[]
-  /** Where it is said: how the site prices its work. */
+  /** The site's pricing strategy, if set. */
   readonly strategy?: Strategy
   readonly rentals?: RentalRules
   /** The site has a price for interruptible tasks. */
@@ -31,11 +31,11 @@ export interface SiteProfile {
 
 export interface Profile {
   readonly seed: number
-  /** What runs it again. */
+  /** The command that reproduces the run. */
   readonly command?: string
   readonly name: string
   readonly sites: readonly SiteProfile[]
-  /** The last site joins while all this goes on. */
+  /** The last site joins during the run. */
   readonly late: boolean
   readonly jobs: number
   readonly tasksMax: number
@@ -48,24 +48,24 @@ export interface Profile {
   readonly keepResultsSeconds: number
   /** Defaults to the production limit, which no simulated site reaches. */
   readonly finishedJobsResident?: number
-  /** Where it is said: how long after the healing something may be left to do; else four hours. */
+  /** The time allowed for remaining work after the faults end. Default: four hours. */
   readonly restMinutes?: number
-  /** Where it is said: cores' worth of tasks taken beyond the free ones; in a thousand of all. */
+  /** If set, the cores that a site queues beyond its free ones, in thousandths of all its cores. */
   readonly queueAheadPermille?: number
   readonly jobsOpenMax?: number
   /** How often sites repeat their offers. */
   readonly offerSeconds?: number
-  /** What every task comes to, instead of chance. */
+  /** A fixed outcome for every task, instead of a random one. */
   readonly outcome?: Outcome
-  /** What users ask of their jobs in the course of a run. */
+  /** The control commands that users issue during a run. */
   readonly verbs?: number
-  /** Of the jobs, in a thousand: those that wait for others, for a time or their owner. */
+  /** Jobs per thousand that wait for other jobs, for a start time or for their owner. */
   readonly waitsPermille?: number
-  /** Where it is said: of more members not all are linked to all. */
+  /** If set, a federation with more members than this is not fully connected. */
   readonly linkedToAll?: number
   /** Jobs have deadlines, and tasks take their whole walltime at the speed of their site. */
   readonly deadlines?: true
-  /** People have allowances, which are lifted with the healing. */
+  /** Users have allowances, which are lifted when the faults end. */
   readonly allowances?: true
   /** Most jobs are signed by tokens with small budgets. */
   readonly tokens?: true
@@ -82,9 +82,9 @@ export interface Profile {
   /** Share of the jobs that are interruptible. Present in all `rentalKinds`. */
   readonly interruptiblePermille?: number
   readonly faults: Faults
-  /** Every site has a program of its own for prices; what decides when that is silent. */
+  /** Every site has a pricing program. This is the fallback if the program does not respond. */
   readonly bidderFails?: 'refuse' | 'posted'
-  /** How the last site lies, a name of liars.ts; it does not without. */
+  /** The last site's dishonest strategy, from liars.ts. If unset, the site is honest. */
   readonly liar?: string
 }
 
@@ -122,27 +122,27 @@ export const kindNames: readonly string[] = [...kinds, ...askedKinds]
   .map(({ name }) => name)
   .concat(rentalKinds, 'takeovers', 'silences', 'queues')
 
-/** What is said instead of the seed; the names are those of the command line. */
+/** Overrides of the seed's profile. The names match the command-line options. */
 export interface Overrides {
   readonly kind?: string
-  /** How the last site lies. */
+  /** The last site's dishonest strategy. */
   readonly liar?: string
   readonly sites?: number
   readonly jobs?: number
   readonly tasks?: number
-  /** Virtual minutes before the healing. */
+  /** Virtual minutes until the faults end. */
   readonly length?: number
-  /** Names of faults that do not happen, and `late`, `skew`, `links`. */
+  /** The names of the faults to omit, and `late`, `skew` or `links`. */
   readonly without?: readonly string[]
 }
 
-/** A command that runs the same again. */
+/** Returns a command that reproduces the run. */
 export function commandFor(seed: number, overrides: Overrides = {}): string {
   const words = Object.entries(overrides).map(([name, value]) => ` --${name} ${String(value)}`)
   return `npm run sim -- --seed ${seed}${words.join('')}`
 }
 
-/** What can be left out of a profile. */
+/** The features that can be omitted from a profile. */
 export function leavable({
   faults,
   late,
@@ -365,7 +365,7 @@ function withTokens(profile: Profile): Profile {
   return { ...small, ...limited, sites: sites.slice(0, 2), late: false, tokens: true }
 }
 
-/** Small, for many seeds. */
+/** Small, so that many seeds can run. */
 function withAllowances(profile: Profile): Profile {
   return {
     ...profile,
@@ -378,7 +378,7 @@ function withAllowances(profile: Profile): Profile {
   }
 }
 
-/** Small, for many seeds; and clocks agree, since deadlines are by the clock of the home. */
+/** Small, so that many seeds can run. Clocks agree, because deadlines use the home's clock. */
 function withDeadlines(profile: Profile): Profile {
   const {
     faults: { grantEveryMs: _, snapshotEveryMs: __, torn: ___, ...faults },
@@ -397,7 +397,7 @@ function withDeadlines(profile: Profile): Profile {
   }
 }
 
-/** What happens in some runs of a kind, each by a stream of its own. */
+/** Features that occur in some runs of a kind, each drawn from its own random stream. */
 function sometimes(seed: number, kind: string): Partial<Faults> {
   const drawn = (name: string, permille: number): boolean =>
     seededRandom(seed, `sometimes ${name}`).bernoulli(permille)
@@ -409,7 +409,7 @@ function sometimes(seed: number, kind: string): Partial<Faults> {
   }
 }
 
-/** Where nobody's disk is put back: who is gone closes with nobody. */
+/** Only kinds without disk restores, because a departed site cannot close its sequences. */
 const kindsOfLeaving: ReadonlySet<string> = new Set([
   'lossy',
   'crashes',
@@ -417,7 +417,7 @@ const kindsOfLeaving: ReadonlySet<string> = new Set([
   'schedulers',
 ])
 
-/** What a lying site does; each is written down in liars.ts. */
+/** The strategies of a dishonest site, which liars.ts defines. */
 export const lieNames = [
   'equivocates',
   'replays',

@@ -1,17 +1,17 @@
-// Chance for the simulator: small streams of numbers, each named by the seed and what it is for,
-// so that a draw in one place never shifts the draws of another.
+// Random numbers for the simulator. Each stream is identified by the seed and a purpose, so that a
+// draw in one place never shifts the draws in another.
 
 export interface Random {
-  /** 0 to `below` - 1. */
+  /** Returns an integer from 0 to `below` - 1. */
   int(below: number): number
-  /** `low` to `high`, both included. */
+  /** Returns an integer from `low` to `high`, inclusive. */
   between(low: number, high: number): number
-  /** True so many times in a thousand. */
+  /** Returns true with this probability, in thousandths. */
   bernoulli(permille: number): boolean
   pick<T>(list: readonly T[]): T
 }
 
-/** The stream of `name` under `seed`: sfc32, seeded by the text. */
+/** Returns the stream `name` of `seed`: sfc32, seeded from the text. */
 export function seededRandom(seed: number, name: string): Random {
   let [a, b, c, counter] = [spread(`${seed} a ${name}`), spread(`${seed} b ${name}`), seed | 0, 1]
   const next = (): number => {
@@ -35,7 +35,7 @@ export function seededRandom(seed: number, name: string): Random {
   }
 }
 
-/** FNV-1a, spread once more. */
+/** FNV-1a, with an additional mixing step. */
 export function spread(text: string): number {
   let hash = 0x811c9dc5
   for (let at = 0; at < text.length; at++) {

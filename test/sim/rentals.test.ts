@@ -41,11 +41,11 @@ t('[RENT-8] [RENT-10] without faults, confirmed rentals start on time', () => {
   assertAll(outcomesOf('calm-rentals', [2, 3, 5]), ['confirmed', 'coallocated', 'fellThrough'])
 })
 
-t('[RENT-2] [RENT-9] [RENT-12] rentals keep the laws under faults', () => {
+t('[RENT-2] [RENT-9] [RENT-12] rentals maintain the invariants under faults', () => {
   assertAll(outcomesOf('rentals', [3, 4, 5, 8]), ['confirmed', 'coallocated', 'fellThrough'])
 })
 
-t('[SPARE-2] [SPARE-3] interruptible jobs keep the laws under faults', () => {
+t('[SPARE-2] [SPARE-3] interruptible jobs maintain the invariants under faults', () => {
   assertAll(outcomesOf('interruptible', [3, 7, 12]), ['interruptible', 'preempted'])
 })
 
@@ -97,7 +97,7 @@ function openPair(): Pair {
   return { world, home: world.machines[0]!, host: world.machines[1]!, pass }
 }
 
-/** Books one machine at each site for 10 seconds. */
+/** Reserves one machine at each site for 10 seconds. */
 function book({ world, home }: Pair, startsAfterMs: number): JobId {
   const job = jobWith({ tasks: '0-1', array: 1, walltime_seconds: 10, rerun: 0 })
   const machines = world.machines.map(({ identity }) => ({ site: identity.site, count: 1 }))
@@ -145,7 +145,7 @@ t('[RENT-9] after a crash at any point, both machines run or neither does', () =
   }
 })
 
-t('[RENT-12] after a crash at any point, a cancelled rental does not start', () => {
+t('[RENT-12] after a crash at any point, a canceled rental does not start', () => {
   const [whole, points] = crashingAt(-1, { cancels: true })
   assert.equal(whole, 'cancelled, 0 started')
   for (let at = 0; at < points; at += stride) {

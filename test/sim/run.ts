@@ -1,5 +1,5 @@
-// A whole run: the sites join, the users submit, faults come; then everything is healed, the
-// federation gets a bounded time to come to rest, and the books are checked.
+// Executes a whole run. The sites join, users submit jobs, and faults occur. Then the faults end,
+// the federation gets a bounded time to become idle, and the ledgers are checked.
 
 import { trancheIdOf, type JobId, type Sid } from '../../protocol/base/ids.ts'
 import { draft } from '../../protocol/base/tables.ts'
@@ -35,7 +35,7 @@ import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
 import { createWorld, startEpochMs, type WorldOptions } from './world.ts'
 
-/** After the enrolment, before the first fault. */
+/** Called after enrollment, before the first fault. */
 export const enrolledMs = 10_000
 const restMinutesMax = 240
 const stepMs = 5_000
@@ -47,7 +47,9 @@ export interface Run {
   readonly outcomes: Outcomes | undefined
 }
 
-/** Runs a profile to its end; throws what does not hold, with the end of the transcript. */
+/**
+ * Runs a profile to its end. A violation throws an error that includes the end of the transcript.
+ */
 export function run(profile: Profile, options: WorldOptions = {}): Run {
   const world = createWorld(profile, options)
   let outcomes: Outcomes | undefined
@@ -134,7 +136,7 @@ function startUsers(world: World): void {
   }
 }
 
-/** Nothing goes wrong from here on; whoever is down starts again. */
+/** Ends all faults, and restarts the sites that are down. */
 export function heal(world: World): void {
   world.healed = true
   world.log('everything is healed')
@@ -145,14 +147,16 @@ export function heal(world: World): void {
   })
 }
 
-/** Whoever waits for money gets it, or the run would last until the next period. */
+/**
+ * Lifts the allowances, because jobs that wait for them would prolong the run to the next period.
+ */
 function openPurses({ profile }: World, machine: Machine, at: number): void {
   const { federation, process } = machine
   machine.people = peopleOf(profile, at, { isOpen: true })
   if (federation) process?.loop.configure(selfOf(machine, federation))
 }
 
-/** Lets virtual time pass until nothing is left to do; law 5 bounds it. */
+/** Advances virtual time until no work is left. Law 5 bounds the duration. */
 export function rest(world: World): void {
   const { liar, restMinutes = restMinutesMax } = world.profile
   const restMs = restMinutes * 60_000 * (liar === undefined ? 1 : 3)
@@ -169,7 +173,9 @@ export function rest(world: World): void {
   for (const machine of world.machines) checkSite(machine)
 }
 
-/** Where not all are linked to all: what a disk has lost shows when two sites speak again. */
+/**
+ * Without a full mesh, data lost from a disk is detected only when the two sites communicate again.
+ */
 function meet(world: World): void {
   const sites = remaining(world.machines).map(({ identity }) => identity.site)
   for (const [at, site] of sites.entries()) {
@@ -179,7 +185,7 @@ function meet(world: World): void {
   rest(world)
 }
 
-/** Timers that go on for ever, at a slow pace. */
+/** Slow periodic timers that never stop. */
 const everlasting = new Set([
   'exchange',
   'offer',
@@ -191,7 +197,7 @@ const everlasting = new Set([
   'key',
 ])
 
-/** What keeps the federation from being at rest, a sentence each. */
+/** Returns the reasons why the federation is not idle, one sentence each. */
 export function whatIsOpen(world: World): string[] {
   const open: string[] = []
   for (const [id, job] of world.jobs) {
@@ -243,16 +249,16 @@ function openAt(world: World, machine: Machine): string[] {
     identity: { site: other },
   } of remaining(world.machines)) {
     if (other === site || !machine.process.endpoint.keeps(other)) continue
-    if (!view.get('heardPeers', other)) open.push(`${site} has not heard ${other}`)
-    if (isRecovering(view, other)) open.push(`${site} begins anew, and ${other} has not agreed`)
+    if (!view.get('heardPeers', other)) open.push(`${site} has received nothing from ${other}`)
+    if (isRecovering(view, other)) open.push(`${site} is recovering, and ${other} has not agreed`)
   }
   if (!machine.scheduler.idle() && !world.profile.liar) open.push(`${site}: its scheduler is busy`)
   return open
 }
 
 /**
- * Tranches with a final claim that one of the two sites knows nothing of any more, because its disk
- * was put back: their operators close them.
+ * Tranches with a final claim that one of the two sites has lost in a disk restore. Their operators
+ * close them.
  */
 function leftToPeople(world: World, machine: Machine): ReadonlySet<string> {
   const { process } = machine
@@ -269,7 +275,7 @@ function leftToPeople(world: World, machine: Machine): ReadonlySet<string> {
   return new Set<string>([...people, ...withLiars(world, machine)])
 }
 
-/** Whatever is open with a liar, or who has left: its name, tranches and contracts. */
+/** Identifies open work with a dishonest or departed site: its name, tranches and contracts. */
 function withLiars(world: World, { process }: Machine): string[] {
   const liars = world.machines
     .filter(({ lie, isGone }) => lie || isGone)

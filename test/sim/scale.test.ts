@@ -1,5 +1,5 @@
-// What an auction costs must not depend on how many sites there are, nor what a site says while
-// there is nothing to do.
+// Tests that neither the cost of an auction nor a site's idle traffic depends on the number of
+// sites.
 // takes 18 s
 
 import { applyWrites } from '../../protocol/base/tables.ts'
@@ -15,7 +15,7 @@ import { genesisOf, identityOf, join } from './site/identity.ts'
 const t = suite('scale')
 const at = 1_750_000_000_000
 
-t('a layered map is a map', () => {
+t('a layered map behaves like a Map', () => {
   const shared = new Map([
     ['a', 1],
     ['b', 2],
@@ -41,7 +41,7 @@ t('a layered map is a map', () => {
   assert.equal(shared.size, 3)
 })
 
-t('members that are made together have the records of those who join', () => {
+t('members created in bulk have the same records as members that join', () => {
   const identities = [0, 1, 2, 3].map(identityOf)
   const made = admitAll(identities, at)
   const newcomer = identities[2]!
@@ -69,7 +69,7 @@ t('members that are made together have the records of those who join', () => {
   assert.equal([...records.keys()].toSorted(), [...joined.keys()].toSorted())
 })
 
-t.slow('an auction costs as much among 100 sites as among 10', () => {
+t.slow('an auction costs the same among 100 sites as among 10', () => {
   const options = { seed: 1, jobs: 12, busyMs: 0 }
   const [ten, hundred] = [measureScale(10, options), measureScale(100, options)]
   for (const group of ['auction', 'award', 'run', 'receipts'] as const) {
@@ -83,9 +83,9 @@ t.slow('an auction costs as much among 100 sites as among 10', () => {
     'calls, bids and closings of one shortlist',
   )
   assert.ok(hundred.awardMs.mean < 2 * ten.awardMs.mean, `${hundred.awardMs.mean} ms to an award`)
-  assert.ok(hundred.idle.directory.bytes < 400, 'a summary speaks of a page')
-  assert.ok(hundred.busy.heads.messages < 2, 'few heads are shown')
-  assert.ok(hundred.idle.gossip.bytes < 1_500, 'an unchanged offer arrives once in two minutes')
+  assert.ok(hundred.idle.directory.bytes < 400, 'a directory summary covers one page')
+  assert.ok(hundred.busy.heads.messages < 2, 'few heads are sent')
+  assert.ok(hundred.idle.gossip.bytes < 1_500, 'an unchanged offer arrives once every two minutes')
   assert.ok(hundred.known > 98.9, 'every site knows the offer of every other')
   assert.equal(tableOf([ten, hundred]).length, 20)
 })

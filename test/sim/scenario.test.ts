@@ -1,5 +1,5 @@
-// Walks of three sites as the core really does them: compared with the transcripts in
-// test/scenarios. After a change that is meant, write them anew and read the difference:
+// Runs scenarios of three sites on the real core, and compares them with the transcripts in
+// test/scenarios. After an intended change, regenerate the transcripts and review the diff:
 //
 //   GRIDNODE_WRITE_SCENARIOS=1 node test/sim/scenario.test.ts
 
@@ -55,7 +55,7 @@ const profile: Profile = {
   faults: { ...noFaults, delayMsMax: 4 },
 }
 
-/** The chatter that goes on without any job. */
+/** Background traffic, which also occurs without jobs. */
 const chatter = new RegExp(
   'tells \\S+ (summary|members|offers|evidence_known|head_wanted|head|' +
     'heads|cosigned|receipts|receipts_wanted)$',
@@ -65,7 +65,7 @@ interface Scene {
   /** Lines of at most 100 characters. */
   readonly intro: readonly string[]
   readonly profile?: Partial<Profile>
-  /** What happens; its jobs are told of at the end. */
+  /** Plays the scenario, and returns the jobs to summarize at the end. */
   readonly play: (world: World) => readonly SignedJob[]
 }
 

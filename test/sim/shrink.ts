@@ -1,6 +1,6 @@
-// A smaller run that breaks the same law: faults are left out, sites, jobs, tasks and minutes are
-// taken away, as long as what is left still fails. Each try is a whole run of its own, because a
-// seed with less in it takes another way.
+// Shrinks a failing run: removes faults, sites, jobs, tasks and minutes as long as the run still
+// violates the same invariant. Each attempt is a complete run, because a smaller profile takes a
+// different course.
 
 import { leavable, profileOf, type Overrides, type Profile } from './profile.ts'
 import { run } from './run.ts'
@@ -8,12 +8,12 @@ import { run } from './run.ts'
 export interface Shrunk {
   readonly overrides: Overrides
   readonly law: string
-  /** Lines of its transcript. */
+  /** The number of lines in its transcript. */
   readonly lines: number
   readonly tries: number
 }
 
-/** The law that broke, or the first words of whatever else went wrong. */
+/** Returns the violated law, or else the beginning of the error message. */
 export function lawOf(error: unknown): string {
   const { cause } = error as { readonly cause?: unknown }
   const text = cause instanceof Error ? cause.message : String(cause ?? error)
@@ -39,7 +39,7 @@ function failureOf(profile: Profile): Failure | undefined {
   }
 }
 
-/** Undefined when the seed does not fail at all. */
+/** Returns undefined if the seed does not fail. */
 export function shrink(
   seed: number,
   overrides: Overrides,
@@ -74,7 +74,7 @@ export function shrink(
   return { ...best, tries }
 }
 
-/** The largest steps first. */
+/** The largest reductions come first. */
 function* smallerThan(profile: Profile, overrides: Overrides): Iterable<Overrides> {
   const names = leavable(profile)
   const without = overrides.without ?? []
@@ -91,7 +91,7 @@ function* smallerThan(profile: Profile, overrides: Overrides): Iterable<Override
   for (const name of names) yield { ...overrides, without: [...without, name] }
 }
 
-/** Half of it, one less. */
+/** Tries half the value, and one less. */
 function smaller(count: number, least: number): number[] {
   return [...new Set([Math.floor(count / 2), count - 1])].filter(
     (fewer) => fewer >= least && fewer < count,

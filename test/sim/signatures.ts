@@ -1,21 +1,21 @@
-// Signatures are made once and verified once in this process, however many simulated sites and runs
-// ask: every site checks what every other one has checked, and that was a third of the time. Only
-// what holds is remembered, by key, message and signature together, so a changed byte is verified
-// anew. The program itself signs and verifies as ever; this stands below it, in `node:crypto`.
+// Caches signing and verification across all simulated sites and runs in this process. Every site
+// verifies the same signatures, which took a third of the time. Only successful results are cached,
+// by key, message and signature, so a changed byte is verified again. The program's own code is
+// unchanged, because the cache wraps `node:crypto`.
 
 import crypto, { createPublicKey } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 
-/** Of some fifty runs; each makes a few thousand. */
+/** Enough for about fifty runs, each of which creates a few thousand signatures. */
 const rememberedMax = 200_000
 const { sign, verify } = crypto
 
-/** Signatures by key and message. Ed25519 has one for each: RFC 8032 draws nothing at random. */
+/** Signatures by key and message. Ed25519 is deterministic (RFC 8032). */
 const remembered = new Map<string, Buffer>()
 const names = new WeakMap<KeyObject, string>()
 
-/** The same for both halves of a key pair. */
+/** Identical for the private and the public key of a pair. */
 function nameOf(key: KeyObject): string {
   let name = names.get(key)
   if (name === undefined) {

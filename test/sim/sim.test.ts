@@ -1,6 +1,6 @@
-// The simulator over the seeds that are kept, and what it must show besides: that a seed replays
-// exactly, that a site alone goes on working, that old messages change nothing, that a home which
-// never returns or a host that lost its results keeps nobody waiting.
+// Runs the simulator on the recorded seeds. Also tests that a seed replays exactly, that an
+// isolated site keeps working, that replayed messages change nothing, and that nothing waits
+// forever for a home that never returns or a host that has lost its results.
 // takes 110 s
 
 import type { JobId } from '../../protocol/base/ids.ts'
@@ -18,7 +18,7 @@ import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
 import { createWorld, startEpochMs } from './world.ts'
 
-/** Seeds that have found something once, other than those among the first. */
+/** Seeds that have found a bug, excluding the first few, which run anyway. */
 const regressions = [
   ...[
     481, 202_400_729, 202_400_736, 976_031_454, 976_031_458, 933_520_057, 170_264_867, 495_894_274,
@@ -52,7 +52,7 @@ function numbers(first: number, last: number): number[] {
 
 const done = new Set<string>()
 
-/** Each once: the lists have some in common. */
+/** Removes duplicates, because the lists overlap. */
 function runAll(profiles: readonly Profile[]): void {
   for (const profile of profiles) {
     const name = `${profile.seed} ${profile.name}`
@@ -63,7 +63,7 @@ function runAll(profiles: readonly Profile[]): void {
 
 const t = suite('the simulator')
 
-t('runs that find planted bugs keep the laws with nothing planted', () => {
+t('the runs that detect injected bugs pass without them', () => {
   runAll(sampled([...readFinds().values()], 3).map(profileOfFind))
 })
 
@@ -71,21 +71,21 @@ t('[ACCOUNT-3] [ACCOUNT-5] a pool account has one user, and no cleanup ends a ta
   for (const seed of sampled(numbers(1, 6), 3)) run({ ...profileOf(seed), poolAccounts: 2 })
 })
 
-// More seeds find no more of the planted bugs. New ones are for `npm run soak`.
-t('seeds 1 to 16 keep the laws', () => {
+// More seeds detect no more injected bugs. `npm run soak` tries new seeds.
+t('seeds 1 to 16 maintain the invariants', () => {
   runAll(sampled(numbers(1, 16), 4).map((seed) => profileOf(seed)))
 })
 
-t('seeds that have found something once keep the laws', () => {
+t('seeds that once found a bug maintain the invariants', () => {
   runAll(sampled(regressions, 4))
   run(profileOf(4, { kind: 'liars', liar: 'overcharges', sites: 3, jobs: 6 }))
 })
 
-t('[AWARD-6] [LATE-1] [LATE-2] tasks make their deadline, or end as soon as none could', () => {
+t('[AWARD-6] [LATE-1] [LATE-2] tasks meet their deadline, or end once that is impossible', () => {
   runAll(sampled([23, 6, 13, 22], 4).map((seed) => profileOf(seed, { kind: 'deadlines' })))
 })
 
-t('[ALLOW-2] [ALLOW-3] people spend what they have, and what the ledger says', () => {
+t("[ALLOW-2] [ALLOW-3] users' spending stays within allowances and matches the ledger", () => {
   runAll(sampled([19, 6, 31, 498], 4).map((seed) => profileOf(seed, { kind: 'allowances' })))
 })
 
@@ -98,11 +98,11 @@ t('[PLATFORM-3] [PLATFORM-5] a job leaves its home only for a site that has its 
   runAll(sampled([221_817_409, 1, 2], 1).map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 
-t('[DATA-4] [DATA-6] only tasks whose sources cannot be fetched fail for them', () => {
+t('[DATA-4] [DATA-6] a task fails for a source only if that source cannot be fetched', () => {
   runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
 })
 
-t('[FAILOVER-10] takeovers keep the laws', () => {
+t('[FAILOVER-10] takeovers maintain the invariants', () => {
   const { world } = run(profileOf(9, { kind: 'takeovers' }), { keep: true })
   assert.ok(world.lines.some((line) => line.includes('a standby took over')))
 })
@@ -126,21 +126,21 @@ t('[LAW-8] outages that outlast the lease destroy no task that nothing has repla
   assert.ok(counters.some((one) => one?.has('tasks_adopted')))
 })
 
-t('whatever disks are put back, no number is used twice and every pair comes together', () => {
+t('after any disk restore, no statement number is reused and every pair converges', () => {
   runAll(sampled(restored, 14))
 })
 
-t('the same seed gives the same transcript to the last byte', () => {
+t('the same seed produces a byte-identical transcript', () => {
   for (const kind of sampled(['all', 'crashes'], 2)) {
     const [once, twice] = [1, 2].map(() => run(profileOf(11, { kind }), { keep: true }))
     assert.equal(once!.world.lines, twice!.world.lines)
     assert.equal(once!.hash, twice!.hash)
     const other = run(profileOf(12, { kind }))
-    assert.ok(other.hash !== once!.hash, 'another seed has another transcript')
+    assert.ok(other.hash !== once!.hash, 'a different seed produces a different transcript')
   }
 })
 
-/** A calm federation of three, enrolled. */
+/** Returns a federation of three enrolled sites without faults. */
 function calmWorld(change: Partial<Profile> = {}): World {
   const drawn = profileOf(3, { kind: 'calm', sites: 3 })
   const sites = drawn.sites.map((site) => ({
@@ -164,7 +164,7 @@ function noteOf(machine: Machine, id: JobId): string {
   return job?.state.kind === 'ended' ? job.state.how : `${job?.state.kind}: ${job?.note}`
 }
 
-t('law 6: with every peer gone, jobs at home run to their end', () => {
+t('[LAW-6] local jobs run to completion while all peers are down', () => {
   const world = calmWorld()
   const { machines, network } = world
   for (const machine of machines) cutBetween(network, machines, new Set([machine]))
@@ -179,7 +179,7 @@ t('law 6: with every peer gone, jobs at home run to their end', () => {
   jobs.forEach((id, at) => assert.equal(noteOf(machines[at]!, id), 'done'))
 })
 
-t('law 7: every message of a run, said again at its end, changes no record', () => {
+t('[LAW-7] replaying every message at the end of a run changes no record', () => {
   for (const seed of sampled([5, 6, 7], 3)) {
     const { world } = run(profileOf(seed, { kind: 'calm' }))
     const before = world.machines.map(recordsOf)
@@ -191,14 +191,14 @@ t('law 7: every message of a run, said again at its end, changes no record', () 
   }
 })
 
-/** When a head was last seen says nothing of what it is. */
+/** Ignores the time at which a head was last seen, which is not part of its content. */
 function timeless(value: unknown): unknown {
   return typeof value === 'object' && value !== null && 'seenEpochMs' in value && 'root' in value
     ? { ...value, seenEpochMs: 0 }
     : value
 }
 
-/** What lies on the disk, without the clockwork. */
+/** Returns the site's records, without the tables in `clockwork`. */
 function recordsOf(machine: Machine): string {
   const tables = [...machine.process!.loop.tables]
     .filter(([table]) => !clockwork.has(table))
@@ -224,7 +224,7 @@ const clockwork: ReadonlySet<string> = new Set<keyof CoreTables>([
   'answeredCalls',
 ])
 
-t('law 5: a home that never returns is given up by its hosts', () => {
+t('[LAW-5] hosts abandon the work of a home that never returns', () => {
   const world = calmWorld({ keepResultsSeconds: 1_800 })
   const [home, ...hosts] = world.machines
   world.submit(home!, jobWith({ tasks: '1-8', array: 1, place: 'remote' }))
@@ -234,16 +234,16 @@ t('law 5: a home that never returns is given up by its hosts', () => {
       (sum, { process }) => sum + (process!.loop.tables.get('hostTranches')?.size ?? 0),
       0,
     )
-  assert.ok(hosted() > 0, 'somebody works for it')
+  assert.ok(hosted() > 0, 'another site hosts its tasks')
   world.downMs = () => 10 ** 9
   crash(home!, 'for good')
   passMs(world, 1_700_000)
-  assert.ok(hosted() > 0, 'finished results wait for their owner')
+  assert.ok(hosted() > 0, 'finished results are retained for their owner')
   passMs(world, 1_900_000)
-  assert.equal(hosted(), 0, 'and are cleared up in the end')
+  assert.equal(hosted(), 0, 'the results are eventually deleted')
 })
 
-t('law 5: results that a host has lost are made again', () => {
+t('[LAW-5] tasks run again if their host has lost the results', () => {
   const world = calmWorld({ leaseSeconds: 3_600 })
   const [home, ...hosts] = world.machines
   const signed = jobWith({ tasks: '1-2', array: 1, place: 'remote' })
@@ -265,7 +265,7 @@ t('law 5: results that a host has lost are made again', () => {
   }
 })
 
-t.slow('a thousand tasks that all have much to say get it through', () => {
+t.slow('very large reports of 1,000 tasks reach the home without a malformed message', () => {
   const missing = Array.from({ length: 256 }, (_, at) => `${'ü'.repeat(500)}${at}`)
   const outcome = { durationMs: 1_000, exitCode: 0, missing, lostAfterMs: undefined }
   const world = calmWorld({ outcome })
@@ -279,7 +279,7 @@ t.slow('a thousand tasks that all have much to say get it through', () => {
   }
 })
 
-t('a site that starts again and again without anything to do comes to rest', () => {
+t('a site that restarts repeatedly without work becomes idle', () => {
   const world = calmWorld()
   for (let times = 0; times < 20; times++) {
     world.downMs = () => 500

@@ -1,5 +1,4 @@
-// Messages as a person reads them in a transcript: one line each, with what matters of signed
-// notes picked out of their text.
+// Formats messages for a transcript, one per line, with the relevant fields of signed notes.
 
 import type { Message } from '../../protocol/machine/model/messages.ts'
 
@@ -51,7 +50,7 @@ function bid(note: string): string {
   )
 }
 
-/** A member of the canonical JSON in a note; '' when there is none. */
+/** Returns a member of the canonical JSON in a note, or '' if it is absent. */
 function field(note: string, name: string): string {
   const found = new RegExp(`"${name}":("([^"]*)"|[0-9]+)`).exec(note)
   return found ? (found[2] ?? found[1] ?? '') : ''
@@ -61,10 +60,15 @@ function short(id: string): string {
   return id.slice(0, 6)
 }
 
-/** A shortened id, a job's, a contract's or a tranche's; seconds have a point beside them. */
+/**
+ * Matches the short id of a job, a contract or a tranche, but not seconds, which have a decimal
+ * point.
+ */
 const idPattern = /(?<![\w.])(?=[a-f]*[0-9])(?:[0-9a-f]{16}|[0-9a-f]{12}|[0-9a-f]{6})(?![\w.])/g
 
-/** Ids in order of appearance, so that a transcript changes only where the walk does. */
+/**
+ * Renames ids in order of appearance, so that a transcript changes only where the scenario does.
+ */
 export function renamed(lines: readonly string[]): string[] {
   const names = new Map<string, string>()
   const nameOf = (id: string): string => {

@@ -1,13 +1,13 @@
-// Virtual time: what is to happen, in order of when, ties in order of asking. Nothing here waits.
-// Invariant: time never falls, and a world that turns in place without letting time pass is
+// Virtual time: runs scheduled callbacks in time order, with ties in order of scheduling, and never
+// waits. Invariants: time never decreases, and a simulation that loops without advancing time is
 // stopped.
 
 export interface VirtualTime {
   /** Epoch milliseconds. */
   now(): number
-  /** Calls `fn` once after so many milliseconds; returns how to call it off. */
+  /** Calls `fn` once after this many milliseconds. Returns a function that cancels the call. */
   after(milliseconds: number, fn: () => void): () => void
-  /** Everything that is due until then; afterwards it is then. */
+  /** Runs everything that is due until the given time, and advances the clock to it. */
   runUntil(epochMs: number): void
 }
 

@@ -14,17 +14,17 @@ export interface SubmittedJob {
   readonly site: SiteName
   readonly signed: SignedJob
   readonly constraints?: JobRequest['change']
-  /** The site has answered with the job's id: from here on it must not be lost. */
+  /** The site has acknowledged the job with its id, so the job must not be lost. */
   answered: boolean
   cancelled: boolean
 }
 
-/** Puts a question to a site again and again until it is answered, or hope is lost. */
+/** A request that is retried until the site responds or the caller gives up. */
 export interface Asking {
   readonly times: number
   readonly ask: (request: string) => LoopEvent
   readonly answered: (answer: MachineResponse) => void
-  /** Before each try, such as putting the inputs there again. */
+  /** Runs before each attempt, for example to store the inputs again. */
   readonly before?: () => void
 }
 
@@ -32,7 +32,7 @@ export interface Overheard {
   readonly from: SiteName
   readonly to: SiteName
   readonly encoded: string
-  /** Virtual time. */
+  /** In virtual time. */
   readonly atMs: number
 }
 
@@ -42,21 +42,21 @@ export interface World {
   readonly network: Network
   readonly machines: readonly Machine[]
   readonly jobs: Map<JobId, SubmittedJob>
-  /** The newest messages that were sent, for those who replay them. */
+  /** The most recent messages, for actors that replay them. */
   readonly overheard: Overheard[]
-  /** Whether a machine crashes at a point; replaced by whoever plans the crashes. */
+  /** Decides whether a machine crashes at a point. Code that plans crashes replaces it. */
   point: (machine: Machine, what: string) => boolean
   healed: boolean
   /** How long a crashed machine stays down. */
   downMs: () => number
   ask(machine: Machine, asking: Asking): void
-  /** `alter`: wishes that come with it. */
+  /** `alter` has the constraints that are submitted with the job. */
   submit(machine: Machine, signed: SignedJob, alter?: JobRequest): void
   cancel(machine: Machine, job: JobId): void
-  /** Founds the federation and has the others join, one after the other. */
+  /** Founds the federation, and enrolls the other sites one at a time. */
   enrol(): void
   log(text: string): void
-  /** The transcript: all of it if traced, else its end. */
+  /** The whole transcript if tracing is enabled, and otherwise its end. */
   readonly lines: string[]
   hash(): string
   counts(): {

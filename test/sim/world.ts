@@ -1,5 +1,5 @@
-// A simulated federation: sites on virtual time, users, faults. Everything follows from the
-// profile, so the same seed gives the same transcript to the last byte. The phases of a run are in
+// Simulates a federation in virtual time: sites, users and faults. Everything derives from the
+// profile, so the same seed produces a byte-identical transcript. The phases of a run are in
 // run.ts.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -37,7 +37,7 @@ export const startEpochMs = 1_750_000_000_000
 export interface WorldOptions {
   /** Called with each line of the transcript. */
   readonly trace?: (line: string) => void
-  /** Keep the whole transcript. */
+  /** Keeps the whole transcript. */
   readonly keep?: boolean
 }
 
@@ -45,7 +45,7 @@ const askAgainMs = 5_000
 const poorMs = 10_000
 const linesKept = 400
 const overheardKept = 300
-/** One commit in so many is checked. */
+/** Checks every nth commit. */
 const checkEvery = 16
 
 export function createWorld(profile: Profile, options: WorldOptions = {}): World {
@@ -119,7 +119,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     log: (machine, what) => log(`${machine.identity.site.split('.')[0]}: ${what}`),
   }
 
-  /** Nobody has granted anything yet: its owner tries again, and gives up with the faults. */
+  /** No allocation has been granted yet. The owner retries, and gives up when the faults end. */
   const poor = (machine: Machine, signed: SignedJob, alter?: JobRequest): void => {
     world.jobs.delete(signed.id)
     if (!world.healed) time.after(poorMs, () => world.submit(machine, signed, alter))
@@ -180,7 +180,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
         answered(answer) {
           log(`user: ${signed.document.name} (${signed.id}) ${answer.kind}`)
           if (answer.kind === 'submitted') job.answered = true
-          // The disk was put back to before its parent was handed in.
+          // The disk was restored to a state before the job's parent was submitted.
           else if (answer.kind === 'refused' && answer.code === 'over_allowance') {
             world.jobs.delete(signed.id)
           } else if (answer.kind === 'refused' && answer.code === 'bad_dependency') {
@@ -212,8 +212,8 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
 }
 
 /**
- * What an administrator, or a clock, does to a site that is down; limits only rise, so the oracle
- * can tell.
+ * Changes the config or the clock of a site that is down. Limits only increase, so that the oracle
+ * can check them.
  */
 function change(machine: Machine, random: Random): void {
   switch (random.int(3)) {
@@ -269,7 +269,7 @@ function admit(
       times: 100,
       ask: (name) => ({ kind: 'joinRequested', request: name, encoded }),
       answered(answer) {
-        // The sponsor's disk was put back to before the invitation.
+        // The sponsor's disk was restored to a state before the invitation.
         if (answer.kind === 'refused' && answer.code === 'bad_token') return invite()
         if (answer.kind === 'refused' && answer.code === 'busy') {
           return world.time.after(5_000, request)

@@ -1,11 +1,11 @@
-// What a soak runs: each campaign is a program that is started with one seed after the other until
-// its share of the time is over. A run is told how long it may go on, or is short.
+// Defines the campaigns of a soak test. Each is a program that runs with successive seeds until its
+// share of the time is used up. A run either gets a time limit or is short.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Run {
-  /** What Node runs, from the root of the tree. */
+  /** The arguments for Node.js, relative to the root of the tree. */
   readonly args: readonly string[]
   readonly env: Readonly<Record<string, string>>
 }
@@ -13,17 +13,17 @@ export interface Run {
 export interface Campaign {
   readonly name: string
   readonly what: string
-  /** Its part of the time, beside the parts of the others. */
+  /** The campaign's share of the time, relative to the other campaigns. */
   readonly weight: number
-  /** With less time than this it is left out. */
+  /** The campaign is skipped if it has less time than this. */
   readonly leastSeconds: number
-  /** A run keeps one core busy: as many go on side by side as there are cores. */
+  /** Whether a run uses one core. If so, one run per core executes in parallel. */
   readonly oneCore: boolean
-  /** The run number `turn`, from 0 on, when so many seconds are left. */
+  /** Returns run number `turn`, counted from 0, given the remaining seconds. */
   run(seed: number, seconds: number, turn: number): Run
 }
 
-/** A run may try so many seeds, from its own on; the next run begins behind them. */
+/** The number of consecutive seeds that a run may use. The next run starts after them. */
 export const seedsEach = 10_000
 const killsInNamespaces = 200
 const roundsOfKills = 5
@@ -53,7 +53,7 @@ function simulatorKind(name: string, what: string): Campaign {
   }
 }
 
-/** @param root the tree that holds test/ */
+/** @param root the tree that contains test/ */
 export function allCampaigns(root: string): readonly Campaign[] {
   return [
     {
@@ -137,7 +137,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
   ]
 }
 
-/** The tests of one file whose names contain `words`, with the seed. */
+/** Runs the tests of one file whose names contain `words`, with the seed. */
 export function ofTests(
   name: string,
   weight: number,
@@ -159,7 +159,10 @@ export function ofTests(
   }
 }
 
-/** Every file in turn, from one that the seed says; its properties share the time that it has. */
+/**
+ * Runs each file in turn, starting at one that the seed selects. A file's properties share its
+ * time.
+ */
 function properties(root: string): Campaign {
   const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.ts'))

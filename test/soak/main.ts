@@ -1,4 +1,4 @@
-// The soak's command line; `usage` says what it does.
+// The command line of the soak test. See `usage`.
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,7 +33,7 @@ interface Wanted {
   readonly seed: number
 }
 
-/** @throws what a person reads who has said something else */
+/** @throws an error for the user if the arguments are invalid */
 function wantedOf(args: readonly string[], all: readonly Campaign[]): Wanted | 'help' {
   const { values } = parseArgs({
     args: [...args],

@@ -1,4 +1,5 @@
-// The soak: what fails comes with a command that repeats it, and who asks wrongly is told.
+// Tests the soak runner: each failure has a command that reproduces it, and usage errors are
+// reported.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -26,7 +27,7 @@ async function soaked(
   return { failures, lines }
 }
 
-t('a property that breaks with one of many seeds is named with that seed', async () => {
+t('a property that fails for one of many seeds is reported with that seed', async () => {
   const planted = ofTests('planted', 1, '', 'test/harness.ts', 'test/soak/programs/breaks.ts', {
     GRIDNODE_PROPERTY_SECONDS: '300',
   })
@@ -46,7 +47,7 @@ t('a property that breaks with one of many seeds is named with that seed', async
   )
 })
 
-t('simulator and fuzzer name the commands, other runs are begun again as they were', () => {
+t("a failure is reproduced by the command that it prints, or else by the run's command", () => {
   const run = { args: ['test/x.test.ts', 'two words'], env: { GRIDNODE_SEED: '7' } }
   const own = "GRIDNODE_SEED=7 node_modules/.bin/node test/x.test.ts 'two words'"
   assert.equal(commandsOf(run, `seed 7; again with:\n  ${own}\nout of luck\n`), [own])
@@ -56,7 +57,7 @@ t('simulator and fuzzer name the commands, other runs are begun again as they we
   assert.equal(commandsOf(run, `FAIL notes\nreplay it with:\n${replay}\n`), [replay])
 })
 
-t('a campaign that needs more than its share is left out, the next has its time', async () => {
+t('a campaign that needs more than its share is skipped, and the next gets its time', async () => {
   const args = ['--eval', '0']
   const run = () => ({ args, env: {} })
   const quick = { what: '', weight: 1, leastSeconds: 0, oneCore: false, run }
@@ -72,7 +73,7 @@ t('a campaign that needs more than its share is left out, the next has its time'
   assert.match(lines.at(-1)!, /^short: \d+ runs?, .*0 failed/)
 })
 
-t('every campaign runs a file that is there, and tests that are called so', () => {
+t('every campaign refers to an existing file and existing test names', () => {
   for (const campaign of allCampaigns(root)) {
     const [path = '', words = ''] = campaign.run(1, 60, 0).args
     const text = readFileSync(join(root, path), 'utf8')
@@ -92,7 +93,7 @@ const wrong: readonly (readonly [args: readonly string[], told: RegExp])[] = [
   [['sim'], /sim/],
 ]
 
-t('who asks wrongly is told what is wrong, and how to ask', () => {
+t('invalid arguments produce an error and the usage', () => {
   for (const [args, told] of wrong) {
     const ran = spawnSync(process.execPath, [join(root, 'test/soak/main.ts'), ...args], {
       encoding: 'utf8',
@@ -104,7 +105,7 @@ t('who asks wrongly is told what is wrong, and how to ask', () => {
   }
 })
 
-t('--help says what there is', () => {
+t('--help prints the usage', () => {
   const ran = spawnSync(process.execPath, [join(root, 'test/soak/main.ts'), '--help'], {
     encoding: 'utf8',
   })

@@ -1,5 +1,5 @@
-// Runs campaigns one after the other, shares the time out, and gives for each failure the command
-// that repeats it.
+// Runs campaigns in sequence, divides the time among them, and prints the command that reproduces
+// each failure.
 
 import { spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -14,25 +14,25 @@ export interface Options {
   readonly seed: number
   readonly env: Readonly<Record<string, string>>
   readonly say: (line: string) => void
-  /** Ends what runs, and nothing else is begun. */
+  /** Stops the current runs, and starts no more. */
   readonly signal: AbortSignal
 }
 
 export interface Failure {
   readonly campaign: string
   readonly command: string
-  /** What the run printed. */
+  /** The output of the run. */
   readonly log: string
 }
 
-/** A campaign that fails again and again has said enough. */
+/** A campaign is stopped after this many failures. */
 const failuresMost = 3
-/** What goes on for so long beyond its time hangs. */
+/** A run that exceeds its time by this much is considered hung. */
 const beyondSeconds = 1_200
-/** For cleanups, before all that a run has started is killed. */
+/** The time allowed for cleanups before all processes of a run are killed. */
 const cleanupSeconds = 90
 
-/** Time that one campaign leaves is shared by those after it. */
+/** Time that a campaign does not use is shared among the later campaigns. */
 export async function soak(
   campaigns: readonly Campaign[],
   options: Options,
@@ -93,10 +93,10 @@ async function runCampaign(
 }
 
 interface Ended {
-  /** Empty when all went well. */
+  /** Empty if all runs passed. */
   readonly commands: readonly string[]
   readonly isSkipped: boolean
-  /** What it says of itself; empty when that is nothing. */
+  /** The campaign's own summary; empty if it prints none. */
   readonly summary: string
   readonly log: string
 }
@@ -109,7 +109,7 @@ async function runOnce(
 ): Promise<Ended> {
   const folder = join(root, '.cache/soak')
   mkdirSync(folder, { recursive: true })
-  // Another soak in this checkout may have the same seed.
+  // Another soak test in this checkout may have the same seed.
   const log = join(folder, `${name}-${process.pid}.txt`)
   const output = openSync(log, 'w')
   const child = spawn(process.execPath, run.args, {
@@ -145,14 +145,14 @@ async function runOnce(
   }
 }
 
-/** The commands that the run names itself; where it names none, the one that begins it again. */
+/** Returns the replay commands that the run printed, or else the command that started it. */
 export function commandsOf({ args, env }: Run, output: string): readonly string[] {
   const own = [
     ...Object.entries(env).map(([name, value]) => `${name}=${value}`),
     'node_modules/.bin/node',
     ...args.map(quoted),
   ].join(' ')
-  // Every run under a seed begins with the command for all of it.
+  // Every seeded run starts by printing the command that repeats the whole run.
   const said = output.replace(/^seed \d+; again with:\n.*$/m, '')
   const named = [
     ...said.matchAll(/^failed: (npm run sim .*)$/gm),

@@ -1,5 +1,5 @@
-// Part of the suite of drivers: arrays whose short tasks may share jobs of the scheduler. Each task
-// runs once, whichever job runs it, and a command for one task concerns no other.
+// Part of the common driver suite: arrays whose short tasks may share scheduler jobs. Each task
+// runs once, in whichever job, and a command for one task affects no other.
 
 import type { Driver, Submission } from '../../node/scheduler/driver.ts'
 import { clock } from '../../node/system/clock.ts'
@@ -9,7 +9,7 @@ import { allEnded, make, never, settled, statuses, type DriverRig } from './driv
 type Register = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>) => void
 
 export function arrayTests(test: Register): void {
-  test('runs each of many brief tasks once', async (rig, driver) => {
+  test('runs each of many short tasks exactly once', async (rig, driver) => {
     if (driver.kind === 'fake') return
     const taskIndexes = Array.from({ length: 40 }, (_, at) => at + 7)
     const submission = make(rig, 'echo $GRIDNODE_TASK_ID; exit $((GRIDNODE_TASK_ID % 5))', {
@@ -26,7 +26,7 @@ export function arrayTests(test: Register): void {
     }
   })
 
-  test('what was cancelled before it began never does, also when it is forgotten', async (rig, driver) => {
+  test('a task that is canceled before its start never starts, even after it is forgotten', async (rig, driver) => {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]
     const neverBegan: [Submission, number][] = []
@@ -34,7 +34,7 @@ export function arrayTests(test: Register): void {
       const busy = make(rig, 'echo begun', { taskIndexes: before })
       const next = make(rig, 'echo begun', { taskIndexes: after })
       for (const one of [busy, next]) assert.accepted(await driver.submit(one, never))
-      // Supervisors go on with the next while they are taken back.
+      // Supervisors continue with the next tasks while those are being canceled.
       await clock.sleep(5 + (round % 12))
       await driver.cancel(next.tag, 'all', never)
       const seen = await statuses(driver, next)
@@ -51,7 +51,7 @@ export function arrayTests(test: Register): void {
     )
   })
 
-  test('does to a task of an array what is meant for it, whichever job runs it', async (rig, driver) => {
+  test('applies a command only to the addressed array task, whichever job runs it', async (rig, driver) => {
     if (driver.kind === 'fake') return
     const script = '[ $GRIDNODE_TASK_ID -ge 5 ] || exit 0; echo begun; exec sleep 8000'
     const taskIndexes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]
@@ -63,7 +63,7 @@ export function arrayTests(test: Register): void {
       (await statuses(at, submission)).flatMap((status, index) =>
         status?.kind === 'running' ? [index] : [],
       )
-    /** Two tasks that have begun what takes long. */
+    /** Returns two tasks that have started their long-running part. */
     const two = (at: Driver): Promise<[number, number]> =>
       settled(rig, async () => {
         const [first, second, ...more] = (await running(at)).filter(
@@ -81,19 +81,19 @@ export function arrayTests(test: Register): void {
     const [first, second] = await two(driver)
     await driver.cancel(tag, [first], never)
     assert.equal(await endOf(driver, first), ['cancelled', true])
-    assert.ok((await running(driver)).includes(second), 'its neighbour runs on')
+    assert.ok((await running(driver)).includes(second), 'the other task keeps running')
     await driver.stop()
 
     const again = await rig.open()
     const pair = await two(again)
-    assert.ok(pair.includes(second), 'it runs on')
+    assert.ok(pair.includes(second), 'the task keeps running after the restart')
     if (again.abilities.signal) {
       assert.accepted(await again.control(tag, [second], { kind: 'signal', name: 'KILL' }, never))
       assert.equal(await endOf(again, second), ['exited', true])
       const other = pair.find((index) => index !== second)!
-      assert.ok((await running(again)).includes(other), 'its neighbour runs on')
+      assert.ok((await running(again)).includes(other), 'the other task keeps running')
     }
-    // While two run, no other can begin: of those that wait, one never will.
+    // No other task can start while two are running, so one of the pending tasks never will.
     await two(again)
     const seen = await statuses(again, submission)
     const waiting = seen.findLastIndex((status) => status?.kind === 'queued')

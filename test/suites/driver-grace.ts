@@ -1,5 +1,5 @@
-// Part of the suite of drivers: a program that a task's script has started can save its data before
-// it is killed, when the task is cancelled and at its walltime.
+// Part of the common driver suite: a child process of a task's script can save its data before it
+// is killed, both on cancellation and at the walltime.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,7 +28,10 @@ trap 'echo saving >>saved
 echo >ready
 while :; do sleep 0.1; done
 `
-/** Ways in which scripts start it: under a shell without a trap, and under one with its own. */
+/**
+ * The ways in which scripts start the program: under a shell without a trap, and under one with a
+ * trap.
+ */
 const script = `case $GRIDNODE_TASK_ID in
   0) ./model; echo >went-on ;;
   1) trap : EXIT; ./model | cat ;;
@@ -54,8 +57,8 @@ export function graceTests(test: Register): void {
     }
   }
 
-  test('a program below a script has time to save what it has: cancelled', async (rig, driver) => {
-    // Grid Engine sends SIGKILL at once to what is deleted.
+  test("a script's child process has time to save its data when the task is canceled", async (rig, driver) => {
+    // Grid Engine sends SIGKILL to a deleted job immediately.
     if (driver.kind === 'fake' || driver.kind === 'grid-engine') return
     const submission = prepared(rig, driver)
     assert.accepted(await driver.submit(submission, never))
@@ -69,7 +72,7 @@ export function graceTests(test: Register): void {
     haveSaved(driver, submission)
   })
 
-  test('a program below a script has time to save what it has: walltime', async (rig, driver) => {
+  test("a script's child process has time to save its data at the walltime", async (rig, driver) => {
     if (driver.kind === 'fake') return
     const { submission, ended } = await endedAtWalltime(
       rig,

@@ -1,5 +1,5 @@
-// Tools for the suite of drivers: the rig of one scheduler, submissions for it, and waiting for
-// their outcome.
+// Support for the common driver suite: the rig of one scheduler, submissions for it, and waiting
+// for their outcome.
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,30 +19,28 @@ interface Output {
 
 export interface DriverRig {
   /**
-   * A started driver on the rig's scheduler. Called again: a new one on the same state, as after a
-   * crash.
+   * Returns a started driver on the rig's scheduler. A later call returns a new driver on the same
+   * state, as after a crash.
    */
   open(): Promise<Driver>
-  /** An absolute directory for a task, existing and empty. */
+  /** Returns an absolute, existing, empty directory for a task. */
   taskDirectory(): string
   output(submission: Submission, taskIndex: number): Output
-  /** How often the scheduler itself was asked for the state of tasks. */
+  /** Returns the number of task state queries that the scheduler has received. */
   queriesAsked(): number
-  /**
-   * Makes the scheduler unreachable, and well again; there when the suite is run with `outages`.
-   */
+  /** Makes the scheduler unreachable or restores it. Required if the suite runs with `outages`. */
   readonly outage?: { begin(): Promise<void>; end(): Promise<void> }
-  /** Lets virtual time pass. */
+  /** Advances virtual time. */
   readonly advance?: (ms: number) => void
-  /** The scheduler holds an array only as a whole; said in words otherwise. */
+  /** The scheduler can hold only a whole array, and refuses other job holds with a message. */
   readonly holdsOnlyWhole?: true
   readonly coresTotal: number
-  /** Beyond what a task may ask for. */
+  /** More cores than a task may request. */
   readonly coresTooMany: number
 }
 
 export const never = new AbortController().signal
-/** Longer than any test takes, also on a busy machine. */
+/** Longer than any test takes, even on a busy machine. */
 const walltimeSeconds = 9_000
 let tagsMade = 0
 
@@ -77,7 +75,10 @@ export function make(
   }
 }
 
-/** What a task does until `letGo`. The fake scheduler has no files, but a time of its own. */
+/**
+ * The script that a task runs until `letGo`. The fake scheduler has no files, but has its own
+ * clock.
+ */
 export function untilLetGo({ kind }: Driver): string {
   return kind === 'fake' ? 'sleep 2' : 'until [ -e go ]; do sleep 0.1; done'
 }
@@ -89,8 +90,8 @@ export function letGo({ tasks }: Submission): void {
 }
 
 /**
- * Runs tasks until their walltime ends them. The first walltimes may be over before the tasks have
- * begun, as nobody knows how long that takes. Then the next one is longer.
+ * Runs tasks until their walltime terminates them. Startup time is unpredictable, so a walltime may
+ * expire before the tasks have started. The next attempt then uses a longer one.
  */
 export async function endedAtWalltime(
   rig: DriverRig,

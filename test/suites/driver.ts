@@ -1,6 +1,6 @@
-// The suite of all drivers: what each must do, whatever scheduler it is for. It runs on the fake,
-// the embedded executor and a real Slurm. A rig opens one of them, and shows from outside what it
-// does.
+// The common driver suite: the behavior required of every scheduler driver. It runs on the fake
+// scheduler, the embedded executor and a real Slurm. A rig opens one of them, and observes it from
+// outside.
 
 import { chmodSync, statSync } from 'node:fs'
 import type { Driver } from '../../node/scheduler/driver.ts'
@@ -24,8 +24,8 @@ import {
 } from './driver-rig.ts'
 
 /**
- * Registers the suite under `name`; `prepare` is called for each test and skips it when there is no
- * scheduler. `except` matches the tests that do not apply to the driver.
+ * Registers the suite under `name`. `prepare` is called for each test, and skips it if the
+ * scheduler is unavailable. `except` matches the tests that do not apply to the driver.
  */
 export function driverSuite(
   name: string,
@@ -48,7 +48,7 @@ export function driverSuite(
     })
   }
 
-  test('runs a task and tells how it ended', async (rig, driver) => {
+  test('runs a task and reports its outcome', async (rig, driver) => {
     const submission = make(rig, 'echo to the output; echo to the error >&2; exit 0')
     const { localId } = assert.accepted(await driver.submit(submission, never))
     assert.ok(localId.length > 0)
@@ -62,7 +62,7 @@ export function driverSuite(
     })
   })
 
-  test('a task that closes its directory harms nobody else', async (rig, driver) => {
+  test('a task that makes its directory inaccessible does not affect other tasks', async (rig, driver) => {
     if (driver.kind === 'fake') return
     const closed = make(rig, 'echo closed; chmod 0 .; exit 3')
     const { directory } = closed.tasks[0]!
@@ -77,9 +77,9 @@ export function driverSuite(
     }
   })
 
-  test('tells the processor time of a task', async (rig, driver) => {
+  test('reports the CPU time of a task', async (rig, driver) => {
     if (!driver.abilities.accounting || driver.kind === 'fake') return
-    // Until the kernel has counted 300 ms, in hundredths of a second.
+    // Runs until the kernel has counted 300 ms of CPU time, in hundredths of a second.
     const script =
       'until [ "$(cut -d " " -f 14 /proc/$$/stat)" -ge 30 ]; do ' +
       'i=0; while [ $i -lt 20000 ]; do i=$((i + 1)); done; done'
@@ -90,14 +90,14 @@ export function driverSuite(
     assert.ok((ended?.cpuMs ?? 0) >= 290, `${ended?.cpuMs} ms`)
   })
 
-  test('keeps an exit code other than 0', async (rig, driver) => {
+  test('preserves a nonzero exit code', async (rig, driver) => {
     const submission = make(rig, 'echo no; exit 7')
     assert.accepted(await driver.submit(submission, never))
     const [ended] = await allEnded(rig, driver, submission)
     assert.equal([ended?.how, ended?.exitCode], ['exited', 7])
   })
 
-  test('gives each task its environment, directory and number', async (rig, driver) => {
+  test('gives each task its environment, directory and index', async (rig, driver) => {
     const script = 'echo $GRIDNODE_TRANCHE $GRIDNODE_TASK_ID "$COLOUR"'
     const submission = {
       ...make(rig, script, { taskIndexes: [3, 4, 17] }),
@@ -113,7 +113,7 @@ export function driverSuite(
     }
   })
 
-  test('runs an array of which some tasks fail', async (rig, driver) => {
+  test('runs an array in which some tasks fail', async (rig, driver) => {
     const indexes = [0, 1, 2, 3, 4, 5]
     const submission = make(rig, 'exit $GRIDNODE_TASK_ID', { taskIndexes: indexes })
     const fake = { ...submission, command: ['sh', '-c', 'exit 5'] }
@@ -127,7 +127,7 @@ export function driverSuite(
     assert.equal(new Set(ended.map((task) => task.how)), new Set(['exited']))
   })
 
-  test('ends a task at its walltime', async (rig, driver) => {
+  test('terminates a task at its walltime', async (rig, driver) => {
     const begun = 'echo begun; sleep 8000'
     const {
       submission,
@@ -146,7 +146,7 @@ export function driverSuite(
     assert.equal(rig.output(submission, 0).stdout, 'begun\n')
   })
 
-  test('cancels a running task and leaves its neighbour alone', async (rig, driver) => {
+  test('cancels a running task without affecting another task', async (rig, driver) => {
     const submission = make(rig, 'sleep 8000', { taskIndexes: [1, 2] })
     assert.accepted(await driver.submit(submission, never))
     await all(rig, driver, submission, (status) => status.kind === 'running')
@@ -184,7 +184,7 @@ export function driverSuite(
     assert.equal(rig.output(waiting, 0).stdout, '')
   })
 
-  test('cancels one of the tasks that wait and leaves the others waiting', async (rig, driver) => {
+  test('cancels one pending task and leaves the others pending', async (rig, driver) => {
     const running = make(rig, 'sleep 8000', { cores: rig.coresTotal })
     const taskIndexes = [5, 6, 7, 8]
     const waiting = make(rig, 'echo started', { cores: rig.coresTotal, taskIndexes })
@@ -208,7 +208,7 @@ export function driverSuite(
     )
   })
 
-  test('submits once however often it is asked, and finds by tag', async (rig, driver) => {
+  test('submits only once for repeated requests, and finds the job by its tag', async (rig, driver) => {
     const submission = make(rig, 'echo once')
     assert.equal(await driver.find(submission.tag, never), undefined)
     const answers = [
@@ -228,13 +228,13 @@ export function driverSuite(
     assert.equal(rig.output(submission, 0).stdout, 'once\n')
   })
 
-  test('submits two tranches at once, in any order', async (rig, driver) => {
+  test('submits two tranches concurrently, in any order', async (rig, driver) => {
     const both = [make(rig, 'echo a'), make(rig, 'echo b')]
     await Promise.all(both.map(async (one) => assert.accepted(await driver.submit(one, never))))
     for (const one of both) await allEnded(rig, driver, one)
   })
 
-  test('holds what waits, lets what runs run, and releases', async (rig, driver) => {
+  test('holds and releases pending tasks without affecting running tasks', async (rig, driver) => {
     if (!driver.abilities.hold || rig.holdsOnlyWhole) return
     const running = make(rig, 'sleep 8000', { cores: rig.coresTotal })
     const waiting = make(rig, 'echo started', { cores: rig.coresTotal, taskIndexes: [5, 6] })
@@ -270,7 +270,7 @@ export function driverSuite(
     await again.stop()
   })
 
-  test('suspends a running task and lets it go on', async (rig, driver) => {
+  test('suspends and resumes a running task', async (rig, driver) => {
     if (!driver.abilities.suspend) return
     const submission = make(rig, `${untilLetGo(driver)}; exit 7`)
     assert.accepted(await driver.submit(submission, never))
@@ -301,7 +301,7 @@ export function driverSuite(
     assert.equal(ended?.how, 'cancelled')
   })
 
-  test('signals the processes of a running task, and refuses in words what cannot be', async (rig, driver) => {
+  test('signals the processes of a running task, and refuses invalid requests with a reason', async (rig, driver) => {
     if (!driver.abilities.signal) return
     const submission = make(rig, 'sleep 8000')
     assert.accepted(await driver.submit(submission, never))
@@ -320,7 +320,7 @@ export function driverSuite(
     assert.ok(assert.refused(again, 'unable').words.length > 5)
   })
 
-  test('puts a running task back, which then runs once more', async (rig, driver) => {
+  test('requeues a running task, which then runs again', async (rig, driver) => {
     if (!driver.abilities.requeue || driver.kind === 'fake') return
     const script = 'echo run; [ "$(grep -c run .gridnode/stdout)" -ge 2 ] || sleep 8000; exit 8'
     const submission = make(rig, script)
@@ -333,7 +333,7 @@ export function driverSuite(
     assert.equal(rig.output(submission, 0).stdout, 'run\nrun\n')
   })
 
-  test('lets a process in beside a running task', async (rig, driver) => {
+  test('starts an additional process inside a running task', async (rig, driver) => {
     if (!driver.enter) return
     const submission = make(rig, 'echo here >mine; sleep 8000', { taskIndexes: [3, 7] })
     assert.accepted(await driver.submit(submission, never))
@@ -355,7 +355,7 @@ export function driverSuite(
     assert.refused(await driver.enter(submission.tag, second!.taskIndex, never), 'state')
   })
 
-  test('finds running, queued and ended tasks again after a restart', async (rig, driver) => {
+  test('recovers running, queued and ended tasks after a restart', async (rig, driver) => {
     const whole = rig.coresTotal
     const ended = make(rig, 'exit 3')
     assert.accepted(await driver.submit(ended, never))
@@ -398,7 +398,7 @@ export function driverSuite(
     await again.stop()
   })
 
-  test('refuses what can never run, in words', async (rig, driver) => {
+  test('refuses a task that can never run, and states the reason', async (rig, driver) => {
     const large = make(rig, 'true', { cores: rig.coresTooMany })
     const refusal = assert.refused(await driver.submit(large, never), 'tooLarge')
     assert.ok(refusal.words.length > 10, refusal.words)
@@ -411,7 +411,7 @@ export function driverSuite(
     assert.equal(mine(await driver.query(never), large), [])
   })
 
-  test('shows what is free, and that it changes', async (rig, driver) => {
+  test('reports the free capacity and its changes', async (rig, driver) => {
     const idle = await settled(rig, async () => {
       const now = await driver.capacity(never)
       return now.coresFree === rig.coresTotal && now.tasksRunning === 0 ? now : undefined
@@ -430,7 +430,7 @@ export function driverSuite(
     await settled(rig, async () => (await driver.capacity(never)).coresFree === rig.coresTotal)
   })
 
-  test('asks the scheduler once for all tasks', async (rig, driver) => {
+  test('uses one scheduler query for all tasks', async (rig, driver) => {
     const array = make(rig, 'exit 0', { taskIndexes: [0, 1, 2] })
     const many = [array, make(rig, 'exit 1'), make(rig, 'exit 2')]
     for (const one of many) assert.accepted(await driver.submit(one, never))
@@ -440,7 +440,7 @@ export function driverSuite(
     for (const one of many) await allEnded(rig, driver, one)
   })
 
-  test('hints that something changed', async (rig, driver) => {
+  test('emits a hint when the state of a task changes', async (rig, driver) => {
     let hints = 0
     driver.onHint(() => hints++)
     const submission = make(rig, 'exit 0')
@@ -453,13 +453,14 @@ export function driverSuite(
   graceTests(test)
 
   if (outages)
-    test('fails while the scheduler is away and ends no task', async (rig, driver) => {
-      assert.ok(rig.outage, 'the rig can make an outage')
+    test('fails while the scheduler is unreachable, and reports no task as ended', async (rig, driver) => {
+      assert.ok(rig.outage, 'the rig can simulate an outage')
       const submission = make(rig, `${untilLetGo(driver)}; exit 6`)
       assert.accepted(await driver.submit(submission, never))
       await all(rig, driver, submission, (status) => status.kind === 'running')
       await rig.outage.begin()
-      // Together, for a real scheduler's commands try for seconds before they give up.
+      // The calls run concurrently, because a real scheduler's commands retry for seconds before
+      // they fail.
       await Promise.all([
         failed(driver.query(never)),
         failed(driver.capacity(never)),
@@ -471,7 +472,7 @@ export function driverSuite(
       assert.equal([ended?.how, ended?.exitCode], ['exited', 6])
     })
 
-  test('gives up when the caller does', async (rig, driver) => {
+  test("rejects every call when the caller's signal is aborted", async (rig, driver) => {
     const gone = AbortSignal.abort(new Error('no longer wanted'))
     for (const call of [
       () => driver.query(gone),

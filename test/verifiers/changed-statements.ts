@@ -1,5 +1,5 @@
-// Statements changed at random and signed again, with gridnode's own verdict on each: what other
-// verifiers must say too. Most changes break the form, some do not.
+// Generates randomly modified, re-signed statements with gridnode's verdict on each, which other
+// verifiers must match. Most modifications make the statement invalid, but some do not.
 
 import { decode, type Value } from '../../protocol/base/encoding.ts'
 import { signNote, type Signer } from '../../protocol/base/note.ts'
@@ -36,7 +36,7 @@ async function judged(name: string, text: string, signer: Signer): Promise<Vecto
   return { ...inputs, expect: 'valid', gives: { sid, kind: statement.kind } }
 }
 
-/** What fields may be set to: many are good for one field and bad for the next. */
+/** Candidate field values. Many are valid for one field and invalid for another. */
 const values: readonly string[] = [
   '0',
   '1',
@@ -107,7 +107,7 @@ const values: readonly string[] = [
   '[{"issued":1,"received":2,"site":"a"}]',
 ]
 
-/** One field has another value, or is left out, or comes twice. */
+/** Changes, omits or duplicates one field. */
 function withValue(body: string, pick: Pick): string {
   const decoded = decode(body, { bytesMax: 16_384 })
   if (!decoded.ok) return body
@@ -124,7 +124,7 @@ function withValue(body: string, pick: Pick): string {
   return `{${fields.join(',')}}`
 }
 
-/** One character is left out, doubled, exchanged with the next, or another one. */
+/** Deletes, duplicates or replaces one character, or swaps it with the next. */
 function withBytes(body: string, pick: Pick): string {
   const at = pick(body.length)
   const [before, here, after] = [body.slice(0, at), body.charAt(at), body.slice(at + 1)]

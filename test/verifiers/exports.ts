@@ -1,6 +1,6 @@
-// What verifiers of other languages are held to: the vectors, statements changed at random, honest
-// exports as they come from the exporter, and copies of them with one thing changed. A verifier is
-// a function from arguments to exit code and lines.
+// The common suite for verifiers in other languages: the vectors, randomly modified statements,
+// valid exports from the exporter, and copies of them with one modification. A verifier is a
+// function from arguments to an exit code and output lines.
 
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ const vectors = join(import.meta.dirname, '../vectors/ledger')
 /** More than two full tiles, so that there is a tile of the next level. */
 const longEntries = 620
 
-/** `open` skips where the language is missing. */
+/** `open` skips the test if the language is not installed. */
 export function verifierSuite(
   t: Suite,
   open: (ctx: Context) => Promise<(args: readonly string[]) => Promise<Ran>>,
@@ -46,9 +46,12 @@ export function verifierSuite(
     })
   }
 
-  t('agrees on statements that were changed at random and signed again', async (ctx) => {
+  t('agrees with gridnode on randomly modified, re-signed statements', async (ctx) => {
     const cases = await changedStatements(1, 2_000)
-    assert.ok(new Set(cases.map(({ expect }) => expect)).size === 2, 'some of them are good')
+    assert.ok(
+      new Set(cases.map(({ expect }) => expect)).size === 2,
+      'the cases include valid and invalid statements',
+    )
     const path = join(ctx.tmp(), 'changed.json')
     writeFileSync(path, JSON.stringify({ check: 'statement', cases }))
     const { lines } = await verify(['vectors', path])
@@ -59,21 +62,24 @@ export function verifierSuite(
     assert.equal(lines.length, cases.length)
   })
 
-  t('verifies exports: all kinds of statements, a second epoch, several tiles', async (ctx) => {
-    const { home, directory } = await longExport(ctx)
-    const told = ledgerStory().sites
-    const directories = await Promise.all(
-      told.map((site) => exportTo(site, join(ctx.tmp(), 'log'))),
-    )
-    const { code, lines } = await verify(['log', directory, ...directories])
-    assert.equal(
-      lines,
-      [home, ...told].map((site) => `${site.name}: ${sizeOf(site)} entries, 0 faults`),
-    )
-    assert.equal(code, 0)
-  })
+  t(
+    'verifies exports with all kinds of statements, a second epoch and several tiles',
+    async (ctx) => {
+      const { home, directory } = await longExport(ctx)
+      const told = ledgerStory().sites
+      const directories = await Promise.all(
+        told.map((site) => exportTo(site, join(ctx.tmp(), 'log'))),
+      )
+      const { code, lines } = await verify(['log', directory, ...directories])
+      assert.equal(
+        lines,
+        [home, ...told].map((site) => `${site.name}: ${sizeOf(site)} entries, 0 faults`),
+      )
+      assert.equal(code, 0)
+    },
+  )
 
-  t('rejects each kind of tampering, and names the place', async (ctx) => {
+  t('rejects each kind of tampering, and reports its location', async (ctx) => {
     const { directory, home } = await longExport(ctx)
     const size = sizeOf(home)
     for (const [name, change, said] of tamperings(size)) {
@@ -90,7 +96,7 @@ export function verifierSuite(
     }
   })
 
-  t('a folder that holds no ledger is told from a broken one', async (ctx) => {
+  t('distinguishes a directory without a ledger from a corrupt ledger', async (ctx) => {
     const { code, lines } = await verify(['log', ctx.tmp()])
     assert.equal(code, 2)
     assert.match(lines.join('\n'), /there is no checkpoint/)

@@ -1,6 +1,6 @@
-// The verifier in Go (test/verifiers/go), built with Debian's packages alone and no network: once
-// for each state of its sources, then kept in `.cache`. Its subject is not gridnode's own code, so
-// what it says about a ledger is the word of somebody else.
+// Builds the Go verifier (test/verifiers/go) offline from Debian's packages, once for each version
+// of its sources, and caches it in `.cache`. It does not rely on gridnode's code, so its verdict on
+// a ledger is independent.
 
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -15,11 +15,11 @@ export interface Ran {
 
 const sources = join(import.meta.dirname, 'go')
 const cache = join(import.meta.dirname, '../../.cache/go-verifier')
-/** Where Debian's golang-…-dev packages put their sources. */
+/** The directory in which Debian's golang-…-dev packages install their sources. */
 const gopath = '/usr/share/gocode'
 const timeoutMs = 300_000
 
-/** Names what is missing; empty when the verifier can be built. */
+/** Returns the missing prerequisites, or an empty list if the verifier can be built. */
 export function goMissing(): string[] {
   const directories = (process.env['PATH'] ?? '').split(delimiter)
   const hasGo = directories.some((directory) => existsSync(join(directory, 'go')))
@@ -27,7 +27,10 @@ export function goMissing(): string[] {
   return [...(hasGo ? [] : ['golang-go']), ...(hasMod ? [] : ['golang-golang-x-mod-dev'])]
 }
 
-/** The path of the program; takes seconds when the sources are new. Throws what Go says. */
+/**
+ * Returns the path of the program, which takes seconds if the sources have changed. Throws Go's
+ * error output on failure.
+ */
 export async function buildGoVerifier(): Promise<string> {
   const names = readdirSync(sources).filter((name) => name.endsWith('.go'))
   const hash = createHash('sha256')
@@ -35,7 +38,7 @@ export async function buildGoVerifier(): Promise<string> {
   const program = join(cache, `verifier-${hash.digest('hex').slice(0, 16)}`)
   if (existsSync(program)) return program
   mkdirSync(cache, { recursive: true })
-  // Several may build at once: each for itself, and the last one stays.
+  // Concurrent builds use separate files, and the last one wins.
   const partial = `${program}.${process.pid}`
   const env = {
     ...process.env,
@@ -55,7 +58,7 @@ export async function buildGoVerifier(): Promise<string> {
   return program
 }
 
-/** Verifies one exported ledger; seconds as the verifier itself measures them. */
+/** Verifies one exported ledger. The seconds are measured by the verifier itself. */
 export async function timeGoVerifier(
   program: string,
   directory: string,
@@ -70,7 +73,7 @@ export async function timeGoVerifier(
   return { entries: Number(entries), seconds: Number(seconds) }
 }
 
-/** Runs a program to its end, whatever its exit code. */
+/** Runs a program to completion, regardless of its exit code. */
 export function run(
   program: string,
   args: readonly string[],

@@ -1,5 +1,5 @@
-// Ledgers verified by Go's own packages for transparency logs (test/verifiers/go): the vectors,
-// fresh exports, and every kind of tampering.
+// Verifies ledgers with Go's own transparency log packages (test/verifiers/go): the vectors, new
+// exports, and every kind of tampering.
 // takes 10 s
 
 import { join } from 'node:path'
@@ -21,7 +21,7 @@ verifierSuite(t, async (ctx) => {
   return (args) => run(program, args)
 })
 
-t('says how long it took, and no figure for a broken log', async (ctx) => {
+t('reports the verification time for a valid log, and fails for an invalid one', async (ctx) => {
   const home = ledgerStory().sites[0] as TestSite
   const directory = join(ctx.tmp(), 'log')
   await exportLedger(readingStore(home), home.log, directory)

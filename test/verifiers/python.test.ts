@@ -1,5 +1,5 @@
-// Ledgers verified by Python (test/verifiers/python): the vectors, fresh exports, and every kind of
-// tampering; and its table of fields is that of the verifier in Go.
+// Verifies ledgers with Python (test/verifiers/python): the vectors, new exports, and every kind of
+// tampering. Also checks that its table of fields equals that of the Go verifier.
 // full suite only
 // takes 20 s
 
@@ -17,7 +17,7 @@ verifierSuite(t, async (ctx) => {
   return runPython
 })
 
-t('both verifiers go by one table of fields', () => {
+t('the Python and Go verifiers use the same table of fields', () => {
   const read = (path: string): string => readFileSync(join(import.meta.dirname, path), 'utf8')
   const table = /^@place [^`']*/m
   const [go, python] = ['go/statement.go', 'python/verify.py'].map(

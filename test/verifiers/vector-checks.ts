@@ -1,5 +1,5 @@
-// The checks of test/vectors/ledger by gridnode's own code; the verifiers in Go and Python have the
-// same ones.
+// Implements the checks of test/vectors/ledger with gridnode's own code. The Go and Python
+// verifiers implement the same checks.
 
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
@@ -25,7 +25,10 @@ type Check = (inputs: VectorCase) => Gives | undefined | Promise<Gives | undefin
 
 const bytesMax = 16 * 1_024
 
-/** `valid`, `invalid`, or `differs` when it gives something else, or fails elsewhere. */
+/**
+ * Returns `valid`, `invalid`, or `differs` if the result or the failure location is not the
+ * expected one.
+ */
 export async function runVector(
   check: string,
   one: VectorCase,
@@ -126,7 +129,7 @@ function openNote(one: VectorCase) {
   return note.ok ? note.value : undefined
 }
 
-/** A verifier key as Go writes it: name, key id, base64 of type and key. */
+/** A verifier key in Go's format: name, key id, and base64 of type and key. */
 function verifierOf(one: VectorCase, algorithm: number): Verifier | undefined {
   const [name = '', id = '', ...rest] = String(one['vkey']).split('+')
   const bytes = fromBase64(rest.join('+'))

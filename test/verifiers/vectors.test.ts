@@ -1,5 +1,5 @@
-// The vectors in test/vectors/ledger are those that the code makes, and gridnode itself finds in
-// each what it expects of others.
+// Tests that the vectors in test/vectors/ledger match the generator's output, and that gridnode
+// reaches the verdict that it expects of other verifiers.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ import { runVector } from './vector-checks.ts'
 const folder = join(import.meta.dirname, '../vectors/ledger')
 const made = ledgerVectors()
 
-/** The compiler knows when one is missing. */
+/** The compiler detects a missing kind. */
 const kinds: Readonly<Record<StatementKind, true>> = {
   federation: true,
   genesis: true,
@@ -38,9 +38,9 @@ const kinds: Readonly<Record<StatementKind, true>> = {
   reconcile: true,
 }
 
-const t = suite('vectors of the ledger')
+const t = suite('ledger vectors')
 
-t('are what the code makes', () => {
+t("match the generator's output", () => {
   const names = readdirSync(folder).filter((name) => name.endsWith('.json'))
   assert.equal(new Set(names), new Set([...made.keys()].map((name) => `${name}.json`)))
   for (const [name, file] of made) {
@@ -49,7 +49,7 @@ t('are what the code makes', () => {
   }
 })
 
-t('have names of their own, and both verdicts', () => {
+t('have unique names, and include valid and invalid cases', () => {
   for (const { check, cases } of made.values()) {
     const names = new Set(cases.map(({ name }) => name))
     assert.equal(names.size, cases.length, `${check}: unique names`)
@@ -57,7 +57,7 @@ t('have names of their own, and both verdicts', () => {
   }
 })
 
-t('have every kind of statement', () => {
+t('cover every kind of statement', () => {
   const { cases } = made.get('statement') as VectorFile
   const found = new Set(cases.flatMap(({ gives }) => gives?.['kind'] ?? []))
   assert.equal(found, new Set<string | number>(Object.keys(kinds)))

@@ -1,5 +1,5 @@
-// Sites in memory, driven step by step: messages travel only when a test lets them, so that it can
-// put its own in their place. What a scheduler or a staging area does is pushed as events.
+// Simulates sites in memory, step by step. Messages are delivered only when a test requests it, so
+// that the test can substitute its own. Scheduler and staging activity is injected as events.
 
 import { keyPairFromSeed, sha256, sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
@@ -43,7 +43,7 @@ import { entriesRead, placesTaken } from '../../sim/site/show-head.ts'
 export const startMs = 1_750_000_000_000
 
 type TestEvent = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
-/** A statement without what its place gives it. */
+/** A statement input without its timestamp. */
 type Said = StatementInput extends infer S
   ? S extends StatementInput
     ? Omit<S, 'at'>
@@ -55,11 +55,11 @@ export interface Site {
   identity: Identity
   self: Self
   readonly tables: Tables
-  /** Everything that was asked of the world, but messages. */
+  /** All effects so far, except messages. */
   readonly effects: Effect[]
-  /** What lies on the disk and not in memory, by table and key. */
+  /** Records that are on disk and not in memory, by table and key. */
   readonly cold: Map<string, unknown>
-  /** Messages that have not been carried yet. */
+  /** Messages that have not been delivered yet. */
   readonly out: { readonly to: SiteName; readonly message: Message }[]
 }
 
@@ -72,7 +72,7 @@ export function view(site: Site): Draft<CoreTables> {
   return draft<CoreTables>(site.tables)
 }
 
-/** Applies and stores what a step has written. */
+/** Applies and stores the writes of a step. */
 export function commit(site: Site, writes: Parameters<typeof applyWrites>[1]): void {
   applyWrites(site.tables, writes, coldTables)
   for (const { table, key, value } of writes) {
@@ -108,7 +108,7 @@ export function dispatch(world: World, site: Site, testEvent: TestEvent): Effect
   return [...effects]
 }
 
-/** A part of a step, for what is not asked for by a message alone. */
+/** Runs part of a step, for behavior that a message alone cannot trigger. */
 export function within<T>(world: World, site: Site, work: (turn: Turn) => T): T {
   const draft = view(site)
   const turn: Turn = {
@@ -129,7 +129,7 @@ export function within<T>(world: World, site: Site, work: (turn: Turn) => T): T 
   return done
 }
 
-/** Changes of keys without end, each rightly signed and in its place. */
+/** Returns `count` key changes, each correctly signed and in sequence. */
 export function renewals(of: Site, count: number): string[] {
   const { federation: fed } = openHead(view(of))
   let { n, sid: prev } = directionOf(view(of), of.name, '*')
@@ -158,13 +158,13 @@ export function renewals(of: Site, count: number): string[] {
   })
 }
 
-/** `from` says this to `to`, whatever it is. */
+/** Delivers an arbitrary message from `from` to `to`. */
 export function tell(world: World, from: Site, to: Site, message: Message): Effect[] {
   const encoded = encodeMessage(message)
   return dispatch(world, to, { kind: 'messageReceived', from: from.name, encoded })
 }
 
-/** A statement that the site's own machine would not make; it is logged and told. */
+/** Logs and sends a statement that the site's state machine would not issue. */
 export function state(world: World, from: Site, to: Site, said: Said): Sid {
   const trial = view(from)
   const input = { ...said, at: world.nowMs } as StatementInput
@@ -174,7 +174,7 @@ export function state(world: World, from: Site, to: Site, said: Said): Sid {
   return issued.sid
 }
 
-/** Carries messages until none is left, except those that `keep` keeps back. */
+/** Delivers messages until none is left, except those that `keep` selects. */
 export function carry(
   world: World,
   keep: (message: Message, from: Site) => boolean = () => false,
@@ -195,10 +195,10 @@ export function carry(
   throw new Error('messages without end')
 }
 
-/** [DELIVER-8] From then on a site may say something to everybody. */
+/** [DELIVER-8] After this, a site may issue public statements. */
 export const untilHeardMs = 21_000
 
-/** Time goes on, with every deadline of every site on its way. */
+/** Advances the clock, and fires each site's deadlines as they fall due. */
 export function pass(world: World, milliseconds: number, keep?: Parameters<typeof carry>[1]): void {
   const until = world.nowMs + milliseconds
   while (world.nowMs < until) {
@@ -269,7 +269,7 @@ export function capacity(change: Partial<CapacityRecord> = {}): CapacityRecord {
   }
 }
 
-/** A federation of `count` sites, all connected, with offers known to each. */
+/** Creates a federation of `count` connected sites that all have each other's offers. */
 export function federation(
   count: number,
   changes: readonly Partial<Self>[] = [],
@@ -288,7 +288,7 @@ export function federation(
     dispatch(world, site, { kind: 'started', addresses: site.identity.addresses })
     dispatch(world, site, { kind: 'capacityObserved', capacity: capacity() })
   }
-  // Twice: who joined early hears of who joined later from the others.
+  // Two passes, because early members learn of later members from the other sites.
   for (const turn of [1, 2]) {
     for (const site of sites) {
       for (const other of sites) {
@@ -305,7 +305,7 @@ export function federation(
   return [world, ...sites]
 }
 
-/** The process ends and another one starts; nothing is connected yet. */
+/** Restarts the site's daemon, which then has no connections. */
 export function restart(world: World, site: Site): void {
   for (const other of world.sites.values()) {
     if (other === site) continue
@@ -397,7 +397,7 @@ export function runOpen(world: World, host: Site): void {
   }
 }
 
-/** The host's scheduler and staging area do what they should for one tranche. */
+/** Simulates a successful run of one tranche in the host's staging area and scheduler. */
 export function runAll(
   world: World,
   host: Site,
@@ -430,7 +430,7 @@ export function runAll(
   carry(world, keep)
 }
 
-/** The home gets every result that it has asked for. */
+/** Delivers every result that the home has requested. */
 export function takeAll(world: World, home: Site, keep?: Parameters<typeof carry>[1]): void {
   for (const effect of home.effects.splice(0)) {
     if (effect.kind !== 'collectResult') continue

@@ -1,5 +1,5 @@
-// A step looks at the records that concern it, not through whole tables: or each job would cost the
-// more, the more others there are.
+// Tests that a step reads only the relevant records and scans no tables. Otherwise the cost of each
+// job would grow with the number of jobs.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -7,11 +7,11 @@ import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { federation, dispatch, hostTranches, pass, submitJob, view } from './pair.ts'
 
-const t = suite('what a step looks at')
+const t = suite('records that a step reads')
 
 const watched = ['jobs', 'homeContracts', 'hostContracts', 'hostTranches']
 
-/** Says which tables are looked through from now on. */
+/** Reports the tables that are scanned after this call. */
 function watch(tables: Tables, seen: Map<string, string>): void {
   for (const name of watched) {
     class Watched extends Map<string, unknown> {
@@ -26,7 +26,7 @@ function watch(tables: Tables, seen: Map<string, string>): void {
   }
 }
 
-t('the life of a job looks through no table of jobs or contracts', () => {
+t("no step in a job's life cycle scans a table of jobs or contracts", () => {
   const [world, home, host] = federation(2)
   const seen = new Map<string, string>()
   for (const site of [home!, host!]) watch(site.tables, seen)
@@ -61,7 +61,7 @@ t('the life of a job looks through no table of jobs or contracts', () => {
   assert.equal([...seen], [])
 })
 
-t('jobs of one owner and name have different times, whatever the clock does', () => {
+t('jobs with the same owner and name get distinct times, regardless of the clock', () => {
   const [world, home] = federation(1)
   for (const [nonce, agoMs] of [
     ['01', 0],

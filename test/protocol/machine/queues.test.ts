@@ -1,4 +1,4 @@
-// The queues of a home at work, between a home and a host: who is kept back, by whom, how long.
+// Tests a home's queues with a real host: which jobs block which others, and for how long.
 
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -20,7 +20,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('queues at work')
+const t = suite('queues in the state machine')
 
 const open: QueueRule = {
   name: 'normal',
@@ -54,7 +54,7 @@ function withQueues(...queues: readonly Partial<QueueRule>[]): readonly Partial<
 const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
 
-/** One that can be placed nowhere as long as its budget is not raised. */
+/** A job that cannot be placed until its budget is raised. */
 const hopeless = { queue: 'emergency', budget: microcredits(1n) }
 
 const placed = (home: Site, { id }: SignedJob): number =>
@@ -63,7 +63,7 @@ const placed = (home: Site, { id }: SignedJob): number =>
     .reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
 const noteOf = (home: Site, { id }: SignedJob): string => view(home).get('jobs', id)!.note
 
-t('[QUEUE-7] an urgent job that waits keeps others back, for a bounded time', () => {
+t('[QUEUE-7] a pending urgent job blocks other jobs for a bounded time', () => {
   const [world, home] = federation(2, withQueues({ name: 'emergency', priority: 9_000 }))
   const [urgent, other] = [away(hopeless), away({ name: 'other' })]
   submitJob(world, home!, urgent)
@@ -74,7 +74,7 @@ t('[QUEUE-7] an urgent job that waits keeps others back, for a bounded time', ()
   assert.equal(placed(home!, other), 1)
 })
 
-t('[QUEUE-7] one that is too large for every site keeps nobody back', () => {
+t('[QUEUE-7] a job that is too large for every site blocks no other job', () => {
   const [world, home] = federation(2, withQueues({ name: 'emergency', priority: 9_000 }))
   const [urgent, other] = [away({ queue: 'emergency', cores: 1_000 }), away({ name: 'other' })]
   submitJob(world, home!, urgent)
@@ -83,7 +83,7 @@ t('[QUEUE-7] one that is too large for every site keeps nobody back', () => {
   assert.equal(placed(home!, other), 1)
 })
 
-t('a job that is forgotten leaves nothing, and another one keeps all', () => {
+t("purging a job deletes all of its records and none of another job's", () => {
   const [world, home, host] = federation(2)
   const [old, young] = [away({ name: 'old', tasks: '1-3', array: 1 }), away({ name: 'young' })]
   submitJob(world, home!, old)
@@ -109,7 +109,7 @@ t('a job that is forgotten leaves nothing, and another one keeps all', () => {
   assert.equal([...view(home!).entries('auctionKeys')].length, 1)
 })
 
-t('a job that runs as many tasks as it may opens no round', () => {
+t('a job at its limit of running tasks starts no bidding round', () => {
   const [world, home] = federation(2)
   const job = away({ tasks: '1-3', array: 1, tasks_at_once: 1 })
   submitJob(world, home!, job)
@@ -119,7 +119,7 @@ t('a job that runs as many tasks as it may opens no round', () => {
   assert.equal([placed(home!, job), round()], [1, first])
 })
 
-t('[QUEUE-7] one whose own queue is closed or full keeps nobody back', () => {
+t('[QUEUE-7] a job whose queue is closed or full blocks no other job', () => {
   const aWeek = 7 * 24 * 60
   for (const closed of [{ hours: [{ from: aWeek - 1, until: aWeek }] }, { tasks: 1 }]) {
     const [world, home] = federation(
@@ -130,7 +130,7 @@ t('[QUEUE-7] one whose own queue is closed or full keeps nobody back', () => {
         ...closed,
       }),
     )
-    // Fills the queue that takes one task.
+    // Fills the queue, whose limit is one task.
     if ('tasks' in closed) submitJob(world, home!, away({ queue: 'emergency', name: 'first' }))
     const [urgent, other] = [away(hopeless), away({ name: 'other' })]
     submitJob(world, home!, urgent)
@@ -141,7 +141,7 @@ t('[QUEUE-7] one whose own queue is closed or full keeps nobody back', () => {
   }
 })
 
-t('[QUEUE-5] no more tasks are placed than the queue has room for, and all in the end', () => {
+t("[QUEUE-5] placement respects the queue's task limit, and eventually places all tasks", () => {
   const [world, home, host] = federation(2, withQueues({ name: 'narrow', tasks: 1 }))
   const job = away({ queue: 'narrow', tasks: '1-2', array: 1 })
   submitJob(world, home!, job)

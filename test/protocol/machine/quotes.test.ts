@@ -1,5 +1,4 @@
-// Quotes between sites in memory: what the caller is told, that nothing stays reserved and that no
-// record is left.
+// Tests quotes between in-memory sites: the response, and that no reservation or record remains.
 
 import { viewOf } from '../../../node/loop/tables.ts'
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
@@ -28,7 +27,7 @@ import {
 const t = suite('quotes')
 let asked = 0
 
-/** A core-hour costs so many credits; a task runs so many thousandths as fast as elsewhere. */
+/** Sets the price of a core-hour in credits, and the site's relative speed in thousandths. */
 function selling(credits: number, speedPermille = 1_000): Partial<Self> {
   return {
     tariff: {
@@ -41,7 +40,7 @@ function selling(credits: number, speedPermille = 1_000): Partial<Self> {
   }
 }
 
-/** Twenty tasks of an hour that leave home. */
+/** Twenty remote tasks of one hour each. */
 function work(change: Partial<ConstrainedJob> = {}): ConstrainedJob {
   const { document } = jobWith({
     place: 'remote',
@@ -82,7 +81,7 @@ function texts({ plans }: Quoted): string[] {
   })
 }
 
-/** How many records of each kind are on the disk. */
+/** Counts the records of each kind on disk. */
 function stored(site: Site): Record<string, number> {
   return Object.fromEntries(
     [...site.tables]
@@ -91,11 +90,11 @@ function stored(site: Site): Record<string, number> {
   )
 }
 
-t('[QUOTE-1] [QUOTE-3] sites and sets of sites, the cheapest first', () => {
+t('[QUOTE-1] [QUOTE-3] a quote lists plans for sites and sets of sites, cheapest first', () => {
   const [world, home] = federation(3, [{}, selling(1), selling(2, 2_000)])
   const quoted = quote(world, home!, work())
   assert.equal(texts(quoted).slice(0, quoted.shown), ['b20 3h 20', 'b8 c12 1h 32', 'c20 1.5h 40'])
-  // Without a choice free slots of both would get tasks.
+  // If no plan is selected, the free slots of both sites would get tasks.
   assert.equal([quoted.shown, quoted.best, quoted.all], [3, 1, 3])
   assert.equal(quote(world, home!, work({ tasks: '1-8' })).best, 0)
   assert.equal(quote(world, home!, work({ tasks: '1-8', policy: 'soonest' })).best, 1)
@@ -105,18 +104,18 @@ t('[QUOTE-1] [QUOTE-3] sites and sets of sites, the cheapest first', () => {
   assert.equal(texts(soon), ['b16 c4 2h 24', 'b8 c12 1h 32', 'c20 1.5h 40'])
 })
 
-t('[QUOTE-1] after a quote nothing is reserved, and a thousand leave no record', () => {
+t('[QUOTE-1] a quote reserves nothing, and 1,000 quotes leave no record', () => {
   const [world, home, host] = federation(2)
   const sites = [home!, host!]
   const before = sites.map(stored)
   const rounds = isQuick ? 100 : 1_000
   for (let round = 0; round < rounds; round++) quote(world, home!, work({ tasks: '1-8' }))
   assert.equal(sites.map(stored), before)
-  // All 8 cores are there for a job.
+  // All 8 cores are available to a job.
   assert.equal(quote(world, home!, work()).plans[0]!.doneSeconds, 3 * 3_600)
 })
 
-t('[QUOTE-1] a site that does not answer is named, and its late bid is told of the end', () => {
+t('[QUOTE-1] an unresponsive site is listed as silent, and its late bid is released', () => {
   const [world, home, host, other] = federation(3)
   ask(world, home!, work())
   carry(world, (message, from) => message.kind === 'answer' && from === other)
@@ -131,7 +130,7 @@ t('[QUOTE-1] a site that does not answer is named, and its late bid is told of t
   assert.equal([...view(host!).entries('openBids')], [])
 })
 
-t('what nobody can run is answered at once, with every reason', () => {
+t('a quote for a job that no site can run returns immediately, with every reason', () => {
   const [world, home, host] = federation(2)
   const { entries, plans } = quote(world, home!, work({ cores: 9 }))
   assert.equal(plans, [])
@@ -139,7 +138,7 @@ t('what nobody can run is answered at once, with every reason', () => {
   assert.equal(entry.kind === 'unfit' ? entry.reason : entry.kind, 'cores')
 })
 
-t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a deadline', () => {
+t('[QUOTE-7] a later start uses the price of that hour, and counts toward a deadline', () => {
   const free = microcredits(0n)
   const rows = [
     {
@@ -153,7 +152,7 @@ t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a
     },
   ]
   const [world, home] = federation(2, [{}, { ...selling(1), prices: { offset_minutes: 0, rows } }])
-  // The world starts at 15:06 UTC.
+  // The simulated clock starts at 15:06 UTC.
   const begin = world.nowMs + 6 * 3_600_000
   const of = (change: Partial<ConstrainedJob>): Quoted =>
     quote(world, home!, work({ tasks: '1', ...change }))
@@ -167,7 +166,7 @@ t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a
   assert.equal([of(ceiling).plans.length, of({ ...ceiling, begin_ms: begin }).plans.length], [1, 0])
 })
 
-t('an estimate comes at once from the offers, and no site is asked', () => {
+t('an estimate is computed immediately from the offers, without calling any site', () => {
   const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
   const estimate = (change: Partial<ConstrainedJob>): Estimated => {
     dispatch(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
@@ -204,7 +203,7 @@ t('[QUOTE-4] a site has a bounded number of open quotes', () => {
   )
 })
 
-t('the usual cost is that of earlier tasks of the name', () => {
+t('the usual cost is derived from earlier tasks with the same job name', () => {
   const [world, home, host] = federation(2, [{}, selling(3, 2_000)])
   assert.equal(quote(world, home!, work()).plans[0]!.usual, undefined)
   const done = jobWith({
@@ -217,12 +216,12 @@ t('the usual cost is that of earlier tasks of the name', () => {
   })
   submitJob(world, home!, done)
   runAll(world, host!, 599_500)
-  // 599.5 s at twice the speed are 1,199 on the reference core, and rounded up 1,200.
+  // 599.5 s at twice the speed equal 1,199 s on the reference core, rounded up to 1,200 s.
   assert.equal(quote(world, home!, work()).plans[0]!.usual, (20n * 600n * 3_000_000n) / 3_600n)
   assert.equal(quote(world, home!, work({ name: 'other' })).plans[0]!.usual, undefined)
 })
 
-t('what a site has run, was paid and was not due counts for and against it', () => {
+t("a site's standing reflects its completed tasks and its accepted and refused claims", () => {
   const done = { home: 'a', host: 'b', state: 'done', claimedEpochMs: 0, tasks: 4 }
   const holds = [
     { ...done, claimed: 9_000_000n, accepted: 9_000_000n },
@@ -253,7 +252,7 @@ t('what a site has run, was paid and was not due counts for and against it', () 
   )
 })
 
-t('a price list that is a quarter cheaper later in the day is named', () => {
+t('a quote reports a price that is 25% lower later in the day', () => {
   const amount = (credits: number): Microcredits => microcredits(BigInt(credits) * 1_000_000n)
   const night = (credits: number, hours = '20:00-07:00', factorMax = 1_000): Partial<Self> => {
     const others = { task: amount(0), gib_hour: amount(0), gpu_hour: amount(0) }
@@ -277,14 +276,14 @@ t('a price list that is a quarter cheaper later in the day is named', () => {
   assert.equal(quote(world, home!, work({ deadline_ms: evening - 1 })).later, undefined)
   const [other, near] = federation(2, [{}, night(4)])
   assert.equal(quote(other, near!, work()).later, undefined)
-  // Tomorrow's price is that of now, without the load.
+  // Tomorrow's price is the current price without the load factor.
   const [third, buyer, full] = federation(2, [{}, night(1, '15:00-07:00', 4_000)])
   dispatch(third, full!, { kind: 'capacityObserved', capacity: capacity({ coresFree: 1 }) })
   const { plans, later } = quote(third, buyer!, work())
   assert.equal([plans[0]!.cost > amount(60), later], [true, undefined])
 })
 
-t('[QUOTE-2] a site gets no task that could not end while guests may be there', () => {
+t('[QUOTE-2] a site gets no task that cannot finish within its guest hours', () => {
   // It is 15:06 UTC: there is time for two tasks on each of 8 cores.
   const hours = parseHours('06:00-17:10')
   const guests = { hours: hours.ok ? hours.value : [], offsetMinutes: 0, cores: 0 }
@@ -294,7 +293,7 @@ t('[QUOTE-2] a site gets no task that could not end while guests may be there', 
   assert.equal(texts(quote(world, home!, work({ tasks: '1-16' }))), ['b16 2h 16'])
 })
 
-t('a site that sells nothing is no part of a plan, and one without a link is asked later', () => {
+t('a quote lists a site with an unreachable scheduler as refusing', () => {
   const [world, home, host] = federation(2)
   dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   const { entries } = quote(world, home!, work())

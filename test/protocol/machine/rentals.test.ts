@@ -142,43 +142,37 @@ t('[RENT-5] a quote has only plans in which all machines start at once', () => {
   assert.equal(quote(5, at([b, 5])).plans, [])
 })
 
-t(
-  '[RENT-6] [RENT-8] [RENT-13] a rental outlasts a silent home, and is done at its walltime',
-  () => {
-    const { world, home, b, c, start, at, job, notices, rent, schedule, observe, end } = open()
-    const { id } = rent(at([c, 1], [b, 2]))
-    const hosts = [0, 1, 2].map((task) => view(home).get('homeTasks', taskKey(id, task))?.host)
-    assert.equal(hosts, [c.name, b.name, b.name])
-    const holds = homeTranches(home).map(({ hold }) => view(home).get('ledgerHolds', hold)!)
-    const validUntil = start + (walltime + 86_400) * 1_000
-    assert.equal(
-      holds.map((hold) => hold.validUntilEpochMs),
-      [validUntil, validUntil, validUntil],
-    )
-    schedule(b)
-    assert.equal(job(id).rental?.confirmed, false)
-    schedule(c)
-    assert.equal(job(id).rental?.confirmed, true)
-    assert.match(job(id).note, /^rented for 2025-06-15 15:10:00Z to 2025-06-15 15:21:40Z$/)
-    pass(world, leadMs, () => true)
-    for (const host of [b, c]) observe(host, { kind: 'running', startedEpochMs: start })
-    pass(world, 99_000)
-    assert.equal(notices(), ['start'])
-    pass(world, 1_000)
-    assert.equal(notices(), ['ending', 'start'])
-    world.nowMs = start + walltime * 1_000
-    for (const host of [b, c]) end(host, 'walltime', start)
-    const { state, done, spent, reserved } = job(id)
-    assert.equal([state.kind === 'ended' && state.how, done], ['done', 3])
-    assert.equal([spent, reserved], [3n * machineCost, 0n])
-    assert.equal(notices(), ['end', 'ending', 'start'])
-    const used = [home, b].flatMap((site) => [...view(site).entries('usageMonths')])
-    assert.equal(
-      new Set(used.map(([, { failed, waited_s = 0 }]) => failed + waited_s)),
-      new Set([0]),
-    )
-  },
-)
+t('[RENT-6] [RENT-8] [RENT-13] a rental survives a silent home, and ends at its walltime', () => {
+  const { world, home, b, c, start, at, job, notices, rent, schedule, observe, end } = open()
+  const { id } = rent(at([c, 1], [b, 2]))
+  const hosts = [0, 1, 2].map((task) => view(home).get('homeTasks', taskKey(id, task))?.host)
+  assert.equal(hosts, [c.name, b.name, b.name])
+  const holds = homeTranches(home).map(({ hold }) => view(home).get('ledgerHolds', hold)!)
+  const validUntil = start + (walltime + 86_400) * 1_000
+  assert.equal(
+    holds.map((hold) => hold.validUntilEpochMs),
+    [validUntil, validUntil, validUntil],
+  )
+  schedule(b)
+  assert.equal(job(id).rental?.confirmed, false)
+  schedule(c)
+  assert.equal(job(id).rental?.confirmed, true)
+  assert.match(job(id).note, /^rented for 2025-06-15 15:10:00Z to 2025-06-15 15:21:40Z$/)
+  pass(world, leadMs, () => true)
+  for (const host of [b, c]) observe(host, { kind: 'running', startedEpochMs: start })
+  pass(world, 99_000)
+  assert.equal(notices(), ['start'])
+  pass(world, 1_000)
+  assert.equal(notices(), ['ending', 'start'])
+  world.nowMs = start + walltime * 1_000
+  for (const host of [b, c]) end(host, 'walltime', start)
+  const { state, done, spent, reserved } = job(id)
+  assert.equal([state.kind === 'ended' && state.how, done], ['done', 3])
+  assert.equal([spent, reserved], [3n * machineCost, 0n])
+  assert.equal(notices(), ['end', 'ending', 'start'])
+  const used = [home, b].flatMap((site) => [...view(site).entries('usageMonths')])
+  assert.equal(new Set(used.map(([, { failed, waited_s = 0 }]) => failed + waited_s)), new Set([0]))
+})
 
 t('[RENT-6] nothing is booked unless every site bids its share within the budget', () => {
   const { home, b, c, at, job, rent } = open()
@@ -278,7 +272,7 @@ t('[RENT-14] only notifications can be changed', () => {
   assert.match(respond({ change: { notify: ['end'] } }), /altered: notify/)
 })
 
-t('[RENT-6] a rental holds its allowance from the booking on, and never waits for it', () => {
+t('[RENT-6] a rental reserves its allowance at booking, and never waits for it', () => {
   const { b, c, at, job, rent, quote } = open(allowing(3n * machineCost))
   assert.equal(job(rent(at([b, 2])).id).reserved, 2n * machineCost)
   const left = /costs up to 1\.40\d* cr, but the allowance of \w+ has 0\.70\d* cr left/

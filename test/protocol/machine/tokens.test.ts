@@ -274,7 +274,7 @@ t('[TOKEN-3] tokens and their open jobs are limited', () => {
   assert.match(submit(portal).response, 'limit of 1000 active jobs')
 })
 
-t('[TOKEN-4] an ended token never returns, and stays on record while it has jobs', () => {
+t('[TOKEN-4] an ended token cannot be reactivated, and is retained while it has jobs', () => {
   const { home, add, submit, login, revoke, wait } = open()
   add(portal)
   add(first, { scope: 'all' })
@@ -361,7 +361,7 @@ t(
   },
 )
 
-t('[LOGIN-5] a key from sign-on adds no key, although it has a system account', () => {
+t('[LOGIN-5] a key from sign-on cannot add a key, although it has a system account', () => {
   const { world, send } = open()
   const prove = (key: string, fields: object, approvedBy?: string): string => {
     const proven = { user, account: -1, about: '', how: 'bound', ...fields } as const

@@ -1,4 +1,4 @@
-// Usage by month: what the home and the host of a job count.
+// Tests the monthly usage that the home and the host of a job record.
 
 import { parseSplit, reportOf } from '../../../protocol/accounting/report.ts'
 import type { ContractId } from '../../../protocol/base/ids.ts'
@@ -33,7 +33,7 @@ function counted(site: Site): unknown[] {
   ])
 }
 
-t('a job counts once at its home and once at its host, however many tasks it has', () => {
+t('a job is counted once at its home and once at its host, regardless of its tasks', () => {
   const [world, home, host] = federation(2)
   const sites = [host!.name]
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, tasks: '1-3', array: 1, sites }))
@@ -43,7 +43,7 @@ t('a job counts once at its home and once at its host, however many tasks it has
   assert.equal(counted(host!), [[home!.name, 3, 1]])
 })
 
-t('waits, and time of processors and graphics processors, are summed where they are known', () => {
+t('wait time, CPU time and GPU time are summed where they are known', () => {
   const [world, home] = federation(2)
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, hold: 1, cores: 2, gpus: 3 }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
@@ -61,7 +61,7 @@ t('waits, and time of processors and graphics processors, are summed where they 
   within(world, home!, (turn) => {
     const task = { job: id, host: home!.name }
     countOwnTask(turn, task, { ...report, cpu_ms: 15_400 })
-    // Of a host with a wrong clock only what is paid counts.
+    // For a host with a wrong clock, only the paid usage is counted.
     countOwnTask(turn, task, { ...report, task: 1, ended_ms: startMs + 900_000 })
   })
   const [[, month]] = [...view(home!).entries('usageMonths')] as [[string, UsageMonth]]
@@ -70,7 +70,7 @@ t('waits, and time of processors and graphics processors, are summed where they 
   assert.equal(waited_s, 120)
 })
 
-t('the core time of tasks that failed is known by itself', () => {
+t('the core time of failed tasks is recorded separately', () => {
   const [world, home] = federation(2)
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, hold: 1, tasks: '0-1', array: 1 }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
@@ -95,7 +95,7 @@ t('the core time of tasks that failed is known by itself', () => {
   assert.equal([month.tasks, month.failed, month.core_s, month.failed_s], [2, 1, 40, 30])
 })
 
-t('a job counts once at its host, also when its tasks come again under another contract', () => {
+t('a host counts a job once, even if its tasks return under another contract', () => {
   const [world, home, host] = federation(2)
   const sites = [host!.name]
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, sites }))
@@ -121,7 +121,7 @@ t('a job counts once at its host, also when its tasks come again under another c
   assert.equal(counted(host!), [[from, 3, 1]])
 })
 
-t('jobs add up to their months, also after a restart; the oldest are forgotten first', () => {
+t('monthly totals survive a restart, and the oldest months are deleted first', () => {
   const people = { ownWorkPermille: 500, people: new Map(), projects: new Map() }
   const [world, home, host] = federation(2, [{ people }])
   const [one, two] = (
@@ -170,7 +170,7 @@ t('jobs add up to their months, also after a restart; the oldest are forgotten f
       [two!.id, 'sweep', 'x', home!.name, 3],
     ],
   )
-  // The hosts' clocks are ahead of the home's, which does not pass.
+  // The hosts' clocks are ahead of the home's clock, which does not advance.
   const times = { startedEpochMs: startMs, endedEpochMs: startMs, cores: 1 }
   assert.equal(
     rows.map(({ ran }) => ran),

@@ -1,14 +1,14 @@
-// The key of a browser is its person's for a time, and then forgotten [NAME-6].
+// Tests that a browser's key belongs to its user for a limited time, and is then deleted [NAME-6].
 
 import { isKeyOf, speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation, dispatch, view } from './pair.ts'
 
-const t = suite('keys of people')
+const t = suite('user keys')
 const [own, browser] = ['a'.repeat(64), 'b'.repeat(64)]
 const hourMs = 3_600_000
 
-t('a browser speaks for its person until its time is over', () => {
+t('a browser key acts for its user until it expires', () => {
   const [world, site] = federation(1)
   const person = { user: 'ada', account: -1, about: '' }
   const prove = (key: string, hours: number): void => {
@@ -30,16 +30,16 @@ t('a browser speaks for its person until its time is over', () => {
   prove(browser, 12)
   assert.ok(speaksFor(view(site!), browser, own))
   wait(11)
-  // It is let in again by another link.
+  // A new login link authorizes it again.
   prove(browser, 12)
   wait(11)
   assert.ok(speaksFor(view(site!), browser, own))
   wait(2)
-  assert.equal(site!.tables.get('keys')?.has(browser), false, 'it takes no room')
+  assert.equal(site!.tables.get('keys')?.has(browser), false, 'the record of the key is deleted')
   assert.ok(site!.tables.get('keys')?.has(own))
 })
 
-t('[NAME-5] an account with another number is somebody else until the name is forgotten', () => {
+t('[NAME-5] an account with a new uid is a different user until the name is removed', () => {
   const [world, site] = federation(1)
   const prove = (key: string, account: number): string =>
     JSON.stringify(
@@ -59,10 +59,14 @@ t('[NAME-5] an account with another number is somebody else until the name is fo
   dispatch(world, site!, { kind: 'userRemoved', request: 'f', user: 'ada' })
   assert.match(prove(browser, 2_311), 'done')
   assert.match(prove(own, 2_311), 'was revoked')
-  assert.equal(speaksFor(view(site!), browser, own), false, 'jobs of the old ada stay theirs')
+  assert.equal(
+    speaksFor(view(site!), browser, own),
+    false,
+    'the new ada has no access to the jobs of the old ada',
+  )
 })
 
-t('a browser that another person used keeps its jobs with that person [NAME-4]', () => {
+t('jobs from a browser that another user used still belong to that user [NAME-4]', () => {
   const [world, site] = federation(1)
   const prove = (user: string): string => {
     const untilEpochMs = world.nowMs + hourMs

@@ -1,4 +1,5 @@
-// Why a job waits, as a code, and what its submission reports when no known site could run it.
+// Tests the reason codes of pending jobs, and what a submission reports when no known site can run
+// the job.
 
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -118,7 +119,7 @@ for (const [change, reason, detail, most] of impossible) {
   })
 }
 
-t('[JOB-16] a held job is warned too, and a job runs once a site has grown', () => {
+t('[JOB-16] a held job also gets the warning, and a job runs once a site has grown', () => {
   const [world, home, other] = unequalSites()
   const held = submit(world, home, { cores: 20, hold: 1 })
   assert.equal([held.obstacle?.reason, held.reason()], ['cores', 'held'])
@@ -140,12 +141,12 @@ t('[JOB-16] nothing is reported if a site could run the job later', () => {
   assert.match(down.job().note, '1 site has too few cores, 1 site is unreachable')
 })
 
-t('[JOB-16] a job that must leave a site without peers has no place', () => {
+t('[JOB-16] a remote-only job at a site without peers reports the reason placement', () => {
   const [world, home] = federation(1)
   assert.equal(submit(world, home!, { place: 'remote' }).obstacle?.reason, 'placement')
 })
 
-t('parked jobs and arrays at their limit have codes, with the time and the job', () => {
+t('parked jobs and arrays at their limit report reason codes, with the time and the job', () => {
   const [world, home] = federation(1)
   const array = submit(world, home!, { tasks: '1-3', array: 1, tasks_at_once: 1 })
   assert.equal(array.reason(), 'task_limit')

@@ -1,11 +1,11 @@
-// Times at which a job may begin, as its submitter's clock has them.
+// Tests a job's earliest start time, in the submitter's local time.
 
 import { nextTime, readSlurmBegin } from '../../../protocol/scripts/options/begin-time.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('begin times')
 
-t('tomorrow is the next day, from its midnight on or at a time', () => {
+t('"tomorrow" means the next day, at midnight or at a given time', () => {
   const now = { year: 2026, month: 3, day: 31, hour: 18, minute: 0, second: 0 }
   const at = (text: string): unknown => {
     const { begin } = assert.accepted(readSlurmBegin(text))

@@ -1,5 +1,4 @@
-// What a script's comments ask for: Slurm's rules of reading, each option, each refusal with its
-// line.
+// Tests script directives: Slurm's parsing rules, each option, and each error with its line number.
 
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -32,43 +31,46 @@ function options(...lines: readonly string[]): JobOptions {
   return read(...lines).options
 }
 
-/** Each fault as a person reads it. */
+/** Returns each error as it is shown to the user. */
 function faults(text: string): string[] {
   return assert.refused(readDirectives(text), 'bad_script').faults.map(formatDirectiveError)
 }
 
-const where = suite('where directives stand')
+const where = suite('position of directives')
 
-where('in the first column, before the first command; comments and blanks do not end them', () => {
-  const found = read(
-    '',
-    '# a comment',
-    '   # indented',
-    '  #SBATCH -c 8',
-    '##SBATCH -c 9',
-    '# SBATCH -c 10',
-    '#SBATCH -c 2',
-    'echo hello',
-    '#SBATCH -c 3',
-    "cat <<'E'",
-    '#GRID --cores 5',
-  )
-  assert.equal([found.options, found.lines], [{ cores: 2 }, { cores: 8 }])
-  assert.equal(
-    found.ignored.map(({ line, option }) => [line, option]),
-    [
-      [10, '#SBATCH'],
-      [12, '#GRID'],
-    ],
-  )
-  assert.match(found.ignored[0]!.why, 'it follows the first command (line 9)')
-})
+where(
+  'directives start in column 1 and end at the first command, not at comments or blanks',
+  () => {
+    const found = read(
+      '',
+      '# a comment',
+      '   # indented',
+      '  #SBATCH -c 8',
+      '##SBATCH -c 9',
+      '# SBATCH -c 10',
+      '#SBATCH -c 2',
+      'echo hello',
+      '#SBATCH -c 3',
+      "cat <<'E'",
+      '#GRID --cores 5',
+    )
+    assert.equal([found.options, found.lines], [{ cores: 2 }, { cores: 8 }])
+    assert.equal(
+      found.ignored.map(({ line, option }) => [line, option]),
+      [
+        [10, '#SBATCH'],
+        [12, '#GRID'],
+      ],
+    )
+    assert.match(found.ignored[0]!.why, 'it follows the first command (line 9)')
+  },
+)
 
-where('a command on the very second line ends them', () => {
+where('a command on the second line ends the directives', () => {
   assert.equal(options('set -e', '#SBATCH -c 2'), {})
 })
 
-where('#SBATCH needs no blank after it, #GRID stands alone', () => {
+where('#SBATCH needs no following space, and #GRID must be a whole word', () => {
   assert.equal(options('#SBATCH--mem=5', '#GRIDLOCK is a word', '#GRID_X --cores 2'), {
     memoryMib: 5,
   })
@@ -78,7 +80,7 @@ where('#SBATCH needs no blank after it, #GRID stands alone', () => {
   ])
 })
 
-where('refuses what is no script', () => {
+where('input that is not a script is rejected', () => {
   assert.equal(faults(''), ['line 1: the script is empty'])
   assert.equal(faults(' \n\t\n'), ['line 1: the script is empty'])
   assert.equal(faults('echo hello\n'), [
@@ -90,9 +92,9 @@ where('refuses what is no script', () => {
   }
 })
 
-const words = suite('how a line is split')
+const words = suite('splitting of directive lines')
 
-words('quotes, backslashes, and a comment from an unquoted # even inside a word', () => {
+words('quotes and backslashes apply, and an unquoted # starts a comment even within a word', () => {
   const environment = (line: string): unknown => options(line).environment
   assert.equal(environment(`#GRID --env 'A=it is' --env "B=#1 \\" x" --env C=\\#2 # --env D=3`), [
     { name: 'A', value: 'it is' },
@@ -104,7 +106,7 @@ words('quotes, backslashes, and a comment from an unquoted # even inside a word'
   assert.equal(faults(script('#GRID --name "a')), ['line 2: #GRID: unterminated quote'])
 })
 
-words('a backslash keeps no blank for sbatch, as it does for #GRID', () => {
+words('a backslash escapes a space in #GRID, but not in #SBATCH', () => {
   assert.equal(options('#GRID --name a\\ b'), { name: 'a b' })
   assert.equal(options('#SBATCH -J a\\ -c 2 -o "x\\ y"'), {
     name: 'a',
@@ -114,16 +116,19 @@ words('a backslash keeps no blank for sbatch, as it does for #GRID', () => {
   assert.match(faults(script('#SBATCH -J a\\ b'))[0]!, "got 'b'")
 })
 
-words('long options with = or a blank, short ones joined or not, flags together', () => {
-  assert.equal(options('#SBATCH --cpus-per-task=2 --mem 3', '#SBATCH -t5 -J name -Qv'), {
-    cores: 2,
-    memoryMib: 3,
-    walltimeSeconds: 300,
-    name: 'name',
-  })
-})
+words(
+  'long options take = or a space, short ones a joined or separate value; flags combine',
+  () => {
+    assert.equal(options('#SBATCH --cpus-per-task=2 --mem 3', '#SBATCH -t5 -J name -Qv'), {
+      cores: 2,
+      memoryMib: 3,
+      walltimeSeconds: 300,
+      name: 'name',
+    })
+  },
+)
 
-words('abbreviations that mean one option', () => {
+words('an abbreviated option is accepted only if it is unambiguous', () => {
   assert.equal(options('#SBATCH --cpus-per-t=2 --job=x --tasks=1'), { cores: 2, name: 'x' })
   assert.equal(faults(script('#SBATCH --n=2')).length, 1)
   assert.match(
@@ -132,7 +137,7 @@ words('abbreviations that mean one option', () => {
   )
 })
 
-words('all #SBATCH lines are one list, as they are for sbatch', () => {
+words('all #SBATCH lines form one argument list, as in sbatch', () => {
   assert.equal(options('#SBATCH --cpus-per-task', '#SBATCH 3'), { cores: 3 })
   assert.equal(faults(script('#SBATCH -c 1', '#SBATCH --time')), [
     'line 3: #SBATCH --time: missing value',
@@ -141,33 +146,36 @@ words('all #SBATCH lines are one list, as they are for sbatch', () => {
 
 const slurm = suite('#SBATCH')
 
-slurm('time: minutes, M:S, H:M:S, days; up to a whole minute; fields may pass 59', () => {
-  const seconds = (text: string): unknown => options(`#SBATCH -t ${text}`).walltimeSeconds
-  const minutes = {
-    '1': 1,
-    '90': 90,
-    '0:1': 1,
-    '1:30': 2,
-    '1:0:0': 60,
-    '0:90:59': 91,
-    '2-0': 2_880,
-    '1-12': 2_160,
-    '0-1:30': 90,
-    '0-0:0:61': 2,
-    '100:100': 102,
-  }
-  for (const [text, expected] of Object.entries(minutes)) {
-    assert.equal([text, seconds(text)], [text, expected * 60])
-  }
-  for (const text of ['0', '0:0', 'UNLIMITED', 'infinite', '-1']) {
-    assert.match(faults(script(`#SBATCH --time=${text}`))[0]!, 'expected a finite time limit')
-  }
-  for (const text of ['1h', '1:2:3:4', '1-', '1-2:3:4:5', '', '367-0']) {
-    assert.equal([text, faults(script(`#SBATCH --time=${text}`)).length], [text, 1])
-  }
-})
+slurm(
+  '--time accepts minutes, M:S, H:M:S, days and fields over 59, and rounds up to minutes',
+  () => {
+    const seconds = (text: string): unknown => options(`#SBATCH -t ${text}`).walltimeSeconds
+    const minutes = {
+      '1': 1,
+      '90': 90,
+      '0:1': 1,
+      '1:30': 2,
+      '1:0:0': 60,
+      '0:90:59': 91,
+      '2-0': 2_880,
+      '1-12': 2_160,
+      '0-1:30': 90,
+      '0-0:0:61': 2,
+      '100:100': 102,
+    }
+    for (const [text, expected] of Object.entries(minutes)) {
+      assert.equal([text, seconds(text)], [text, expected * 60])
+    }
+    for (const text of ['0', '0:0', 'UNLIMITED', 'infinite', '-1']) {
+      assert.match(faults(script(`#SBATCH --time=${text}`))[0]!, 'expected a finite time limit')
+    }
+    for (const text of ['1h', '1:2:3:4', '1-', '1-2:3:4:5', '', '367-0']) {
+      assert.equal([text, faults(script(`#SBATCH --time=${text}`)).length], [text, 1])
+    }
+  },
+)
 
-slurm('memory: MiB without a unit, K rounded up, integers only, not all of a node', () => {
+slurm('--mem defaults to MiB, rounds K up, and rejects fractions and all memory of a node', () => {
   const mib = (text: string): unknown => options(`#SBATCH --mem=${text}`).memoryMib
   const cases = {
     '1': 1,
@@ -190,7 +198,7 @@ slurm('memory: MiB without a unit, K rounded up, integers only, not all of a nod
   }
 })
 
-slurm("memory of a core and memory of a task take each other's place", () => {
+slurm('memory per core and memory per task override each other', () => {
   assert.match(
     faults(script('#SBATCH --mem=5', '#SBATCH --mem-per-cpu=6'))[0]!,
     'line 3: #SBATCH --mem-per-cpu: mutually exclusive with #SBATCH --mem (line 2)',
@@ -199,7 +207,7 @@ slurm("memory of a core and memory of a task take each other's place", () => {
   assert.equal(options('#SBATCH --mem-per-cpu=6', '#GRID --memory 1GiB'), { memoryMib: 1_024 })
 })
 
-slurm('array: ranges, steps, lists, a limit, brackets', () => {
+slurm('--array accepts ranges, steps, lists, a limit and brackets', () => {
   const array = (text: string): unknown => options(`#SBATCH -a ${text}`).array
   assert.equal(array('0-15'), { tasks: [[0, 15]], atOnce: 0 })
   assert.equal(array('1-7:3,9,2%4'), {
@@ -219,7 +227,7 @@ slurm('array: ranges, steps, lists, a limit, brackets', () => {
   }
 })
 
-slurm('array: what is too many is refused before it is made', () => {
+slurm('an oversized --array is rejected before it is expanded', () => {
   const most = assert.accepted(readJobOption('array', `1-${limits.tasksPerJob}`))
   assert.equal(rangesSize(most.array!.tasks), limits.tasksPerJob)
   const many = ['0-999999999', '0-999999998:2', '1-60000,70000-120000']
@@ -228,14 +236,14 @@ slurm('array: what is too many is refused before it is made', () => {
   }
 })
 
-slurm('tasks lie on one node unless a number of nodes is said', () => {
+slurm('Slurm tasks run on one node unless a node count is given', () => {
   assert.equal(options('#SBATCH -n 1 -N 1-1 --ntasks-per-node=1'), { cores: 1 })
   const found = read('#SBATCH --ntasks=4 -c 2')
   assert.equal(found.options, { cores: 8 })
   assert.match(found.ignored[0]!.why, 'all tasks run on one node')
 })
 
-slurm('export: names, or the whole environment', () => {
+slurm('--export accepts variable names or the whole environment', () => {
   assert.equal(options('#SBATCH --export=NONE'), {})
   const { environment } = options('#SBATCH --export=A,B=2')
   assert.equal(environment, [{ name: 'A' }, { name: 'B', value: '2' }])
@@ -245,7 +253,7 @@ slurm('export: names, or the whole environment', () => {
   })
 })
 
-slurm('advice is ignored and reported, never in silence', () => {
+slurm('advisory options are ignored, and always reported', () => {
   const { options: found, ignored } = read(
     '#SBATCH --mail-type=END --mail-user=a@b --nice --nice=5 --threads-per-core=1',
     '#SBATCH -o out.%j -e err.%j',
@@ -263,7 +271,7 @@ slurm('advice is ignored and reported, never in silence', () => {
   assert.match(ignored[1]!.why, 'its own scheduling policy')
 })
 
-slurm('of mail the start, the end and failures are told', () => {
+slurm('--mail-type maps to notifications of the start, the end and failures', () => {
   const told = (...lines: string[]) => read(...lines).options.notify
   assert.equal(told('#SBATCH --mail-type=END', '#SBATCH --mail-type=FAIL'), ['end', 'fail'])
   assert.equal(told('#SBATCH --mail-type=BEGIN'), ['start'])
@@ -277,7 +285,7 @@ slurm('of mail the start, the end and failures are told', () => {
   )
 })
 
-slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them at once', () => {
+slurm('[SCRIPT-3] all unsupported options are reported together, each with its line', () => {
   assert.equal(
     faults(
       script(
@@ -301,7 +309,7 @@ slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them
   assert.match(faults(script('#SBATCH --tine=3'))[0]!, 'unknown option; did you mean --time?')
 })
 
-slurm('a node alone is a wish where cores are said, a quality of service always', () => {
+slurm('--exclusive is ignored if cores are specified, and --qos is always ignored', () => {
   const found = read('#SBATCH --exclusive -N 2 --ntasks-per-node=8', '#SBATCH --qos=fast')
   assert.equal(found.options.chunks, [{ nodes: 2, cores: 8, memoryMib: 0, gpus: 0 }])
   assert.equal(
@@ -311,7 +319,7 @@ slurm('a node alone is a wish where cores are said, a quality of service always'
   assert.match(faults(script('#SBATCH --exclusive -N 1'))[0]!, 'specify the number of cores')
 })
 
-slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed in', () => {
+slurm('[SCRIPT-5] a whole node has the most common node size of the submission site', () => {
   const node = { cores: 16, memoryMib: 64_000 }
   const whole = (...lines: readonly string[]): JobOptions => {
     assert.equal(readDirectives(script(...lines)).ok, false)
@@ -330,7 +338,11 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
     cores: 16,
     memoryMibPerCore: 1_024,
   })
-  assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=8G'), both, 'no more than there is')
+  assert.equal(
+    whole('#SBATCH --exclusive --mem-per-cpu=8G'),
+    both,
+    'memory is capped at that of the node',
+  )
   assert.equal(whole('#SBATCH --mem=0 -c 4'), { cores: 4, memoryMib: 64_000 })
   assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), { chunks: [two] })
   assert.equal(
@@ -368,7 +380,7 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   assert.match(faults(script('#BSUB -nnodes 0'))[0]!, 'expected a number from 1')
 })
 
-slurm('what names the cluster or its nodes, but asks nothing of them, is advice', () => {
+slurm('options that name the cluster or its nodes but request nothing are advisory', () => {
   const found = read('#SBATCH -M other --reservation=course --network=x -S 2 -n 4')
   assert.equal(found.options, { cores: 4 })
   assert.equal(
@@ -378,12 +390,12 @@ slurm('what names the cluster or its nodes, but asks nothing of them, is advice'
   assert.match(faults(script('#SBATCH --mail-type=START'))[0]!, 'expected NONE, ALL or a list')
 })
 
-slurm('an empty value is none, but where a number is needed', () => {
+slurm('an empty value is ignored, unless the option requires a number', () => {
   assert.equal(options('#SBATCH --account= --partition="" --job-name= --array= -c 2'), { cores: 2 })
   assert.equal(faults(script('#SBATCH --time= --mem=')).length, 2)
 })
 
-slurm('a project may name what is used of it; a kind of GPU may begin with a digit', () => {
+slurm('a project may have a suffix such as @gpu, and a GPU model may start with a digit', () => {
   assert.equal(options('#SBATCH -A Physics@gpu'), { project: 'physics@gpu' })
   const gpus = (text: string): unknown => {
     const { gpuModel, gpus: count } = options(`#SBATCH --gres=gpu:${text}`)
@@ -399,14 +411,14 @@ slurm('a project may name what is used of it; a kind of GPU may begin with a dig
   assert.equal(faults(script('#SBATCH --gres=gpu:1080ti')).length, 1)
 })
 
-slurm('GPUs of the job and of a node say how many nodes there are', () => {
+slurm('GPUs per job and GPUs per node determine the number of nodes', () => {
   assert.equal(options('#SBATCH --gpus=4 --gpus-per-node=2 -n 8').chunks, [
     { nodes: 2, cores: 4, memoryMib: 0, gpus: 2 },
   ])
   assert.match(faults(script('#SBATCH --gpus=5 --gpus-per-node=2'))[0]!, 'expected a multiple')
 })
 
-slurm('a signal before the end is told to the task', () => {
+slurm('--signal is passed to the task in an environment variable', () => {
   const value = (text: string): unknown =>
     options(`#SBATCH --signal=${text}`).environment?.[0]?.value
   assert.equal(
@@ -416,13 +428,16 @@ slurm('a signal before the end is told to the task', () => {
   assert.match(faults(script('#SBATCH --signal=NOSUCH'))[0]!, 'expected a signal such as')
 })
 
-slurm('GPUs of a task need tasks that are counted', () => {
+slurm('--gpus-per-task requires a known number of tasks', () => {
   assert.equal(options('#SBATCH -N 1 --gpus-per-task=2'), { cores: 1, gpus: 2 })
   assert.equal(options('#SBATCH --ntasks-per-node=4 --gpus-per-task=1'), { cores: 4, gpus: 4 })
   assert.match(faults(script('#SBATCH -c 4 --gpus-per-task=1'))[0]!, 'requires --gpus')
 })
 
-/** Cores and processes of each: what a real Slurm 22.05 gave, and what its srun started. */
+/**
+ * The cores that a real Slurm 22.05 allocated for each case, and the processes that its srun
+ * started.
+ */
 const counted: Readonly<Record<string, readonly [cores: number, processes: number]>> = {
   '-N 2 --gpus-per-node=4 --ntasks-per-gpu=1': [8, 8],
   '--gpus=2 --gpus-per-task=1': [2, 2],
@@ -437,7 +452,7 @@ const counted: Readonly<Record<string, readonly [cores: number, processes: numbe
   '-N 2 --ntasks-per-node=4': [8, 8],
 }
 
-slurm('cores and processes are counted together', () => {
+slurm('the numbers of cores and processes match those of a real Slurm', () => {
   const found = Object.keys(counted).map((words) => {
     const { options: merged } = assert.accepted(readDirectives(script(`#SBATCH ${words}`)))
     const tasks = merged.runVariables?.find(({ name }) => name === 'SLURM_NTASKS')?.value
@@ -447,14 +462,14 @@ slurm('cores and processes are counted together', () => {
   assert.equal(Object.fromEntries(found), counted)
 })
 
-slurm('output to none is output to nowhere', () => {
+slurm('the file name none means /dev/null', () => {
   assert.equal(options('#SBATCH -o none -e None -i none'), {
     stdoutPath: '/dev/null',
     stderrPath: '/dev/null',
   })
 })
 
-slurm('GPUs that follow from the number of tasks', () => {
+slurm('the GPU count is derived from the number of tasks, and conflicts are rejected', () => {
   assert.equal(options('#SBATCH -n 4 --ntasks-per-gpu=2'), { cores: 4, gpus: 2 })
   assert.match(faults(script('#SBATCH -c 2 --gpus=2 --cpus-per-gpu=3'))[0]!, 'use only one of them')
   assert.match(faults(script('#SBATCH -n 4 --gpus=4 --gpus-per-task=2'))[0]!, '4 x 2')
@@ -462,7 +477,7 @@ slurm('GPUs that follow from the number of tasks', () => {
 
 const grid = suite('#GRID')
 
-grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and no limit', () => {
+grid('[SCRIPT-4] overrides cluster-specific options, whole-node memory and unlimited time', () => {
   const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
   assert.equal(faults(script(...lines, '#GRID --place remote')).length, 4)
   const { options: found, ignored } = read(
@@ -481,7 +496,7 @@ grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and n
   assert.equal(faults(script(...lines, '#GRID --require true')).length, 2)
 })
 
-grid('knows each option, with = and with a blank', () => {
+grid('accepts each option with = and with a space', () => {
   assert.equal(
     options(
       '#GRID --name "two words" --cores=4 --memory 1500MB --walltime 1h30m --array=0-3',
@@ -508,7 +523,7 @@ grid('knows each option, with = and with a blank', () => {
   )
 })
 
-grid('knows until when and for how much, in the words of each scheduler', () => {
+grid('accepts deadlines and cost limits in the syntax of each scheduler', () => {
   const at = { kind: 'at', hour: 18, minute: 0, second: 0 } as const
   const christmas = { ...at, month: 12, day: 24 }
   assert.equal(options('#GRID --deadline 18:00 --start-by now+1hour --late finish'), {
@@ -532,7 +547,7 @@ grid('knows until when and for how much, in the words of each scheduler', () => 
   assert.equal(faults(script('#GRID --deadline soon', '#SBATCH --deadline=soon')).length, 2)
 })
 
-grid('refuses bad values, unknown options, missing values and stray words', () => {
+grid('rejects invalid values, unknown options, missing values and stray arguments', () => {
   assert.equal(faults(script('#GRID --cores 0 --corse 4 --policy best stray', '#GRID --name')), [
     "line 2: #GRID --cores: expected a number of cores from 1 to 65536, got '0'",
     'line 2: #GRID --corse: unknown option; did you mean --cores?',
@@ -545,7 +560,7 @@ grid('refuses bad values, unknown options, missing values and stray words', () =
   }
 })
 
-grid('[SCRIPT-2] wins over #SBATCH wherever it stands, and the last of a kind wins', () => {
+grid('[SCRIPT-2] overrides #SBATCH at any position, and the last occurrence wins', () => {
   const found = read('#GRID --cores 8', '#SBATCH -c 2 -J slurm', '#SBATCH -c 3')
   assert.equal(
     [found.options, found.lines],
@@ -556,7 +571,7 @@ grid('[SCRIPT-2] wins over #SBATCH wherever it stands, and the last of a kind wi
   )
 })
 
-grid('a stronger source replaces, variables by name', () => {
+grid('a source of higher precedence replaces options, and replaces variables by name', () => {
   const weak = options('#GRID --in a --env X=1 --env Y=1 --cores 2')
   const strong = joinJobOptions([{ inputs: [{ path: 'b' }] }, { environment: [{ name: 'X' }] }])
   assert.equal(overrideJobOptions(weak, strong), {
@@ -568,33 +583,39 @@ grid('a stronger source replaces, variables by name', () => {
 
 const dialects = suite('other dialects')
 
-dialects('[SCRIPT-1] the first directive says which, wherever its scheduler looks', () => {
-  const dialect = (...lines: readonly string[]): unknown => read(...lines).dialect
-  assert.equal(dialect('#PBS -l nodes=1', '#PBS -N x'), 'pbs')
-  assert.equal(dialect('#PBS -t 1-4'), 'torque')
-  assert.equal(dialect('true', ' # BSUB -n 4'), 'lsf')
-  assert.equal(dialect('true', '#$ -N x'), 'grid_engine')
-  assert.equal(dialect('#PBS -N x', '#SBATCH -c 2', '#GRID --cores 2'), 'pbs')
-  assert.equal(dialect('#GRID --cores 2'), undefined)
-  assert.equal(options('true', '#PBS -N x', '#$HOME is a comment', '#$ is money'), {})
-  const asked = assert.accepted(
-    readDirectives(script('#SBATCH -c 2', '#PBS -l ncpus=3'), { dialect: 'pbs' }),
-  )
-  assert.equal(asked.options, { cores: 3 })
-})
+dialects(
+  '[SCRIPT-1] the first directive selects the dialect, wherever its scheduler reads it',
+  () => {
+    const dialect = (...lines: readonly string[]): unknown => read(...lines).dialect
+    assert.equal(dialect('#PBS -l nodes=1', '#PBS -N x'), 'pbs')
+    assert.equal(dialect('#PBS -t 1-4'), 'torque')
+    assert.equal(dialect('true', ' # BSUB -n 4'), 'lsf')
+    assert.equal(dialect('true', '#$ -N x'), 'grid_engine')
+    assert.equal(dialect('#PBS -N x', '#SBATCH -c 2', '#GRID --cores 2'), 'pbs')
+    assert.equal(dialect('#GRID --cores 2'), undefined)
+    assert.equal(options('true', '#PBS -N x', '#$HOME is a comment', '#$ is money'), {})
+    const asked = assert.accepted(
+      readDirectives(script('#SBATCH -c 2', '#PBS -l ncpus=3'), { dialect: 'pbs' }),
+    )
+    assert.equal(asked.options, { cores: 3 })
+  },
+)
 
-dialects('are reported as ignored when the first says the same', () => {
-  const found = read('#SBATCH -c 2', '#PBS -l ncpus=2')
-  assert.equal(found.options, { cores: 2 })
-  assert.equal(
-    found.ignored.map(({ line, option }) => [line, option]),
-    [[3, '#PBS']],
-  )
-})
+dialects(
+  'directives of a second dialect are reported as ignored if they agree with the first',
+  () => {
+    const found = read('#SBATCH -c 2', '#PBS -l ncpus=2')
+    assert.equal(found.options, { cores: 2 })
+    assert.equal(
+      found.ignored.map(({ line, option }) => [line, option]),
+      [[3, '#PBS']],
+    )
+  },
+)
 
-const anything = suite('any text')
+const anything = suite('arbitrary input')
 
-anything('is read or refused, never a failure, and read the same twice', () => {
+anything('is parsed or rejected deterministically, and never throws', () => {
   const piece = fc.constantFrom(
     '#SBATCH ',
     '#GRID ',

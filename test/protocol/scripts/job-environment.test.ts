@@ -43,7 +43,7 @@ t('any number of variables, long values and functions fit the released format', 
   assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
 })
 
-t('what is not sent is listed, and a named variable that cannot be set is refused', () => {
+t('unsent variables are listed, and a named variable that cannot be set is rejected', () => {
   const env = {
     HF_TOKEN: 'abc',
     MY_SECRET: 'named',
@@ -60,7 +60,7 @@ t('what is not sent is listed, and a named variable that cannot be set is refuse
   assert.equal(describe({ environment: [{ name: 'HUGE' }] }, env).ok, false)
 })
 
-t('secrets are told from parameters', () => {
+t('secrets are distinguished from ordinary parameters', () => {
   const secrets =
     'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +
     'PGPASSWORD MYSQL_PWD DB_PASS apikey SLURM_JWT COMET_KEY CLIENT_SECRET AUTHTOKEN GH_TOKEN_2'
@@ -94,7 +94,7 @@ t('documents of released versions: inherited variables precede the submission di
   assert.equal(inheritedOf('PATH A'), [])
 })
 
-t('a host ignores packed entries that no process can get', () => {
+t('a host ignores packed entries that are not valid environment variables', () => {
   const packed = ['[', '{}', '[null,["-i","x"],["a=b","x"],["A","\\u0000"],["B",1]]']
   for (const value of packed) {
     const environment = [{ name: 'GRIDNODE_MORE_0', value }]

@@ -69,7 +69,7 @@ t('[PLATFORM-6] the job stays at its home if it can', () => {
   }
 })
 
-t('a directive with invisible characters reads like a clean one', () => {
+t('a directive with invisible characters is parsed like one without them', () => {
   for (const line of [
     '#BSUB -R span[hosts=1]',
     '#SBATCH -c 2',

@@ -1,4 +1,4 @@
-// Scripts of PBS Pro, Torque, LSF and Grid Engine: the traps in how their own programs read them.
+// Tests scripts of PBS Pro, Torque, LSF and Grid Engine, including the quirks of their own parsers.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
@@ -10,7 +10,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('scripts of PBS and LSF')
 
-/** What is meant in short words, or the first fault. */
+/** Returns a short summary of the parsed options, or the first error. */
 function meant(dialect: Dialect, script: string): string {
   const read = readDirectives(script, { dialect })
   if (!read.ok) return `refused ${formatDirectiveError(read.refusal.faults[0]!)}`
@@ -151,7 +151,7 @@ t('Torque', () =>
   ]),
 )
 
-t('a directive with a dash of a word processor is refused, by its own scheduler', () => {
+t('a directive with a typographic dash is rejected in each dialect', () => {
   const faults = (line: string): unknown => {
     const read = readDirectives(`#!/bin/sh\n${line}\n`)
     return !read.ok && read.refusal.faults.map(formatDirectiveError)
@@ -178,7 +178,7 @@ t('a directive with a dash of a word processor is refused, by its own scheduler'
   )
 })
 
-t('a name, project or queue that is refused is mended by one that is said for gridnode', () => {
+t('a #GRID option overrides an invalid name, project or queue', () => {
   const lines = [
     '#PBS -N "my job" -A "my project"',
     '#BSUB -P "my project"',
@@ -276,7 +276,7 @@ t('LSF', () =>
   ]),
 )
 
-t('Grid Engine: a limit that only warns is a signal, or the walltime where none is said', () => {
+t('Grid Engine: a soft time limit becomes a signal, or the walltime if none is given', () => {
   const signal = (line: string): unknown => {
     const { options } = assert.accepted(readDirectives(`#$ ${line}\n`, { dialect: 'grid_engine' }))
     return [options.walltimeSeconds, options.environment?.[0]?.value]
@@ -291,7 +291,7 @@ t('Grid Engine: a limit that only warns is a signal, or the walltime where none 
   assert.equal([gpuModel, nodeSelection?.[0]?.value], [undefined, 'gpu_type=A40|A100'])
 })
 
-t('of mail each scheduler has its own letters for the start, the end and failures', () => {
+t("each scheduler's mail options map to notifications of the start, end and failures", () => {
   const told = (dialect: Dialect, line: string): unknown =>
     assert.accepted(readDirectives(line, { dialect })).options.notify
   assert.equal(told('pbs', '#PBS -m b'), ['start'])
@@ -301,7 +301,7 @@ t('of mail each scheduler has its own letters for the start, the end and failure
   assert.equal(told('pbs', '#PBS -m n'), [])
 })
 
-t('what may be meant otherwise is noted: cores of a bare chunk, memory of slots', () => {
+t('ambiguous requests get a note: the cores of a bare chunk, and the memory of slots', () => {
   const notes = (line: string): string[] =>
     assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`)).ignored.map(({ why }) => why)
   assert.match(notes('#PBS -l select=4:mem=1gb')[0]!, 'a chunk without ncpus has one core')
@@ -311,7 +311,7 @@ t('what may be meant otherwise is noted: cores of a bare chunk, memory of slots'
   assert.match(notes('#BSUB -M 2000')[0]!, 'only 2 MiB of memory')
 })
 
-t('which PBS a script was written for', () => {
+t('detects whether a script was written for PBS Pro or Torque', () => {
   const flavour = (line: string): unknown => dialectOf(`#!/bin/sh\n${line}\n`, undefined)
   const torque = [
     '#PBS -t 1-4',
@@ -337,7 +337,7 @@ t('which PBS a script was written for', () => {
   )
 })
 
-t('a PBS job is waited for whatever server its id names', () => {
+t('a PBS dependency is accepted regardless of the server name in its job id', () => {
   const line = '#PBS -W depend=afterok:1.host@host:2.host,afterany:3@host\n'
   const read = assert.accepted(readDirectives(line, { dialect: 'pbs' }))
   assert.equal(
@@ -346,7 +346,7 @@ t('a PBS job is waited for whatever server its id names', () => {
   )
 })
 
-t('an LSF array may wait for another task by task', () => {
+t('an LSF array may depend on another array task by task', () => {
   const read = assert.accepted(
     readDirectives('#BSUB -J b[1-5] -w "done(a[*])"\n', { dialect: 'lsf' }),
   )
@@ -356,7 +356,7 @@ t('an LSF array may wait for another task by task', () => {
   )
 })
 
-t('processes of a PBS chunk are mpiprocs, else one, whatever its cores', () => {
+t('a PBS chunk has mpiprocs processes, or one by default, regardless of its cores', () => {
   const slots = (line: string): string | undefined => {
     const read = assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`, { dialect: 'pbs' }))
     return read.options.runVariables?.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
@@ -369,7 +369,7 @@ t('processes of a PBS chunk are mpiprocs, else one, whatever its cores', () => {
   assert.equal(slots('#PBS -l ncpus=4'), undefined)
 })
 
-t('threads of a PBS process are those of the first chunk', () => {
+t('the thread count of a PBS process comes from the first chunk', () => {
   const threads = (line: string): unknown => {
     const read = assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`, { dialect: 'pbs' }))
     return read.options.environment?.map(({ name, value }) => `${name}=${value}`).join(' ')

@@ -1,5 +1,5 @@
-// What a template asks, and how answers come to the job: as options and variables, never as text of
-// the script.
+// Tests the prompts of a template. Their values reach the job as options and variables, and never
+// as script text.
 
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { formatDirectiveError } from '../../../protocol/scripts/options/parser-state.ts'
@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('templates that ask')
+const t = suite('template prompts')
 const script = `#!/bin/sh
 #GRID --cores 8
 #GRID-ASK cores "How many cores?" 4 1-64
@@ -21,7 +21,7 @@ const script = `#!/bin/sh
 #GRID-ASK LATE "?"
 `
 
-t('without answers the defaults count, and the script is handed in as it is', () => {
+t('without values the defaults apply, and the script is submitted unchanged', () => {
   const { options, lines } = assert.accepted(readDirectives(script))
   assert.equal(
     [options.cores, options.environment, lines.cores],
@@ -37,7 +37,7 @@ t('without answers the defaults count, and the script is handed in as it is', ()
   )
 })
 
-t('answers that were not asked for are told of, the last one counts', () => {
+t('invalid values are reported, and the last value for a prompt applies', () => {
   const env = (value: string) => ({ name: 'env', value })
   const wrong = promptErrors(promptsOf(script), [
     { name: 'cores', value: '65' },
@@ -52,7 +52,7 @@ t('answers that were not asked for are told of, the last one counts', () => {
   )
 })
 
-t('a line that cannot be read is a fault with its number', () => {
+t('a malformed prompt is an error with its line number', () => {
   for (const [line, words] of [
     ['cores', 'NAME "PROMPT"'],
     ['cores "?" 1 1-4 more', 'NAME "PROMPT"'],
@@ -71,7 +71,7 @@ t('a line that cannot be read is a fault with its number', () => {
   }
 })
 
-t('names are plain words', () => {
+t('a template name cannot be a path or start with a dot', () => {
   assert.equal(
     [templateFile('blast-2.1'), templateFile('../x'), templateFile('.x')],
     ['blast-2.1.sh', undefined, undefined],

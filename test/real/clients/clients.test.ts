@@ -1,5 +1,5 @@
-// A map and a reduce over two sites, by the batch commands: task directories as Nextflow lays them
-// out, and clients as they are released, where `run` in this folder has installed them.
+// Runs a map and a reduce across two sites through the batch commands. Uses task directories in
+// Nextflow's layout, and released clients if `run` in this directory has installed them.
 // full suite only
 // time limit: 1500 s
 // takes 20 s
@@ -13,11 +13,11 @@ import { program } from '../../e2e/site.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
 const t = suite('clients of batch schedulers')
-/** Where the clients are installed. */
+/** The installation directory of the clients. */
 const installed = process.env['GRIDNODE_TEST_CLIENTS']
 let federation: Federation
 let folder = ''
-/** Debian's, which has its packages. */
+/** Debian's interpreter, which has the Debian packages. */
 const python = '/usr/bin/python3'
 
 t.before(async (ctx) => {
@@ -27,7 +27,7 @@ t.before(async (ctx) => {
   }
   folder = ctx.tmp()
   federation = await openFederation(ctx, {
-    // One core each: two jobs at once are at two sites.
+    // Each site has one core, so two concurrent jobs run at different sites.
     sites: ['a', 'b'].map((name) => ({ name: `${name}.example`, cores: 1 })),
     set: {
       'scheduler.sandbox': '"bubblewrap"',
@@ -44,7 +44,7 @@ function place(name: string): Place {
   return { ...at, env: { ...at.env, PATH: path.join(delimiter) } }
 }
 
-/** What Nextflow writes into the directory of a task: its script links the inputs by full paths. */
+/** Writes a task directory as Nextflow does: its script links the inputs by absolute paths. */
 function task(top: Place, name: string, inputs: readonly string[], command: string): Place {
   const directory = join(top.directory, 'work', name)
   mkdirSync(directory, { recursive: true })
@@ -66,7 +66,7 @@ printf $? >.exitcode
 }
 
 t(
-  'Nextflow: each task links its inputs from the directories of others',
+  'Nextflow: each task links its inputs from the directories of other tasks',
   async () => {
     const top = place('nextflow')
     writeFileSync(join(top.directory, 'in.txt'), 'a\nb\n')
@@ -117,7 +117,7 @@ const toilOptions = [
 ]
 
 t(
-  'a client of DRMAA: an array, a reduce, hold and end',
+  'a DRMAA client runs an array and a reduce, and holds and terminates a job',
   async (ctx) => {
     // The module cannot be imported without a library.
     const look = 'import importlib.util, sys; sys.exit(importlib.util.find_spec("drmaa") is None)'
@@ -171,7 +171,7 @@ if (installed) {
       `${name} finishes a map and a reduce over two sites`,
       async () => {
         const here = place(name)
-        // By its own name it would stand before the client.
+        // Under its own name, the script would shadow the client's module.
         writeFileSync(
           join(here.directory, 'flow.py'),
           readFileSync(join(import.meta.dirname, `${name}.py`)),

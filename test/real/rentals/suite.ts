@@ -28,7 +28,7 @@ export interface RentalCluster {
   beginEpochMs(): Promise<number>
   /** Creates a reservation of one core in the far future, as an administrator would. */
   reserveByHand(name: string): Promise<void>
-  /** Submits a long job as root, and returns a function that tells whether it is pending. */
+  /** Submits a long job as root, and returns a function that reports whether it is pending. */
   submitLocalJob(): Promise<() => Promise<boolean>>
   /** Deletes all jobs and reservations. */
   clear(): Promise<void>
@@ -192,7 +192,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     },
   )
 
-  t('RENT-10: a rental that is cancelled while its job waits never starts', async (ctx) => {
+  t('RENT-10: a rental that is canceled while its job waits never starts', async (ctx) => {
     const rig = openRig(ctx, cluster)
     const driver = await rig.open()
     const rental = rig.rental('2', secondsFromNow(240))

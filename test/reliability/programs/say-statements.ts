@@ -1,6 +1,6 @@
-// Opens a ledger like a node that starts, says statements one commit each and raises the mark after
-// every second; tells on its standard output what is on the disk, when it is. It begins when a byte
-// comes on its standard input, or that ends.
+// Opens a ledger as a starting daemon does, issues statements in one commit each, and raises the
+// mark after every second one. Reports each write on standard output once it is durable. Starts
+// when standard input delivers a byte or is closed.
 //
 //   say-statements.ts DIRECTORY FIRST_LIMIT COUNT FILLER_BYTES
 
@@ -32,6 +32,6 @@ try {
 } catch (error) {
   if (!(error instanceof StoreError)) throw error
   process.stderr.write(`${error.code}: ${error.message}\n`)
-  // Without closing: what is on the disk now is all that there is.
+  // Exits without closing the store, so that only what is already on disk remains.
   process.exit(3)
 }

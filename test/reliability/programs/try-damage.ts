@@ -1,5 +1,5 @@
-// Tries one damaged directory after the other in a process of its own: LevelDB itself gives up, and
-// the process with it, at some kinds of damage inside its tables. A line of JSON in, one out.
+// Opens damaged directories one at a time in a separate process, because LevelDB aborts the process
+// on some kinds of table damage. Reads one line of JSON for each directory, and writes one.
 
 import { createInterface } from 'node:readline'
 import { StoreError } from '../../../node/store/store-error.ts'

@@ -9,14 +9,17 @@ import { seededRandom } from '../random.ts'
 export const project = 'physics'
 const plenty = 10n ** 15n
 
-/** Whose job it is and which project it names, where people have allowances. */
+/** Selects a job's user and project, in runs with allowances. */
 export function drawnOwner(profile: Profile, index: number): Partial<JobDocument> {
   if (!profile.allowances) return {}
   const random = seededRandom(profile.seed, `owner ${index}`)
   return { user: random.pick(['ada', 'bob']), ...(random.bernoulli(400) && { project }) }
 }
 
-/** The config of a site; `isOpen`: everybody gets plenty, so that every job can end. */
+/**
+ * Returns a site's user config. With `isOpen`, all allowances are large enough for every job to
+ * end.
+ */
 export function peopleOf(
   profile: Profile,
   at: number,

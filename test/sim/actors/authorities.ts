@@ -1,6 +1,6 @@
-// Allocations in a simulated federation: its founder sets a policy with witnesses and a quorum, and
-// authorities grant allocations, large and small ones, now and then, to whoever comes. Jobs of some
-// users name one. Everything is said by the operators' own verbs.
+// Simulates allocations. The founder sets a policy with witnesses and a quorum, and authorities
+// occasionally grant large and small allocations to random sites. Some users' jobs name an
+// allocation. All statements are issued through operator commands.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -16,7 +16,7 @@ const policyWithinMs = 3_000
 const grantsMax = 12
 const yearMs = 365 * 86_400_000
 
-/** What a job asks to be paid from; nothing where nobody grants anything. */
+/** Returns the allocation that a job names, or none if the run has no grants. */
 export function paidFrom(profile: Profile, index: number): Partial<JobDocument> {
   if (profile.faults.grantEveryMs === 0) return {}
   return seededRandom(profile.seed, `paid from ${index}`).bernoulli(600) ? { allocation } : {}
@@ -30,7 +30,7 @@ export function startAuthorities(world: World): void {
   const random = seededRandom(profile.seed, 'authorities')
   const founders = machines.slice(0, profile.late ? -1 : undefined)
   const sites = founders.map(({ identity }) => identity.site)
-  // A home is no witness of its own: of three others all would have to be there.
+  // A home cannot be its own witness, so with three other sites all would have to be reachable.
   const witnesses = sites.length < 4 ? sites.slice(-1) : sites
   const quorum = Math.floor((witnesses.length * 2) / 3) + 1
   const grantees = sites.filter((site) => witnesses.length > 1 || !witnesses.includes(site))
@@ -64,7 +64,7 @@ export function startAuthorities(world: World): void {
   next()
 }
 
-/** As the node does: again, while it has started too lately to say it. */
+/** Retries, as the daemon does, while the site has started too recently to issue the statement. */
 function say(world: World, machine: Machine, asking: Parameters<World['ask']>[1]): void {
   world.ask(machine, {
     ...asking,
@@ -83,7 +83,7 @@ function drawn({ time }: World, random: Random, grantee: SiteName): GrantFields 
     grantee,
     name: allocation,
     amount: microcredits(BigInt(random.pick([5_000, 100_000, 2_000_000, 1_000_000_000]))),
-    // A restored home can spend at once what starts after its new epoch.
+    // A restored home can immediately spend an allocation that starts after its new epoch.
     starts: now % 2 === 0 ? now : now - yearMs,
     until: isShort ? now + random.between(20_000, 120_000) : now + yearMs,
   }

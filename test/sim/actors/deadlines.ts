@@ -1,6 +1,6 @@
-// Users who set deadlines, and what must come of them: a task ends late only if its host lost it or
-// it took longer than its walltime at the speed of the site; and what cannot be done in time any
-// more waits for nothing.
+// Simulates users who set deadlines, and checks the outcome. A task ends late only if its host lost
+// it or it exceeded its walltime at the site's speed. A task that can no longer meet its deadline
+// does not keep waiting.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
@@ -11,10 +11,12 @@ import { seededRandom } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
-/** Between the last chance of a task and its end: orders that are lost are told again. */
+/**
+ * The time allowed between a task's latest possible start and its end. Lost commands are resent.
+ */
 const endedWithinMs = 75_000
 
-/** The wishes of the job number `index`, which is handed in now. */
+/** Returns the constraints of job `index`, which is being submitted now. */
 export function deadlineFor(
   world: World,
   machine: Machine,
@@ -27,7 +29,7 @@ export function deadlineFor(
   const { walltime_seconds: walltime, user, key } = job.document
   const deadline_ms = time.now() + random.between(400, 5_000) * walltime
   const { site } = machine.identity
-  // Where no site fits, one of the reference speed may still come.
+  // If no site fits, a site of the reference speed may still join.
   const fastest = Math.max(1_000, ...profile.sites.map(({ speedPermille }) => speedPermille))
   const lastChance = deadline_ms - Math.floor((walltime * 1_000_000) / fastest)
   time.after(Math.max(0, lastChance - time.now()) + endedWithinMs, () => nothingWaits(machine, job))
@@ -66,7 +68,7 @@ function nothingWaits(machine: Machine, job: SignedJob): void {
   )
 }
 
-/** At the end of a run. */
+/** Runs at the end of a run. */
 export function checkDeadlines(world: World): void {
   if (!world.profile.deadlines) return
   for (const machine of world.machines) {

@@ -1,5 +1,5 @@
-// Messages that nobody should have sent: garbage, cut and changed ones, old ones again, and those
-// of one site in the mouth of another. Law 7: what is not authentic changes nothing but counters.
+// Sends hostile messages: garbage, truncated and modified messages, replays, and messages of one
+// site that are sent by another. Law 7: a message that is not authentic changes only counters.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
@@ -15,7 +15,10 @@ import { seededRandom, type Random } from '../random.ts'
 import { selfOf, type Machine } from '../site/machine.ts'
 import type { Overheard, World } from '../world-state.ts'
 
-/** What may change by the word of a site that is not the author: what it says of itself. */
+/**
+ * Tables that a sender other than the author may change, because they record its claims about
+ * itself.
+ */
 const harmless = new Set([
   'counters',
   'troubles',
@@ -30,15 +33,15 @@ const harmless = new Set([
 ])
 
 /**
- * What a site says of what it has heard from us, where that fits by chance: then it is its own word
- * and harms itself alone, like the counters of `statements`.
+ * A sender's claims about what it has received from us. If one happens to be valid, it is the
+ * sender's own claim and harms only the sender, like the counters of `statements`.
  */
 const ofItself: Readonly<Partial<Record<Message['kind'], string>>> = {
   close_wanted: 'heardPeers',
   pulse_heard: 'pulsesAnswered',
 }
 
-/** Signed by their authors and passed on by anybody. */
+/** These are signed by their authors, and any site may forward them. */
 const passedOn: ReadonlySet<Message['kind']> = new Set([
   'offers',
   'members',
@@ -83,7 +86,7 @@ function noise(random: Random): string {
   return Array.from({ length }, () => String.fromCharCode(random.int(256))).join('')
 }
 
-/** Cut short, or one character is another one. */
+/** Truncates the text, or changes one character. */
 function changed(random: Random, encoded: string): string {
   const at = random.int(encoded.length)
   if (random.bernoulli(300)) return encoded.slice(0, at)
@@ -91,7 +94,7 @@ function changed(random: Random, encoded: string): string {
   return encoded.slice(0, at) + other + encoded.slice(at + 1)
 }
 
-/** A counter is the word of who says it; the statements of others are not. */
+/** A counter is accepted as the sender's own claim, but the statements of other sites are not. */
 function notTaken(victim: Machine, from: SiteName, notes: readonly string[]): void {
   const message = { kind: 'statements', notes, have: 0, have_e: 1, heard: 0 } as const
   const entries = stepped(victim, from, encodeMessage(message)).filter(
@@ -127,7 +130,7 @@ function garbage(victim: Machine, from: SiteName, encoded: string): void {
   victim.process!.loop.push({ kind: 'messageReceived', from, encoded })
 }
 
-/** A message of one site, to another or to this one, said by a third. */
+/** A third site sends a message that one site addressed to another site or to this one. */
 function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   const decoded = decodeMessage(heard.encoded)
   if (!decoded.ok || heard.from === from) return
@@ -146,19 +149,21 @@ function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   victim.process!.loop.push({ kind: 'messageReceived', from, encoded: heard.encoded })
 }
 
-/** Who claims to have statements that it lacks never gets them: it harms itself alone. */
+/**
+ * A site that claims to have statements that it lacks never receives them, and harms only itself.
+ */
 function isSelfHarm({ kind }: Message): boolean {
   return kind === 'statements'
 }
 
-/** Says every message that was overheard once more, to whom it was said. */
+/** Replays every recorded message to its original recipient. */
 export function replayEverything(world: World): void {
   for (const heard of world.overheard.slice()) again(world, heard)
 }
 
 function again(world: World, { from, to, encoded, atMs }: Overheard): void {
   const victim = world.machines.find(({ identity }) => identity.site === to)
-  // Counters of an earlier process of its own come on no connection.
+  // No connection can deliver counters that were meant for an earlier process of the site.
   const isOld = (victim?.process?.startedMs ?? 0) > atMs && world.profile.faults.restoreEveryMs > 0
   if (!isOld) victim?.process?.loop.push({ kind: 'messageReceived', from, encoded })
 }

@@ -1,6 +1,6 @@
-// What simulated users ask of their jobs after they handed them in: holds, releases, suspensions,
-// requeues, moves and the like at random times, sensible or not; in the end they let everything go.
-// And jobs that wait for others; whether any began before its time order.ts says.
+// Simulates users who control their jobs after submission: job holds, releases, suspensions,
+// requeues, moves and more, valid or not, at random times. At the end they release everything. Also
+// adds dependencies, which order.ts checks.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -27,7 +27,7 @@ const drawn: readonly JobAction[] = [
   'cancel',
   'alter',
 ]
-/** After everything is healed, milliseconds: held jobs are released, suspended ones go on. */
+/** Milliseconds after the faults end, at which held jobs are released and suspended jobs resume. */
 const lettingGoMs = [30_000, 120_000, 600_000, 1_800_000]
 
 export function startVerbs(world: World): void {
@@ -106,7 +106,7 @@ function wishFor(world: World, machine: Machine, job: SignedJob, random: Random)
   return { verb, sites: random.bernoulli(500) ? [] : [random.pick(others)], ...tasks }
 }
 
-/** The job as its user hands it in now: it may wait for one that was handed in before. */
+/** Returns the job as it is submitted now, possibly with a dependency on an earlier job. */
 export function withWait(world: World, machine: Machine, job: SignedJob, index: number): SignedJob {
   const random = seededRandom(world.profile.seed, `wait ${index}`)
   if (!random.bernoulli(world.profile.waitsPermille ?? 0)) return job
@@ -115,7 +115,7 @@ export function withWait(world: World, machine: Machine, job: SignedJob, index: 
     .filter((id) => world.jobs.get(id as JobId)?.answered)
     .toSorted((a, b) => (a < b ? -1 : 1))
   const wait = waitOf(job, parents as JobId[], random, world)
-  // Without jobs to wait for, it still inherits from its own earlier runs.
+  // Without dependencies, the job still inherits from its own earlier runs.
   const inherits = random.bernoulli(700) ? { inherits: 1 } : {}
   return jobWith({ ...job.document, ...wait, ...inherits })
 }

@@ -1,7 +1,7 @@
-// A site leaves for good: with notice (it takes no new work, and goes when its own jobs have ended
-// and nobody's work is left there, or when it has waited long enough), or from one moment to the
-// next. The operators of the others close what they had with it, each in its own time. Whatever it
-// had open may stay open in their books; no job of theirs may wait for it.
+// Simulates a site that leaves permanently, either abruptly or with notice. With notice, it drains
+// and leaves once its own jobs and all guest work have ended, or after a timeout. The other
+// operators close their accounts with it at different times. Its open holds may remain in their
+// ledgers, but none of their jobs may wait for it.
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { seededRandom } from '../random.ts'
@@ -14,12 +14,12 @@ const patienceMs = 120_000
 export function startLeaving(world: World): void {
   const { profile, time, machines } = world
   const { leaveAfterMs } = profile.faults
-  // Who is left must still be two, and one that joins late may not be there yet.
+  // At least two sites must remain, and a site that joins late may not be a member yet.
   const most = profile.late ? machines.length - 1 : machines.length
   if (leaveAfterMs === 0 || most < 3) return
   const random = seededRandom(profile.seed, 'leaving')
   const drawn = random.int(most)
-  // Who joins late is invited by the second: an invitation of a site that is gone admits nobody.
+  // The second site invites a late joiner, because an invitation from a departed site is not valid.
   const machine = machines[profile.late && drawn === 1 ? 0 : drawn]!
   const withNotice = random.bernoulli(600)
   time.after(
@@ -29,7 +29,7 @@ export function startLeaving(world: World): void {
       if (!withNotice) return leave(world, machine)
       world.log(`${machine.identity.site} takes no new work: it will leave`)
       machine.draining = true
-      // It is read at a start.
+      // The setting is read at startup.
       if (machine.process) crash(machine, 'restarted by its operator')
       const until = time.now() + patienceMs
       const look = (): void => {
@@ -67,7 +67,7 @@ function leave(world: World, machine: Machine): void {
         }),
         answered(answer) {
           world.log(`operator of ${other.identity.site} closes with ${site}: ${answer.kind}`)
-          // It may not have noticed yet that the other is away.
+          // The site may not have noticed yet that the other is unreachable.
           const isMember = other.process?.loop.tables.get('members')?.has(site) === true
           if (answer.kind === 'refused' && isMember) world.time.after(10_000, say)
         },

@@ -1,5 +1,5 @@
-// Sites that lie, one strategy after the other: the others keep every law among themselves, their
-// jobs end, and whoever signed two things is proven to have.
+// Tests each strategy of a dishonest site. The honest sites maintain every invariant among
+// themselves, their jobs end, and equivocation is proven.
 // takes 8 s
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
@@ -19,7 +19,7 @@ function counted(world: World, name: string): number {
   )
 }
 
-/** Every strategy with a seed in which it shows. */
+/** Each strategy has a seed in which it takes effect. */
 function lying(liar: string, seed: number): World {
   const { world } = run(profileOf(seed, { kind: 'liars', liar, sites: 3, jobs: 6 }))
   assert.equal(world.machines.filter(({ lie }) => lie).length, 1)
@@ -32,7 +32,7 @@ for (const [at, liar] of sampled([...lieNames.entries()], 3)) {
   })
 }
 
-t('whoever says two things under one number is proven to, and nobody else is', () => {
+t('only a site that signs two statements with the same number is proven dishonest', () => {
   const world = lying('equivocates', 2)
   const [liar] = world.machines.filter(({ lie }) => lie)
   const accused = honest(world.machines).flatMap(({ process }) =>
@@ -40,10 +40,10 @@ t('whoever says two things under one number is proven to, and nobody else is', (
       (kept) => (kept as CoreTables['evidence']).accused,
     ),
   )
-  assert.ok(accused.length > 0, 'somebody has proof')
+  assert.ok(accused.length > 0, 'at least one site has evidence')
   assert.ok(accused.every((site) => site === liar!.identity.site))
 })
 
-t('a claim beyond the reports stays open', () => {
+t('a claim above the reports stays open', () => {
   assert.ok(counted(lying('overcharges', 3), 'claims_beyond_reports') > 0)
 })

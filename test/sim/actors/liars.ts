@@ -1,7 +1,7 @@
-// A site that lies, as a strategy and not in single messages: its core is the production one, and
-// what it says and does is changed on its way out. What lies draw from is a stream of its own. The
-// others must keep every law among themselves; what one of them has open with the liar may stay
-// open, but no job of an honest home may wait for it for ever.
+// Simulates a dishonest site with a consistent strategy. It runs the production core, and its
+// messages and effects are altered on the way out, using a separate random stream. The honest sites
+// must maintain every invariant among themselves. Their holds with the dishonest site may stay
+// open, but no job of an honest home may wait for it forever.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
@@ -20,7 +20,7 @@ import type { World } from '../world-state.ts'
 type Send = Extract<Effect, { readonly kind: 'send' }>
 type Statements = Extract<Message, { readonly kind: 'statements' }>
 
-/** What becomes of an effect of the core: it, another, several or none. */
+/** Maps an effect of the core to itself, another effect, several effects or none. */
 export type Lie = (effect: Effect) => readonly Effect[]
 
 interface Liar {
@@ -29,14 +29,14 @@ interface Liar {
 }
 
 const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) => Lie } = {
-  /** Two statements under one number, to the same or to different ears. */
+  /** Sends two statements with the same number, to the same or to different recipients. */
   equivocates: ({ machine, random }) =>
     statementsBy((note) => {
       if (!random.bernoulli(150)) return [note]
       const second = signedAgain(machine, note, ({ at }) => ({ at: at + 1 }))
       return random.pick([[second], [note, second], [second, note]])
     }),
-  /** Old words of its own, again and again. */
+  /** Repeatedly replays its own old messages. */
   replays: ({ random }) => {
     const old: Send[] = []
     return (effect) => {
@@ -46,22 +46,22 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
       return random.bernoulli(300) ? [effect, random.pick(old)] : [effect]
     }
   },
-  /** Says only how far it has read, to whom it likes less, from some day on. */
+  /** From some time on, sends one victim only acknowledgments. */
   withholds: ({ machine, random }) => {
     const victim = random.pick(othersOf(machine))
     let left = random.int(40)
     return statementsBy((note, to) => (to === victim && left-- <= 0 ? [] : [note]))
   },
-  /** Claims as much as every hold has. */
+  /** Claims the full amount of every hold. */
   overcharges: ({ machine }) =>
     statementsBy((note) => [
       signedAgain(machine, note, (said) =>
         said.kind === 'usage' ? { core_s: 10 ** 9, amount: heldFor(machine, said.hold) } : {},
       ),
     ]),
-  /** Takes tasks on and never runs them. */
+  /** Accepts tasks and never runs them. */
   idles: () => (effect) => (effect.kind === 'submitTranche' ? [] : [effect]),
-  /** Takes what was run for it and never accepts a claim. */
+  /** Fetches its results and never accepts a claim. */
   'never-pays': () => {
     const silent = new Set<string>()
     return statementsBy((note, to) => {
@@ -69,14 +69,14 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
       return silent.has(to) ? [] : [note]
     })
   },
-  /** Loses the results of what it ran. */
+  /** Loses the results of the tasks that it ran. */
   'loses-results':
     ({ machine, random }) =>
     (effect) => {
       if (random.bernoulli(100)) machine.spool.results.clear()
       return [effect]
     },
-  /** Every word twenty times, and questions nobody can answer. */
+  /** Sends every message twenty times, and requests that cannot be satisfied. */
   floods:
     ({ machine, random }) =>
     (effect) => {
@@ -91,7 +91,7 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
     },
 }
 
-/** The last site lies from here on, if the profile says so. */
+/** Makes the last site dishonest from now on, if the profile specifies that. */
 export function startLying({ machines, profile, log }: World): void {
   const machine = machines.at(-1)
   const name = lieNames.find((one) => one === profile.liar)
@@ -101,12 +101,12 @@ export function startLying({ machines, profile, log }: World): void {
   machine.lie = strategy({ machine, random: seededRandom(profile.seed, 'liar') })
 }
 
-/** Those that the laws protect. */
+/** Returns the sites that the invariants protect. */
 export function honest(machines: readonly Machine[]): readonly Machine[] {
   return machines.filter(({ lie }) => lie === undefined)
 }
 
-/** Those of whom the laws are asked at the end. */
+/** Returns the sites whose invariants are checked at the end. */
 export function remaining(machines: readonly Machine[]): readonly Machine[] {
   return honest(machines).filter(({ isGone }) => !isGone)
 }
@@ -115,7 +115,7 @@ function othersOf(machine: Machine): readonly SiteName[] {
   return machine.world.sites().filter((site) => site !== machine.identity.site)
 }
 
-/** Changes the statements of each message; the rest stays as it is. */
+/** Changes the statements in each message, and leaves the rest unchanged. */
 function statementsBy(change: (note: string, to: SiteName) => readonly string[]): Lie {
   return (effect) => {
     if (effect.kind !== 'send' || effect.message.kind !== 'statements') return [effect]
@@ -126,7 +126,7 @@ function statementsBy(change: (note: string, to: SiteName) => readonly string[])
   }
 }
 
-/** The same statement with something else in it, under the same key. */
+/** Returns the same statement with different content, signed with the same key. */
 function signedAgain(
   machine: Machine,
   note: string,

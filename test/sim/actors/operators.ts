@@ -1,5 +1,5 @@
-// The operators of a simulated federation: now and then one of them says something about money by
-// hand, sensible or not, about whatever is open at its site at that moment.
+// Simulates operators who occasionally run accounting commands, valid or not, on whatever is open
+// at their site.
 
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { draft } from '../../../protocol/base/tables.ts'
@@ -11,7 +11,7 @@ import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
-/** Words said in the course of a run; some are refused. */
+/** The number of operator commands in a run. Some are refused. */
 const wordsPerRun = 12
 
 export function startOperators(world: World): void {
@@ -33,7 +33,7 @@ export function startOperators(world: World): void {
   }
 }
 
-/** Where there are allocations: a host records a payment, and blocks a site for some seconds. */
+/** In runs with allocations, a host records a payment, and blocks a site for some seconds. */
 function startRelations(world: World): void {
   const random = seededRandom(world.profile.seed, 'relations')
   for (const machine of world.machines) {
@@ -50,7 +50,7 @@ function startRelations(world: World): void {
       })
     world.time.after(random.int(world.profile.minutes * 60_000), () => {
       say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
-      // A block ends running tasks, and a calm run promises one attempt for each.
+      // A block terminates running tasks, but a calm run guarantees one attempt for each task.
       if (isFaultless(world.profile)) return
       say({ verb: 'block', site, reason: 'a whim' }, () =>
         world.time.after(5_000, () => say({ verb: 'unblock', site })),

@@ -1,5 +1,5 @@
-// Ways in which sites price their work, for simulations of the market: the same everywhere, by the
-// load, by the hour, or by a program of the owner's own.
+// Pricing strategies for market simulations: flat, by load, by time of day, or by a pricing
+// program.
 
 import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { BidderQuery } from '../../../protocol/machine/model/effects.ts'
@@ -10,20 +10,20 @@ export interface Strategy {
   readonly name: string
   /** The price of a core-hour at an idle site. */
   readonly coreHour: Microcredits
-  /** With load it rises to so many times that, in thousandths. */
+  /** The maximum price under load, in thousandths of the idle price. */
   readonly factorPermilleMax: number
   readonly prices?: PriceList
   readonly bid?: (about: BidderQuery) => BidderResponse
 }
 
-/** What a core-hour costs where the price is always the same. */
+/** The price of a core-hour under flat pricing. */
 export const flatCoreHour = microcredits(1_000_000n)
 const halfCoreHour = microcredits(flatCoreHour / 2n)
 
 export const strategyNames = ['flat', 'load', 'night', 'program'] as const
 export type StrategyName = (typeof strategyNames)[number]
 
-/** `offsetMinutes`: where the site's day begins, from that of the simulation. */
+/** `offsetMinutes` is the offset of the site's local time from the simulation's time. */
 export function strategyOf(name: StrategyName, offsetMinutes = 0): Strategy {
   switch (name) {
     case 'flat':
@@ -57,7 +57,7 @@ const night: PriceRow = {
   factor_permille_max: 1_000,
 }
 
-/** Fills a site that is idle, and keeps long jobs of others from one that is busy. */
+/** Attracts work to an idle site, and keeps long guest jobs off a busy one. */
 function bidByUse({ coresFree, coresTotal, walltimeSeconds }: BidderQuery): BidderResponse {
   const usedPermille = 1_000 - Math.floor((1_000 * coresFree) / Math.max(1, coresTotal))
   if (usedPermille > 900 && walltimeSeconds > 12 * 3_600) {

@@ -1,5 +1,5 @@
-// The users of a simulated federation: they sign jobs of many kinds, submit them until they are
-// answered, and change their minds about some.
+// Simulates users, who sign jobs of many kinds, resubmit them until they get a response, and cancel
+// some of them.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -53,7 +53,7 @@ export function jobWith(change: Partial<JobDocument>): SignedJob {
   return must(readJob(note))
 }
 
-/** The job number `index` of a seed. */
+/** Returns job `index` of a seed. */
 export function drawJob(profile: Profile, index: number): SignedJob {
   const random = seededRandom(profile.seed, `job ${index}`)
   const nonce = Array.from({ length: 32 }, () => '0123456789abcdef'[random.int(16)]).join('')
@@ -87,7 +87,10 @@ export function parentJob(site: string): SignedJob {
   return jobWith({ name: `parent at ${site}`, cores: 1_000, start_within_seconds: 300 })
 }
 
-/** Jobs that nobody can run, that are poor, that stay at home or must leave it. */
+/**
+ * Includes jobs that no site can run, that have a small budget, or that must run at home or
+ * remotely.
+ */
 function oddity(random: Random): Partial<JobDocument> {
   switch (random.int(10)) {
     case 0:

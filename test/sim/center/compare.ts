@@ -1,4 +1,4 @@
-// Runs a scenario in a process of its own, so that it has its own heap and CPU time, against the
+// Runs a scenario in a separate process, so that it has its own heap and CPU time, against the
 // sources of this checkout or of another commit.
 
 import { execFileSync } from 'node:child_process'

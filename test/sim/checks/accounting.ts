@@ -1,5 +1,5 @@
-// The end of a run: every job's story is compared with what the schedulers really ran, and every
-// ledger is audited from its leaves, alone and against the others.
+// Checks at the end of a run. Compares each job's history with what the schedulers actually ran,
+// and audits each ledger from its leaves, alone and against the others.
 
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -42,11 +42,13 @@ export function checkBooks(world: World): void {
   )
 }
 
-/** Law 3: what is posted is the sum of what the log says was accepted, forgotten or not. */
+/**
+ * Law 3: the posted amount is the sum of the accepted amounts in the log, including purged holds.
+ */
 function checkPosted(machine: Machine): void {
   const sums = new Map<string, bigint>()
   for (const { home, host, grant, accepted } of holdSums(leavesOf(machine)).values()) {
-    // What an allocation pays is in no account.
+    // Payments from an allocation appear in no account.
     if (grant !== '') continue
     const key = `${host}>${home}`
     sums.set(key, (sums.get(key) ?? 0n) + accepted)
@@ -62,7 +64,7 @@ function checkPosted(machine: Machine): void {
   }
 }
 
-/** The statements of its log on the disk, with those that it has dropped from the mirror. */
+/** Returns the statements of the site's log on disk, plus the dropped ones from the mirror. */
 export function leavesOf({ disk, mirror }: Machine): string[] {
   const here = [...disk.records('ledgerEntries')].map(([key, text]): [string, string] => [
     key,
@@ -78,11 +80,11 @@ function checkStarts({ scheduler, identity }: Machine): void {
   }
 }
 
-/** Laws 1 and 2: what the home says of each task is what happened. */
+/** Laws 1 and 2: the home's record of each task matches what happened. */
 function checkStory(world: World, home: Machine, id: string): void {
   const view = wholeView(home)
   const job = view.get('jobs', id)
-  // What a disk has lost that was put back is lost; what it kept has ended.
+  // A restored disk may have lost a job. Every job that it retained must have ended.
   if (!job && home.restores > 0) return
   requireThat(job?.state.kind === 'ended', 'law 1', () => `job ${id} is lost`)
   for (const [, task] of view.entries('homeTasks')) {
@@ -116,12 +118,13 @@ interface Books {
   readonly sums: ReturnType<typeof holdSums>
 }
 
-/** Law 3: the job has paid what was accepted for it, for no more than really ran. */
+/** Law 3: the job has paid the accepted amount, and for no more than actually ran. */
 function checkCharges(world: World, { view, sums }: Books, id: string): void {
   let paid = 0n
   for (const [, tranche] of view.entries('homeTranches')) {
     if (tranche.job !== id || tranche.hold === '') continue
-    // What is open with a liar, or left to people, is reserved and not spent.
+    // An amount that is open with a dishonest site, or left to operators, is reserved and not
+    // spent.
     if (tranche.state.kind !== 'settled') continue
     const { accepted, tasks } = sums.get(tranche.hold as Sid)!
     paid += accepted
@@ -136,11 +139,15 @@ function checkCharges(world: World, { view, sums }: Books, id: string): void {
     )
     requireThat(tasks <= rangesSize(tranche.tasks), 'law 3', () => `${tranche.id}: too many`)
   }
-  // [ALLOW-4] Work at home is in no ledger.
+  // [ALLOW-4] Work at the home is not recorded in any ledger.
   for (const [, { job, sid, accepted, committed, taskCap }] of view.entries('homeContracts')) {
     if (job !== id || sid !== '') continue
     paid += accepted
-    requireThat(accepted <= taskCap * BigInt(committed), 'ALLOW-4', () => `${id}: too dear at home`)
+    requireThat(
+      accepted <= taskCap * BigInt(committed),
+      'ALLOW-4',
+      () => `${id}: charged above the cap at home`,
+    )
   }
   const { spent } = view.get('jobs', id)!
   requireThat(
@@ -152,7 +159,7 @@ function checkCharges(world: World, { view, sums }: Books, id: string): void {
 
 const unheardOf = ['leases_lapsed', 'awards_unanswered', 'message_malformed', 'result_failed']
 
-/** Where nothing went wrong, each task ran once and no lease ran out. */
+/** In a run without faults, each task ran once and no lease expired. */
 function checkCalm(world: World): void {
   for (const machine of remaining(world.machines)) {
     const [{ identity }, view] = [machine, wholeView(machine)]

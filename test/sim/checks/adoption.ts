@@ -84,7 +84,7 @@ function checkClaim(host: Machine, hold: HoldRecord): void {
   )
 }
 
-/** Returns whether nothing but silence can have separated the tranche from its tasks. */
+/** Returns whether only a loss of contact can have separated the tranche from its tasks. */
 function isCovered(home: Machine, tranche: HomeTranche): boolean {
   const host = home.world.machine(tranche.host)
   const hasActed = (stored(home, 'jobOrders', tranche.job)?.heard.length ?? 0) > 0

@@ -66,7 +66,7 @@ function bookingsOf(view: View<CoreTables>, nowMs: number): Booking[] {
   )
 }
 
-/** [RENT-9] Once a rental is no longer open, its home tells every host to stop. */
+/** [RENT-9] Once a rental is no longer open, its home instructs every host to stop. */
 function checkAllStopped({ identity: { site } }: Machine, view: View<CoreTables>): void {
   for (const [id, { job, state, stop, open }] of view.entries('homeTranches')) {
     const isActive = (state.kind === 'awarded' || state.kind === 'live') && open.length > 0

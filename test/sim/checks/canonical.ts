@@ -1,4 +1,4 @@
-// Canonical JSON once more: members in the order of their names, no blanks.
+// An independent implementation of canonical JSON: members sorted by name, and no whitespace.
 
 export function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonical).join(',')}]`

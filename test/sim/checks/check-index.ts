@@ -1,5 +1,5 @@
-// The index of jobs and tasks (node/views/jobs/overview.ts) says what a slow count of the records
-// says.
+// Checks the index of jobs and tasks (node/views/jobs/overview.ts) against a full count of the
+// records.
 
 import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
 import {

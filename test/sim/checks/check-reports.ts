@@ -1,5 +1,5 @@
-// What a site has counted for its reports equals the invoices that its ledger gives, month by month
-// and site by site, to the microcredit.
+// Checks that a site's report totals equal the invoices from its ledger, for each month and site,
+// to the microcredit.
 
 import { openHistory } from '../../../protocol/accounting/history.ts'
 import { openInvoice, type Invoice, type Period } from '../../../protocol/accounting/invoice.ts'
@@ -51,7 +51,7 @@ export function checkReports(machine: Machine, others: readonly SiteName[]): voi
   }
 }
 
-/** What single jobs have used and cost adds up to what their month has. */
+/** The usage and cost of the individual jobs add up to the totals of their month. */
 function checkJobs({ identity: { site: us }, disk }: Machine, view: Draft<CoreTables>): void {
   const archived = [...disk.records('archive').keys()]
     .filter((key) => key.startsWith('jobUsage/'))

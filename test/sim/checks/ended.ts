@@ -1,5 +1,5 @@
-// The end of a run in which money moved, for tests that break what it left behind. It is run once;
-// whoever asks is given everything as the run has left it.
+// Provides the final state of a run with payments, for tests that corrupt it. The run happens once,
+// and each caller gets its state restored.
 
 import { profileOf } from '../profile.ts'
 import { run } from '../run.ts'
@@ -27,7 +27,7 @@ function runOnce(): NonNullable<typeof given> {
   return { world, restore: () => steps.forEach((step) => step()) }
 }
 
-/** Puts back what a map holds now. */
+/** Returns a function that restores the current content of a map. */
 function refill(map: Map<string, unknown>): () => void {
   const kept = [...map]
   return () => {

@@ -1,5 +1,5 @@
-// I13, from the bytes alone: what a host keeps to show later opens what was said openly. Each kept
-// record is found by its hash in the host's own log, and sums up to what the claim says.
+// Checks invariant I13 from the raw bytes: the private documents that a host retains open its
+// public commitments. Each record's hash is in the host's log, and its totals match the claim.
 
 import { createHash } from 'node:crypto'
 import { unpack } from '../../../protocol/base/record.ts'
@@ -15,7 +15,7 @@ interface Report {
 }
 
 export function checkDocuments({ machine, site, leaves }: Log): void {
-  // What a restored site says of its earlier work it says from what others have told it.
+  // A restored site knows its earlier work only from what other sites have sent it.
   if (machine.restores > 0) return
   const kept = machine.disk.records('documentLines') as ReadonlyMap<string, string>
   for (const [key, packed] of kept) {
@@ -43,7 +43,7 @@ export function checkDocuments({ machine, site, leaves }: Log): void {
             one.how !== 'refused',
         )
         const coreSeconds = ran.reduce((sum, one) => sum + one.core_s, 0)
-        // What was claimed while tasks ran, and run again, stays claimed.
+        // Usage that was claimed while tasks ran stays claimed, even if they run again.
         const before = leaves.filter(
           ({ kind, body }) =>
             kind === 'usage' && body['hold'] === usage!.body['hold'] && body !== usage!.body,
@@ -65,7 +65,7 @@ function hashOf(domain: string, value: unknown): string {
   return createHash('sha256').update(domain).update(canonical(value)).digest('hex')
 }
 
-/** Of `1-3,7`. */
+/** Parses ranges such as `1-3,7`. */
 function sizeOf(ranges: string): number {
   return ranges.split(',').reduce((sum, range) => {
     const [first = '', last = first] = range.split('-')

@@ -1,6 +1,6 @@
-// I7, from the bytes alone: of an allocation no more is asked for and spent than was granted, at
-// every hold in its grantee's own log, and no more is spent than was granted by all logs together,
-// over the epochs of a grantee that has lost its disk.
+// Checks invariant I7 from the raw bytes. At every hold in the grantee's log, no more of an
+// allocation is requested and spent than was granted. Across all logs, no more is spent than was
+// granted, even over the epochs of a grantee that has lost its disk.
 
 import type { Leaf, Log } from './log-bytes.ts'
 import { requireThat } from './oracle.ts'

@@ -1,7 +1,7 @@
-// I10, from the bytes alone: what a snapshot commits to is what the entries before it add up to.
-// The text is taken as an operator finds it beside the database: its root is the state that the log
-// names, its head that of the entries, and what it says of sequences, credit, accounts and
-// allocations is read off the entries once more.
+// Checks invariant I10 from the raw bytes: a snapshot commits to the state that the preceding
+// entries produce. The snapshot file is read from beside the database. Its root must be the state
+// in the log, and its head that of the entries. Its sequences, credit, accounts and allocations are
+// recomputed from the entries.
 
 import { createHash } from 'node:crypto'
 import { treeHash, type Leaf, type Log } from './log-bytes.ts'
@@ -12,7 +12,8 @@ type Row = { readonly [field: string]: unknown }
 
 export function checkSnapshots(log: Log): void {
   const { leaves, machine, site } = log
-  // What a restored site reads back of its earlier epochs stands in its log in another order.
+  // Statements that a restored site recovers from its earlier epochs are in its log in a different
+  // order.
   if (machine.restores > 0) return
   for (const [index, { kind, body }] of leaves.entries()) {
     if (kind !== 'snapshot' || body['from'] !== site) continue
@@ -22,7 +23,7 @@ export function checkSnapshots(log: Log): void {
       'I10',
       () => `${site}: snapshot ${index} is of ${String(body['size'])} entries`,
     )
-    // A crash may have come before it was written beside the database.
+    // A crash may have occurred before the snapshot file was written.
     if (text !== undefined) checkSnapshot(site, text, { state: body['state'], leaves, index })
   }
 }
@@ -92,7 +93,7 @@ function tablesOf(lines: readonly string[]): Map<string, Map<string, Row>> {
   return tables
 }
 
-/** RFC 6962: the root of complete subtrees, widest first. */
+/** RFC 6962: computes the root from complete subtrees, widest first. */
 function rootOf(peaks: readonly string[]): string {
   const bytes = peaks.map((peak) => Buffer.from(peak, 'hex'))
   const joined = bytes.reduceRight((right, left) =>
@@ -101,7 +102,7 @@ function rootOf(peaks: readonly string[]): string {
   return joined.toString('hex')
 }
 
-/** Where a site begins anew, a close of the other side ends its sequence: that is left out here. */
+/** Omits sequences that the other site has closed because a site started a new epoch. */
 function directionsOf(site: string, leaves: readonly Leaf[]): Map<string, Row> {
   const directions = new Map<string, Row>()
   if (leaves.some(({ kind, body }) => kind === 'genesis' && body['e'] !== 1)) return directions
@@ -122,7 +123,7 @@ function creditsOf(leaves: readonly Leaf[]): Map<string, Row> {
   return credits
 }
 
-/** Of each pair, without what allocations pay. */
+/** For each pair of sites, excluding payments from allocations. */
 function postedOf(leaves: readonly Leaf[]): Map<string, Row> {
   return summed(leaves, (body) =>
     body['grant'] === '' ? [`${String(body['to'])}>${String(body['from'])}`, 'posted'] : undefined,

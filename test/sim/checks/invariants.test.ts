@@ -1,5 +1,5 @@
-// The invariants are worth what they notice: each is broken on purpose, in the leaves of a log that
-// kept it.
+// Tests that the ledger checks detect violations: each invariant is deliberately broken in the
+// leaves of a valid log.
 // takes 4 s
 
 import { append, emptyFrontier } from '../../../protocol/base/merkle.ts'
@@ -16,9 +16,9 @@ import { checkSnapshots } from './invariants-snapshots.ts'
 import { checkBytes, checkInvariants, checkMirror, checkMoney } from './invariants.ts'
 import { logOf } from './log-bytes.ts'
 
-const t = suite('the invariants of the ledger')
+const t = suite('the checks of the ledger invariants')
 
-/** The logs of a run in which money moved. */
+/** Returns the logs of a run with payments. */
 function logs(): readonly Machine[] {
   return endedWorld().machines
 }
@@ -27,7 +27,7 @@ function inOrder(entries: ReadonlyMap<string, string>): [string, string][] {
   return [...entries].toSorted(([a], [b]) => (a < b ? -1 : 1))
 }
 
-/** Changes the first leaf of any site that `by` finds something to change in. */
+/** Changes the first leaf, at any site, that `by` modifies. */
 function change(machines: readonly Machine[], by: (note: string) => string | undefined): void {
   for (const machine of machines) {
     const entries = machine.disk.records('ledgerEntries') as Map<string, string>
@@ -42,7 +42,7 @@ function change(machines: readonly Machine[], by: (note: string) => string | und
   throw new Error('nothing to change')
 }
 
-/** The head of the leaves as they are now, so that the leaves alone can give the change away. */
+/** Recomputes the head from the current leaves, so that only the leaves can reveal the change. */
 function headAsItIs(machine: Machine): void {
   const head = machine.disk.get('ledgerHead', 'head') as { readonly frontier: object }
   const frontier = leavesOf(machine).reduce(
@@ -58,9 +58,9 @@ function replaced(kind: string, find: RegExp, by: string): (note: string) => str
     note.startsWith(`gridnode/v1/${kind}\n`) && find.test(note) ? note.replace(find, by) : undefined
 }
 
-t('hold over a run that kept them', () => checkInvariants(logs()))
+t('pass for a valid run', () => checkInvariants(logs()))
 
-t('I1: a leaf that is another one', () => {
+t('detect a leaf that does not match the head', () => {
   const machines = logs()
   const entries = machines[1]!.disk.records('ledgerEntries') as Map<string, string>
   const [first] = inOrder(entries)
@@ -68,7 +68,7 @@ t('I1: a leaf that is another one', () => {
   assert.throws(() => checkInvariants(machines), /I1: .* do not make the root/)
 })
 
-t('I2: a number that is left out, and one that follows another', () => {
+t('detect a gap in the numbers, and a wrong predecessor hash', () => {
   const machines = logs()
   change(machines, replaced('hold', /"n":[0-9]+/, '"n":77'))
   assert.throws(() => checkInvariants(machines), /I2: .*77 leaves a gap/)
@@ -77,9 +77,9 @@ t('I2: a number that is left out, and one that follows another', () => {
   assert.throws(() => checkInvariants(others), /I2: .* follows another/)
 })
 
-t('I3: a statement that only one of the two has', () => {
+t('detect a statement that only one site of a pair has', () => {
   const machines = logs()
-  // The last of another site that it has received; what it paid or claimed may be wrong then, too.
+  // The last statement received from another site. Its payments or claims may then be wrong too.
   const [one] = machines as [Machine]
   const entries = one.disk.records('ledgerEntries') as Map<string, string>
   const received = inOrder(entries).filter(([, text]) =>
@@ -93,13 +93,13 @@ t('I3: a statement that only one of the two has', () => {
   )
 })
 
-t('I5: more accepted than was claimed', () => {
+t('detect an accepted amount above the claim', () => {
   const machines = logs()
   change(machines, replaced('accept', /"amount":"/, '"amount":"9'))
   assert.throws(() => machines.map(logOf).forEach(checkMoney), /I5: .* accepts 9/)
 })
 
-t('I6: more held than the limit allows', () => {
+t('detect holds above the credit limit', () => {
   const machines = logs()
   for (const { disk } of machines) {
     const entries = disk.records('ledgerEntries') as Map<string, string>
@@ -111,25 +111,25 @@ t('I6: more held than the limit allows', () => {
   assert.throws(() => machines.map(logOf).forEach(checkMoney), /I6: .* may owe 0/)
 })
 
-t('I8: a time that falls', () => {
+t('detect a decreasing timestamp', () => {
   const machines = logs()
   change(machines, replaced('held', /"at":1[0-9]/, '"at":10'))
   assert.throws(() => checkInvariants(machines), /I8: .* is of 10/)
 })
 
-t('I11: another encoding of the same', () => {
+t('detect a non-canonical encoding', () => {
   const machines = logs()
   change(machines, replaced('usage', /"n":/, '"n": '))
   assert.throws(() => machines.map(logOf).forEach(checkBytes), /I11: .* not canonical/)
 })
 
-t('I12: another amount than the tariff makes', () => {
+t('detect an amount that does not match the tariff', () => {
   const machines = logs()
   change(machines, replaced('usage', /"core_s":([0-9]+)/, '"core_s":1$1'))
   assert.throws(() => machines.map(logOf).forEach(checkMoney), /I12: .* the tariff/)
 })
 
-/** The logs of runs in which allocations were spent, and snapshots made. */
+/** Returns the logs of runs that spent allocations and created snapshots. */
 function laterLogs(wanted: 'grantEveryMs' | 'snapshotEveryMs', kind: string): readonly Machine[] {
   for (let seed = 1; seed < 100; seed++) {
     const profile = profileOf(seed, { kind: 'calm', sites: 3, jobs: 6 })
@@ -147,7 +147,7 @@ function laterLogs(wanted: 'grantEveryMs' | 'snapshotEveryMs', kind: string): re
   throw new Error(`no run with a ${kind}`)
 }
 
-t('I7: more spent of an allocation than was granted, and more asked for', () => {
+t('detect an allocation that is overspent or over-requested', () => {
   const machines = laterLogs('grantEveryMs', 'hold')
   checkGrants(machines.map(logOf))
   for (const machine of machines) {
@@ -160,7 +160,7 @@ t('I7: more spent of an allocation than was granted, and more asked for', () => 
   assert.throws(() => checkGrants(machines.map(logOf)), /I7: /)
 })
 
-t('I10: a snapshot with another sum, and one of other entries', () => {
+t('detect a snapshot with a wrong sum or of different entries', () => {
   const machines = laterLogs('snapshotEveryMs', 'snapshot')
   const machine = machines.find(({ snapshots }) => snapshots.size > 0)!
   const [[size, text]] = [...machine.snapshots] as [[number, string]]
@@ -173,7 +173,7 @@ t('I10: a snapshot with another sum, and one of other entries', () => {
   assert.throws(() => checkSnapshots({ ...log, leaves }), /I10: .* its head is another/)
 })
 
-t('I9: a head that is no prefix of its log', () => {
+t('detect a head that is not a prefix of its log', () => {
   const machines = logs()
   const keeper = machines.find(({ process }) => process!.loop.tables.get('heads')?.size)!
   const heads = keeper.process!.loop.tables.get('heads') as Map<string, object>
@@ -182,7 +182,7 @@ t('I9: a head that is no prefix of its log', () => {
   assert.throws(() => checkInvariants(machines), /I9: .* keeps another head/)
 })
 
-t('I13: a record of what ran that is another than the claim commits to', () => {
+t('detect a usage record that differs from the commitment in the claim', () => {
   const machines = logs()
   for (const machine of machines) checkDocuments(logOf(machine))
   const host = machines.find(({ disk }) => disk.records('documentLines').size > 0)!

@@ -1,5 +1,6 @@
-// The ledger's invariants, said a second time from the bytes of the logs alone: JSON, SHA-256 and
-// sums, without the rules that the logs were written by. I7, I10 and I13 have files of their own.
+// Checks the ledger's invariants independently, from the raw bytes of the logs. It uses JSON,
+// SHA-256 and sums, and none of the rules that wrote the logs. I7, I10 and I13 are in separate
+// files.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { root } from '../../../protocol/base/merkle.ts'
@@ -29,7 +30,7 @@ export function checkInvariants(machines: readonly Machine[]): void {
   }
 }
 
-/** I1: the head is that of the leaves. */
+/** I1: the head matches the leaves. */
 function checkRoot({ machine, site, leaves }: Log): void {
   const head = machine.disk.get('ledgerHead', 'head') as CoreTables['ledgerHead']
   const found = treeHash(leaves.map(({ note }) => note)).toString('hex')
@@ -40,7 +41,10 @@ function checkRoot({ machine, site, leaves }: Log): void {
   )
 }
 
-/** I2 and I8: no gaps, each names the one before, times do not fall. Publics come in any order. */
+/**
+ * I2 and I8: there are no gaps, each statement names its predecessor, and times do not decrease.
+ * Public statements may come in any order.
+ */
 function checkSequences({ site, leaves }: Log): void {
   const last = new Map<string, { n: number; sid: string; at: number; e: number }>()
   const numbers = new Map<string, string>()
@@ -64,7 +68,7 @@ function checkSequences({ site, leaves }: Log): void {
     if (to === '*' && from !== site) continue
     const key = `${from}>${to}`
     const before = last.get(key)
-    // What a restored site gets back of an earlier epoch comes late.
+    // Statements that a restored site recovers from an earlier epoch arrive late.
     if (before && e < before.e) continue
     const opens = !before || e > before.e
     requireThat(n === (opens ? 1 : before.n + 1), 'I2', () => `${site}: ${place} leaves a gap`)
@@ -78,7 +82,7 @@ function checkSequences({ site, leaves }: Log): void {
   }
 }
 
-/** I11: one encoding. */
+/** I11: the encoding is canonical. */
 export function checkBytes({ site, leaves }: Log): void {
   for (const { kind, body, note } of leaves) {
     requireThat(
@@ -94,14 +98,14 @@ interface Hold {
   readonly host: string
   readonly amount: bigint
   readonly contract: string
-  /** What pays: an allocation, or '' for credit. */
+  /** The source of payment: an allocation, or '' for credit. */
   readonly grant: string
   claimed: bigint
   accepted: bigint
   held: boolean
 }
 
-/** I5, I6 and I12: what each hold came to, at every prefix of the log. */
+/** I5, I6 and I12: checks the amounts of each hold at every prefix of the log. */
 export function checkMoney({ site, leaves, machine }: Log): void {
   const bodies = new Map<string, Json>()
   const holds = new Map<string, Hold>()
@@ -143,7 +147,7 @@ export function checkMoney({ site, leaves, machine }: Log): void {
     if (!of) continue
     if (kind === 'held') {
       of.held = true
-      // A site that was put back has lost which of these had ended.
+      // A restored site no longer knows which of these holds had ended.
       const isOurs = of.host === site && of.grant === '' && machine.restores === 0
       if (isOurs) checkExposure(site, of, { holds, limits, paid })
     }
@@ -160,7 +164,7 @@ export function checkMoney({ site, leaves, machine }: Log): void {
         () => `${site}: usage ${sid} claims ${amount} after ${of.claimed} of ${of.amount}`,
       )
       of.claimed = amount
-      // Nothing is left to accept of it.
+      // Nothing remains to be accepted.
       if (body['final'] === 1 && of.accepted >= amount) of.held = false
     }
     if (kind === 'accept') {
@@ -179,7 +183,7 @@ function pairOf(left: string, right: string): string {
   return [left, right].toSorted().join(' ')
 }
 
-/** I6, from what was granted, accepted and is certainly held; what was resolved counts for less. */
+/** I6, from the amounts granted, accepted and certainly held. Resolved holds count for less. */
 function checkExposure(
   site: string,
   { home }: Hold,
@@ -193,11 +197,12 @@ function checkExposure(
     readonly paid: ReadonlyMap<string, bigint>
   },
 ): void {
-  // Whoever has paid it, and whether the other has agreed: at most so much is owed less.
+  // The debt is reduced by at most this much, regardless of who paid and whether the other site
+  // agreed.
   let [held, left] = [0n, paid.get(pairOf(site, home)) ?? 0n]
   for (const one of holds.values()) {
     if (one.home === home && one.host === site && one.grant === '') {
-      // A hold whose final claim is not accepted may have been resolved by other words.
+      // A hold whose final claim is not accepted may have been resolved by other statements.
       if (one.held && one.claimed === 0n) held += one.amount
     }
     const isBack = one.home === site && one.host === home && one.grant === ''
@@ -211,7 +216,7 @@ function checkExposure(
   )
 }
 
-/** I3 and I4: what one has of the pair the other has, so their sums are the same. */
+/** I3 and I4: both sites of a pair have the same statements, so their sums are equal. */
 export function checkMirror(left: Log, right: Log): void {
   if (left.machine.restores > 0 || right.machine.restores > 0) return
   const between = ({ leaves }: Log): string[] =>
@@ -230,7 +235,7 @@ export function checkMirror(left: Log, right: Log): void {
   )
 }
 
-/** I9: every head of a log that another site keeps is one of its prefixes. */
+/** I9: every head of a log that another site stores is a prefix of that log. */
 function checkHeads({ machine, site, leaves }: Log, other: Log): void {
   if (machine.restores > 0 || other.site === site) return
   const heads = other.machine.process?.loop.tables.get('heads') as

@@ -1,6 +1,6 @@
-// How records may change, said a second time and without the core: what a batch writes is held
-// against what lies on the disk. States go one way, what was accepted never falls, a log only
-// grows, a late bid stays late, no lease outlives the one it was given by.
+// Checks record transitions independently of the core, by comparing each batch with the disk.
+// States only advance, accepted amounts never decrease, a log only grows, a late bid stays late,
+// and no lease outlives the lease that it derives from.
 
 import { trancheIdOf } from '../../../protocol/base/ids.ts'
 import { rangesSize, subtractRanges } from '../../../protocol/base/ranges.ts'
@@ -17,7 +17,7 @@ const hostPhases = ['waiting', 'staging', 'submitting', 'running', 'settling', '
 const directives = ['none', 'go', 'stop', 'lapsed']
 const holdEnds = new Set(['declined', 'done', 'void', 'voided'])
 
-/** One way only: `found` stands before `before` in the list. */
+/** States only advance: reports a violation if `found` precedes `before` in the list. */
 function back(list: readonly string[], before: string, found: string): string | undefined {
   return list.indexOf(found) < list.indexOf(before) ? `${before} became ${found}` : undefined
 }
@@ -27,7 +27,7 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
     law: 'law 2',
     check(before, after) {
       const [old, now] = [before, after] as CoreTables['homeTranches'][]
-      // [ADOPT-3] The one way back.
+      // [ADOPT-3] The only backward transition.
       if (old!.adoption && old!.state.kind === 'lapsed' && now!.state.kind === 'live') return
       return back(homeStates, old!.state.kind, now!.state.kind)
     },
@@ -51,7 +51,7 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
       for (const field of ['accepted', 'claimed'] as const) {
         if (now![field] < old![field]) return `${field} falls from ${old![field]} to ${now![field]}`
       }
-      if (holdEnds.has(old!.state) && now!.state !== old!.state) return `${old!.state} goes on`
+      if (holdEnds.has(old!.state) && now!.state !== old!.state) return `${old!.state} is not final`
       return old!.state === 'held' && now!.state === 'asked' ? 'held became asked' : undefined
     },
   },
@@ -72,7 +72,7 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
   },
 }
 
-/** Before a batch goes to the disk: every record follows from the one that lies there. */
+/** Runs before a batch is written. Every record must be a valid successor of the stored one. */
 export function checkWrites(machine: Machine, writes: readonly Write[]): void {
   const { disk, identity } = machine
   for (const { table, key, value } of writes) {
@@ -89,8 +89,8 @@ export function checkWrites(machine: Machine, writes: readonly Write[]): void {
 }
 
 /**
- * [CLAIM-2] What is claimed finally under a lease that had run out before: as many tasks as were
- * taken, or claimed while they ran.
+ * [CLAIM-2] A final claim under an expired lease covers only the tasks that the home has taken, or
+ * that were claimed while they ran.
  */
 function checkLapsed({ disk, identity }: Machine, hold: HoldRecord): void {
   const before = disk.get('ledgerHolds', hold.sid) as HoldRecord | undefined
@@ -120,9 +120,9 @@ function checkSums(site: string, { sid, accepted, claimed, amount }: HoldRecord)
 }
 
 /**
- * [CONTRACT-3] While a host's lease lives, the home still counts on it: nothing of it is placed
- * elsewhere. Clocks that were set say nothing about durations; a disk that was put back has lost
- * its half.
+ * [CONTRACT-3] While a host's lease is valid, the home reschedules none of its tasks. The check
+ * does not apply to clocks that were set, or to a restored disk, which has lost its side of the
+ * lease.
  */
 export function checkLeases(machine: Machine): void {
   const tables = machine.process?.loop.tables

@@ -1,5 +1,5 @@
-// A log as bytes: its leaves read with JSON, and its tree with SHA-256, without the rules that it
-// was written by. The invariants are said over these.
+// Reads a log as raw bytes: its leaves with JSON and its tree with SHA-256, without the rules that
+// wrote it. The invariant checks are built on this.
 
 import { createHash } from 'node:crypto'
 import type { Machine } from '../site/machine.ts'
@@ -37,7 +37,7 @@ function leafOf(note: string): Leaf {
   return { kind: first.replace('gridnode/v1/', ''), sid: sha256(text).toString('hex'), body, note }
 }
 
-/** RFC 6962, as it is written there. */
+/** A literal implementation of RFC 6962. */
 export function treeHash(leaves: readonly string[]): Buffer {
   if (leaves.length === 0) return sha256('')
   if (leaves.length === 1) return sha256(Uint8Array.of(0), leaves[0]!)

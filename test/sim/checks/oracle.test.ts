@@ -1,5 +1,5 @@
-// The oracle is worth what it notices: each law is broken on purpose, at the end of a run that
-// kept it.
+// Tests that the oracle detects violations: each invariant is deliberately broken at the end of a
+// valid run.
 // takes 2 s
 
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -20,7 +20,7 @@ function tableOf(machine: Machine, table: keyof CoreTables): Map<string, unknown
   return machine.process!.loop.tables.get(table)!
 }
 
-/** The first record of a table at any site; changed in place. */
+/** Changes the first record of a table, at any site, in place. */
 function change<K extends keyof CoreTables>(
   world: World,
   table: K,
@@ -35,7 +35,7 @@ function change<K extends keyof CoreTables>(
   throw new Error(`no site has ${table}`)
 }
 
-t('sees an account that its holds do not make', () => {
+t('detects an account that differs from the sum of its holds', () => {
   const held = change(endedWorld(), 'ledgerAccounts', (books) => ({
     ...books,
     held: microcredits(books.held + 1n),
@@ -49,7 +49,7 @@ t('sees an account that its holds do not make', () => {
   assert.throws(() => checkBooks(world), /law 3: .* posted, its log makes/)
 })
 
-t('sees a hold beyond the limit, also of who has paid ahead', () => {
+t('detects a hold above the credit limit, even for a site that has prepaid', () => {
   const world = endedWorld()
   for (const machine of world.machines) checkSite(machine)
   const machine = change(world, 'ledgerHolds', (hold) => hold)
@@ -68,12 +68,12 @@ t('sees a hold beyond the limit, also of who has paid ahead', () => {
   assert.throws(() => checkSite(machine), /law 3: .* holds \d+ more for/)
 })
 
-t('sees a job that counts a task too many', () => {
+t('detects a job that counts one task too many', () => {
   const machine = change(endedWorld(), 'jobs', (job) => ({ ...job, done: job.done + 1 }))
   assert.throws(() => checkSite(machine), /law 1: /)
 })
 
-t('sees a job that spends what it has not', () => {
+t('detects a job that spends more than it has', () => {
   const machine = change(endedWorld(), 'jobs', (job) => ({
     ...job,
     spent: microcredits(10n ** 15n),
@@ -81,7 +81,7 @@ t('sees a job that spends what it has not', () => {
   assert.throws(() => checkSite(machine), /law 3: .* spent/)
 })
 
-t('sees a task that was started twice', () => {
+t('detects a task that was started twice', () => {
   const world = endedWorld()
   const { scheduler } = world.machines.find((machine) => machine.scheduler.starts.size > 0)!
   const [key] = scheduler.starts.keys()
@@ -89,7 +89,7 @@ t('sees a task that was started twice', () => {
   assert.throws(() => checkBooks(world), /law 2: .* started .* 2 times/)
 })
 
-t('sees a statement that was said and is not on the disk', () => {
+t('detects a statement that was sent but is not on disk', () => {
   const world = endedWorld()
   const [machine] = world.machines
   const note = 'gridnode/v1/held\n{}\n\n— site-a.example/gridnode/s1 AAAA\n'
@@ -97,7 +97,7 @@ t('sees a statement that was said and is not on the disk', () => {
   assert.throws(() => checkSent(machine!, message), /law 4/)
 })
 
-t('sees an entry that is missing in a log', () => {
+t('detects a missing log entry', () => {
   const world = endedWorld()
   const entries = world.machines[0]!.disk.records('ledgerEntries') as Map<string, string>
   const [last] = [...entries.keys()].toSorted().slice(-1)
@@ -105,7 +105,7 @@ t('sees an entry that is missing in a log', () => {
   assert.throws(() => checkBooks(world), /law (3|4): /)
 })
 
-t('sees money of people that their records, or the ledger, do not make', () => {
+t('detects user spending that differs from the records or from the ledger', () => {
   const { world } = run(profileOf(28, { kind: 'allowances' }))
   const machine = change(world, 'spending', (amount) => microcredits(amount + 1n))
   assert.throws(() => checkAllowances(machine), /ALLOW-3: .* its records make/)
@@ -114,13 +114,13 @@ t('sees money of people that their records, or the ledger, do not make', () => {
   assert.throws(() => checkSpent(machine), /ALLOW-3: .* its ledger has paid/)
 })
 
-t('sees results that never came home', () => {
+t('detects results that never reached the home', () => {
   const world = endedWorld()
   for (const { spool } of world.machines) spool.taken.clear()
   assert.throws(() => checkBooks(world), /law 1: .* has no results at home/)
 })
 
-t('sees a job that is lost, and one that never ends', () => {
+t('detects a lost job and a job that never ends', () => {
   const lost = endedWorld()
   const [id, job] = [...lost.jobs][0]!
   const home = lost.machines.find(({ identity }) => identity.site === job.site)!

@@ -1,6 +1,5 @@
-// What must hold at any time, said a second time in the slowest and plainest way: sums over all
-// records instead of running totals. A breach is an error that names the law of
-// docs/ARCHITECTURE.md.
+// Checks the invariants that must always hold, in the simplest way: by summing all records instead
+// of using running totals. A violation throws an error that names the law in docs/ARCHITECTURE.md.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesHave, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
@@ -25,7 +24,7 @@ export function requireThat(condition: boolean, law: string, detail: () => strin
   if (!condition) throw new Error(`${law}: ${detail()}`)
 }
 
-/** Law 4: whatever statement leaves is in its author's durable log. */
+/** Law 4: every statement that is sent is in its author's durable log. */
 export function checkSent(machine: Machine, message: Message): void {
   if (message.kind !== 'statements') return
   for (const note of message.notes) {
@@ -43,8 +42,8 @@ export function checkSent(machine: Machine, message: Message): void {
 }
 
 /**
- * Law 4: what has come to anybody is all that its author ever said under its number, whatever was
- * put back to an earlier state.
+ * Law 4: a statement that any site has received is the only one that its author ever issued with
+ * that number, even after disks are restored.
  */
 export function checkHeard(said: Map<string, string>, encoded: string): void {
   for (const [note] of encoded.matchAll(/"gridnode\/v1\/(?:[^"\\]|\\.)*"/g)) {
@@ -71,13 +70,13 @@ export function checkSite(machine: Machine): void {
   checkHonest(machine, view)
 }
 
-/** Whose records they are. */
+/** The site that owns the records. */
 interface Owner {
   readonly identity: { readonly site: string }
   readonly world?: Machine['world']
 }
 
-/** What holds of a site's own records, whoever it has to do with. */
+/** Checks the invariants of a site's own records, which hold regardless of its peers. */
 export function checkRecords(owner: Owner, view: View<CoreTables>): void {
   checkAccounts(owner, view)
   checkGrants(owner, view)
@@ -87,7 +86,10 @@ export function checkRecords(owner: Owner, view: View<CoreTables>): void {
   checkHosting(owner, view)
 }
 
-/** Law 4: no site here signs lies, whatever was lost or put back, so none is ever proven a liar. */
+/**
+ * Law 4: no site here signs false statements, even after a loss or a restore, so no evidence
+ * exists.
+ */
 function checkHonest(machine: Machine, view: View<CoreTables>): void {
   for (const [, { accused, what }] of view.entries('evidence')) {
     if (machine.world.machine(accused)?.lie) continue
@@ -111,7 +113,7 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
   for (const [key, books] of view.entries('ledgerAccounts')) {
     const sum = sums.get(key) ?? { asked: 0n, held: 0n, claimed: 0n, posted: 0n }
     for (const field of ['asked', 'held', 'claimed', 'posted'] as const) {
-      // What was posted for holds that both have forgotten is summed up at the end, from the logs.
+      // Amounts posted for holds that both sites have purged are summed at the end, from the logs.
       const forgotten = field === 'posted' && (isReconciled(view, books) || hasArchivedHolds(view))
       const isSum = forgotten ? books[field] >= sum[field] : books[field] === sum[field]
       requireThat(
@@ -120,7 +122,7 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
         () => `${site}, account ${key}: ${field} is ${books[field]}, its holds make ${sum[field]}`,
       )
     }
-    // The limit of who has left is 0, whatever it owes.
+    // A departed site has a limit of 0, regardless of its debt.
     if (world?.machine(books.debtor)?.isGone !== true) checkLimit(site, view, books)
   }
 }
@@ -129,9 +131,11 @@ function hasArchivedHolds(view: View<CoreTables>): boolean {
   return view.get('archivedTables', 'ledgerHolds') !== undefined
 }
 
-/** What an allocation has lent to holds and paid for them, as far as this log sees. */
+/**
+ * Returns the amounts that an allocation has reserved and paid for holds, according to this log.
+ */
 function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): void {
-  // [GRANT-3] Who begins anew reads one peer's past after the other's, and spends nothing.
+  // [GRANT-3] A recovering site reads its history from one peer at a time, and spends nothing.
   const isReading = [...view.entries('ledgerMembers')].some(
     ([member]) => member !== site && isRecovering(view, member as SiteName),
   )
@@ -185,7 +189,7 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   if (books.creditor !== site) return
   const back = view.get('ledgerAccounts', `${books.debtor}>${books.creditor}`)
   const { exposed: all, limit } = exposureOf(view, books)
-  // Whoever pays more than it owes has lent it by its own will, whatever the limit.
+  // A site that pays more than it owes has lent the excess voluntarily, regardless of the limit.
   const exposed = all - (back && back.settled > back.posted ? back.settled - back.posted : 0n)
   requireThat(
     exposed <= limit || exposed <= 0n,
@@ -194,10 +198,10 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   )
 }
 
-/** What each process has seen held before, by account. */
+/** The holds that each process has already seen, by account. */
 const heldBefore = new WeakMap<object, Map<string, bigint>>()
 
-/** Whatever an operator has paid ahead: no hold is taken on that goes beyond the limit with it. */
+/** No new hold may exceed the credit limit plus any prepayment. */
 function checkNewHolds({ identity: { site }, process }: Machine, view: View<CoreTables>): void {
   const before = heldBefore.get(process!)
   const now = new Map<string, bigint>()
@@ -265,7 +269,7 @@ function checkJobs({ identity: { site } }: Owner, view: View<CoreTables>): void 
   }
 }
 
-/** Law 1: every task is in exactly one place, and the counters say so. */
+/** Law 1: every task is in exactly one place, and the counters agree. */
 function checkTasks(site: string, job: Job, tasks: readonly HomeTask[]): void {
   const count = (state: HomeTask['state']): number =>
     tasks.filter((task) => task.state === state).length

@@ -1,12 +1,12 @@
-// Whether any job began before its time, said a second time from what its parents came to.
+// Checks independently, from the outcomes of its parents, that no job started too early.
 
 import type { View } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 
 /**
- * [JOB-8] Whatever has a place anywhere, or had one, has waited for its parents: said a second time
- * from what they came to.
+ * [JOB-8] Every task that is or was placed has waited for its parents, as recomputed from their
+ * outcomes.
  */
 export function orderFaults(view: View<CoreTables>): string[] {
   const faults: string[] = []
@@ -20,7 +20,8 @@ export function orderFaults(view: View<CoreTables>): string[] {
     const document = view.get('jobNotes', id)?.document
     const tasks = placed.get(id) ?? []
     for (const { kind, job: of } of document?.after ?? []) {
-      // It may have begun under its first name, before an earlier job of the new one was known.
+      // The job may have started under its original name, before an earlier job with the new name
+      // was known.
       if (kind === 'singleton' && job.name !== document?.name) continue
       for (const task of tasks) {
         if (mayHaveBegun(view, job, { kind, of, task: task.task })) continue
@@ -51,7 +52,7 @@ function mayHaveBegun(
     )
   }
   const parent = view.get('jobs', of)
-  // It may be forgotten once nobody waits for it.
+  // A parent may be purged once no job depends on it.
   if (!parent) return true
   const how = parent.state.kind === 'ended' ? parent.state.how : undefined
   switch (kind) {

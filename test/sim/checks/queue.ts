@@ -12,7 +12,7 @@ import { requireThat } from './oracle.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000
-/** A home believes a site's failure until the next retry. */
+/** A home treats a site as failed until the next retry. */
 const retryMs = 45_000
 const overdueMs = 120_000
 const idleMsMax = 5 * 60_000
@@ -51,7 +51,7 @@ function watchRecalls({ scheduler, identity }: Machine): void {
       requireThat(
         tranche !== tag || status.kind !== 'running' || !rangesHave(tasks, task),
         'recall',
-        () => `${identity.site} is told to requeue ${tag}/${task}, which is running`,
+        () => `${identity.site} is instructed to requeue ${tag}/${task}, which is running`,
       )
     }
     return control(tag, command)
@@ -105,7 +105,7 @@ function restart({ unservedSince, overtaken }: HomeState, job: string, now: numb
 }
 
 function noteRound(state: HomeState, { job, entries }: Auction, now: number): void {
-  // What a site answers to this job and to the next may differ by a task that ends in between.
+  // A site's responses to this job and to the next may differ because a task ends in between.
   if (state.unservedSince.has(job)) state.unservedSince.set(job, now)
   for (const [site, entry] of Object.entries(entries)) {
     const isRefused = entry.kind === 'refused' && entry.reason !== 'busy'

@@ -1,5 +1,5 @@
 // Compares rentals with what the schedulers have reserved and run, every virtual second and at the
-// end of a run. Also counts the outcomes, so that tests can tell that rentals took place.
+// end of a run. Also counts the outcomes, so that tests can verify that rentals took place.
 
 import type { JobId, TrancheId } from '../../../protocol/base/ids.ts'
 import { draft, type View } from '../../../protocol/base/tables.ts'
@@ -20,7 +20,7 @@ export type Outcomes = Record<
 /** What was observed of a rental at its home, in virtual time. */
 interface History {
   confirmedMs?: number
-  /** When its home was first seen to have cancelled, ended or lost it. */
+  /** When its home was first seen to have canceled, ended or lost it. */
   overMs?: number
 }
 

@@ -1,5 +1,5 @@
-// What a log's statements come to, a second time and in the plainest way: from the texts alone,
-// without the rules. Ended holds are forgotten in memory, never in the log.
+// Sums a log's statements independently, from their raw text and without the rules. Ended holds are
+// purged from memory, but never from the log.
 
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { parseStatement, type PairStatement } from '../../../protocol/rules/ledger/statement.ts'
@@ -7,15 +7,15 @@ import { parseStatement, type PairStatement } from '../../../protocol/rules/ledg
 export interface HoldSum {
   readonly home: string
   readonly host: string
-  /** What pays: an allocation, or '' for credit. */
+  /** The source of payment: an allocation, or '' for credit. */
   readonly grant: string
-  /** Tasks of its newest usage. */
+  /** The number of tasks in its latest usage. */
   tasks: number
   coreSeconds: number
   accepted: bigint
 }
 
-/** Every hold of a log by its sid, with the most that was ever accepted of it. */
+/** Returns every hold of a log by sid, with the highest amount that was accepted for it. */
 export function holdSums(notes: Iterable<string>): Map<Sid, HoldSum> {
   const sums = new Map<Sid, HoldSum>()
   const usages = new Map<Sid, bigint>()

@@ -1,5 +1,5 @@
-// The simulator with a planted bug, as one file: it loads ten times as fast as the sources. What
-// was read for one bug is not read again for the next.
+// Bundles the simulator with an injected bug into one file, which loads ten times faster than the
+// sources. Source files are cached between bugs.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { edited, type Mutant } from './mutations.ts'
 const root = join(import.meta.dirname, '..', '..', '..')
 
 export interface Bundler {
-  /** Gives the file. */
+  /** Returns the path of the bundle. */
   bundle(mutant: Mutant): Promise<string>
   close(): Promise<void>
 }

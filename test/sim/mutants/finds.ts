@@ -1,5 +1,5 @@
-// The run that finds each planted bug, a line for each in finds.json: `main.ts` looks for shorter
-// ones and writes them.
+// Stores the run that detects each injected bug, one per line in finds.json. `main.ts` searches for
+// shorter runs and writes them.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ export interface Find extends Pick<Overrides, 'kind'> {
   readonly seed: number
 }
 
-/** What never comes to rest is known soon: sound runs take a few minutes. */
+/** A low limit detects a run that never becomes idle early. Correct runs take a few minutes. */
 const restMinutes = 30
 const path = join(import.meta.dirname, 'finds.json')
 
@@ -20,7 +20,7 @@ export function profileOfFind({ seed, ...overrides }: Find): Profile {
 
 const sound = new Map<string, boolean>()
 
-/** A run that fails with nothing planted finds nothing. */
+/** A run that also fails without an injected bug does not count as a detection. */
 export function isSound(find: Find): boolean {
   const name = JSON.stringify(find)
   let known = sound.get(name)

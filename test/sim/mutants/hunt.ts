@@ -1,11 +1,13 @@
-// The hunt for one planted bug: runs in a worker of its own, and the shortest of those that fail. A
-// worker that turns in place is ended, and that is a find, too. What a run may take is processor
-// time of this process, which only waits meanwhile: how busy the machine is does not count.
+// Searches for the shortest run that detects one injected bug, in a separate worker. A worker that
+// spins is terminated, which also counts as a detection. The limit is in CPU time of this process,
+// which otherwise only waits, so the machine's load does not matter.
 
 import { Worker } from 'node:worker_threads'
 import type { Find } from './finds.ts'
 
-/** What a worker says of each run; of one that failed after fewer lines than all before it, why. */
+/**
+ * A worker's report on one run. It includes the cause if the run is the shortest failure so far.
+ */
 export interface Word {
   readonly find: Find
   readonly law?: string
@@ -16,8 +18,8 @@ const runMsMax = 60_000
 const lookMs = 500
 
 /**
- * @param simulator its file, with the bug
- * @param goal whether to stop at the first run that fails, or to try all for the shortest
+ * @param simulator the path of the bundle with the bug
+ * @param goal whether to stop at the first failing run, or to try all runs and keep the shortest
  */
 export function hunt(
   simulator: string,

@@ -1,10 +1,10 @@
-// Looks for the shortest run that finds each planted bug, and writes finds.json. To be run when the
-// core has changed so much that a bug is no longer found by the run that stands there.
+// Searches for the shortest run that detects each injected bug, and writes finds.json. Run it when
+// a change to the core makes a recorded run miss its bug.
 //
-//   node test/sim/mutants/main.ts            all of them; a table in Markdown
-//   node test/sim/mutants/main.ts NAME…      these
-//   --seeds N                                seeds 1 to N of each kind of run; 4 unless told
-//   --kinds K,…                              these kinds of runs
+//   node test/sim/mutants/main.ts            all bugs; prints a Markdown table
+//   node test/sim/mutants/main.ts NAME…      only these bugs
+//   --seeds N                                seeds 1 to N of each kind of run (default: 4)
+//   --kinds K,…                              only these kinds of runs
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

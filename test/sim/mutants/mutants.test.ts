@@ -1,6 +1,6 @@
-// The simulator can fail: each planted bug is found by the run that is known to find it, or after a
-// change of the core by another seed. `node test/sim/mutants/main.ts NAME` looks for the shortest.
-// That these runs keep the laws with nothing planted is for sim.test.ts to show.
+// Tests that the simulator detects each injected bug, with its recorded run or, after a change to
+// the core, with another seed. `node test/sim/mutants/main.ts NAME` searches for the shortest run.
+// sim.test.ts shows that these runs pass without an injected bug.
 // takes 50 s
 
 import { readFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
 import { edited, mutants } from './mutations.ts'
 
-const t = suite('planted bugs')
+const t = suite('injected bugs')
 const finds = readFinds()
 const neighbours = 40
 let bundler: Bundler
@@ -21,7 +21,7 @@ t.before(async ({ after, tmp }) => {
   after(() => bundler.close())
 })
 
-t('have a name each, and a run that finds them', () => {
+t('each bug has a unique name and a run that detects it', () => {
   const names = mutants.map(({ name }) => name)
   assert.equal(new Set(names).size, names.length)
   assert.equal(
@@ -30,13 +30,13 @@ t('have a name each, and a run that finds them', () => {
   )
 })
 
-t('a change that does not fit the source is an error', () => {
+t('an edit that does not match the source is an error', () => {
   const edit = { file: 'a.ts', find: 'here', replace: 'there' }
   assert.throws(() => edited('here and here', edit), /a\.ts has 2 times, not once: here/)
   assert.throws(() => edited('gone', edit), /a\.ts has 0 times, not once: here/)
 })
 
-t('every planted change fits the sources', () => {
+t('every edit applies to the current sources', () => {
   const root = join(import.meta.dirname, '../../..')
   for (const { edits } of mutants) {
     for (const edit of edits) edited(readFileSync(join(root, edit.file), 'utf8'), edit)
@@ -47,7 +47,7 @@ for (const mutant of sampled(mutants, 4)) {
   t(`${mutant.name} is found`, async () => {
     const simulator = await bundler.bundle(mutant)
     const known = finds.get(mutant.name)!
-    // A change of the core gives each seed another run: then one of its neighbours finds the bug.
+    // A change to the core changes the run of each seed. A nearby seed then detects the bug.
     let others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
     if (await hunt(simulator, [known])) return
     // They share a worker, because a new one spends most of its time on compilation.

@@ -210,7 +210,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'forget-a-lease',
-    says: 'a host that is not heard any more keeps its tasks for ever',
+    says: 'an unreachable host keeps its tasks forever',
     edits: [
       {
         file: 'protocol/machine/home/reports.ts',
@@ -232,7 +232,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'adopt-nothing',
-    says: 'a returning host is told to discard tasks that nothing has replaced',
+    says: 'a returning host is instructed to discard tasks that nothing has replaced',
     edits: [
       {
         file: 'protocol/machine/home/silence/adoption.ts',
@@ -243,7 +243,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'lease-from-the-answer',
-    says: 'a host counts its lease from the answer, not from the report it answers',
+    says: 'a host counts its lease from the ack instead of from the acknowledged report',
     edits: [
       {
         file: 'protocol/machine/host/tranches.ts',
@@ -270,7 +270,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'lose-an-intent',
-    says: 'after a start a submission under way is not asked for again',
+    says: 'a submission in progress is not retried after a restart',
     edits: [
       {
         file: 'protocol/machine/host/tranches.ts',
@@ -283,7 +283,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'forget-results',
-    says: 'after a start results under way are not fetched again',
+    says: 'a fetch of results in progress is not retried after a restart',
     edits: [
       {
         file: 'protocol/machine/restart.ts',
@@ -353,7 +353,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'believe-anybody',
-    says: 'reports count from whoever sends them',
+    says: 'reports are accepted from any sender',
     edits: [
       {
         file: 'protocol/machine/home/reports.ts',
@@ -375,7 +375,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'order-twice',
-    says: 'an order that comes again is done again',
+    says: 'a duplicate control command is executed again',
     edits: [
       {
         file: 'protocol/machine/host/task-control.ts',

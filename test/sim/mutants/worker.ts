@@ -1,5 +1,5 @@
-// One worker, bundled with a planted bug: runs what it is given, each no further than the shortest
-// that has failed so far.
+// A worker that is bundled with an injected bug. It stops each run at the length of the shortest
+// failure so far.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { run } from '../run.ts'

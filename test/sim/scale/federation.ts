@@ -1,10 +1,9 @@
-// A federation of very many sites in a steady state: the production core and loop at each, on
-// virtual time, with nothing that fails. Users submit jobs that have to leave home.
+// Simulates a very large federation in a steady state, in virtual time and without faults. Each
+// site runs the production core and loop. Users submit remote-only jobs.
 //
-// What is left out, and said in docs/BENCHMARKS.md: sites begin as members that are connected, have
-// heard one another and know one another's offers; homes of jobs get credit from some of the
-// others; and an offer that gossip brings is read and its signature checked once, not once at each
-// site that it reaches.
+// Simplifications, which docs/BENCHMARKS.md also lists: sites start as connected members that have
+// been in contact and have each other's offers; homes get credit from only some sites; and a
+// gossiped offer is parsed and verified once instead of at each site that receives it.
 
 import { compareBytes, type JobId, type SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -30,14 +29,16 @@ import { settleDirectory } from './settled.ts'
 import { thinDisk, type ThinDisk } from './thin-disk.ts'
 
 export const startEpochMs = 1_750_000_000_000
-/** Sites that give a home credit: the nearest of a ring, as many on either side. */
+/**
+ * The sites that grant a home credit: its nearest neighbors in a ring, equally many on each side.
+ */
 const partnersEach = 24
-/** The time of an exchange, so that they are spread over it. */
+/** The exchange interval, so that the sites' exchanges are spread over it. */
 const startWithinMs = 15_000
-/** Until the first offer. */
+/** The delay until the first offer. */
 const firstLookMs = 250
 
-/** A job's way, in virtual time since its submission. */
+/** A job's milestones, in virtual time since its submission. */
 export interface Journey {
   readonly submittedMs: number
   awardedMs: number | undefined
@@ -49,15 +50,15 @@ export interface ScaleFederation {
   readonly network: MeshNetwork
   readonly machines: readonly Machine[]
   readonly journeys: ReadonlyMap<JobId, Journey>
-  /** A job of the site with that number. */
+  /** Submits a job at the site with this index. */
   submit(at: number, change?: Partial<JobDocument>): void
   /** Jobs that have not ended at their homes. */
   open(): number
-  /** Batches that disks have synced. */
+  /** The number of batches that the disks have synced. */
   commits(): number
 }
 
-/** Replaces the defaults, which are those of single jobs. */
+/** Overrides the defaults, which describe single jobs. */
 export interface Setup {
   readonly coresEach: number
   readonly runMs: number
@@ -73,7 +74,10 @@ const singleJobs: Setup = {
   hasCreditEverywhere: false,
 }
 
-/** All sites run and know one another. Jobs are submitted at those whose numbers are `homes`. */
+/**
+ * All sites are running and know each other. Jobs are submitted at the sites whose indexes are
+ * `homes`.
+ */
 export function openFederation(
   sites: number,
   seed: number,
@@ -209,7 +213,7 @@ function surroundingsOf({
   }
 }
 
-/** Whom a site gives credit: homes that are near. */
+/** A site grants credit to the nearby homes. */
 function partnersOf(
   names: readonly SiteName[],
   homes: ReadonlySet<number>,
@@ -249,14 +253,14 @@ function profileFor(sites: number, seed: number, setup: Setup): Profile {
     leaseSeconds: 300,
     interimSeconds: 900,
     exposurePermille: 1_000,
-    // Longer than the work: rounds are counted by what jobs remember.
+    // Longer than the run, because rounds are counted from the jobs' records.
     keepResultsSeconds: 7_200,
     outcome: { durationMs: runMs, exitCode: 0, missing: [], lostAfterMs: undefined },
     faults: noFaults,
   }
 }
 
-/** What a site has seen of those to whom it is linked after a start, here before it. */
+/** Creates in advance the link records that a site would have for its peers after startup. */
 function linksOf(names: readonly SiteName[]): Map<string, Map<string, unknown>> {
   const link: CoreTables['links'] = { up: true, sentThrough: 0, heard: true, told: true }
   const heard: CoreTables['heardPeers'] = { epochMs: startEpochMs }
@@ -268,7 +272,10 @@ function linksOf(names: readonly SiteName[]): Map<string, Map<string, unknown>> 
 
 type Hearing = (at: number, from: string, topic: GossipTopic, note: string) => void
 
-/** Judges a note at the first site that it reaches; each other one looks whether it is newer. */
+/**
+ * Verifies a note only at the first site that receives it. The others check only whether it is
+ * newer.
+ */
 function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
   const recent = new Map<string, StoredOffer>()
   return (at, from, topic, note) => {

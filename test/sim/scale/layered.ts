@@ -1,6 +1,6 @@
-// A map over another one that many share: what a site has of its own lies on top, and what it has
-// removed is hidden. So a thousand sites that know the same thousand members have them once.
-// Invariants: the shared map never changes; no value is undefined.
+// A map that overlays a shared map: a site's own entries take precedence, and its deletions hide
+// shared entries. A thousand sites can thus share one copy of a thousand members. Invariants: the
+// shared map never changes; no value is undefined.
 
 export class Layered<V> extends Map<string, V> {
   readonly shared: ReadonlyMap<string, V>

@@ -1,5 +1,5 @@
-// Measures a federation of so many sites: what is said while there is no work, what an auction
-// costs beside that, and how old what sites know of one another is.
+// Measures a federation of a given size: its idle traffic, the additional cost of an auction, and
+// the age of the offers that sites have from each other.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -10,16 +10,19 @@ import type { Sum } from './mesh-network.ts'
 
 export interface ScaleOptions {
   readonly seed: number
-  /** Jobs at least, and virtual time at least: one job for each site in `jobEveryMs`. */
+  /**
+   * The minimum number of jobs and the minimum virtual time, at one job per site every
+   * `jobEveryMs`.
+   */
   readonly jobs: number
   readonly busyMs: number
 }
 
-/** At each site, on average. */
+/** The mean per site. */
 const jobEveryMs = 600_000
-/** Until credit is given and the pairs have reconciled. */
+/** The time until credit is granted and all pairs have reconciled. */
 const warmMs = 75_000
-/** Of all sites together: the more there are, the sooner enough is seen. */
+/** The total over all sites, so a larger federation needs less time. */
 const idleSiteMs = 180_000_000
 const idleMsRange = [60_000, 180_000] as const
 const settleMs = 60_000
@@ -73,23 +76,23 @@ export interface Measured {
   readonly sites: number
   readonly jobs: number
   readonly auctions: number
-  /** All that was said while there was work, for each job. */
+  /** All traffic during the busy phase, per job. */
   readonly perJob: Readonly<Record<Group, Rates>>
-  /** For each site and second, while there is no work. */
+  /** Per site and second, while idle. */
   readonly idle: Readonly<Record<Group, Rates>>
-  /** While there is. */
+  /** Per site and second, while busy. */
   readonly busy: Readonly<Record<Group, Rates>>
-  /** Offers that a site knows, of all. */
+  /** The share of all offers that a site knows. */
   readonly known: number
-  /** Of the offers that are known: how long ago they were made. */
+  /** The age of the known offers. */
   readonly ageSeconds: { readonly mean: number; readonly high: number }
-  /** Of the offers that are known, in a thousand: their site has said a newer one. */
+  /** Known offers that their site has since replaced, per thousand. */
   readonly outdatedPermille: number
-  /** From submission to award, and to the scheduler of the host. */
+  /** The time from submission to the award, and to the host's scheduler. */
   readonly awardMs: { readonly mean: number; readonly high: number }
   readonly hostMs: { readonly mean: number; readonly high: number }
   readonly heapBytesPerSite: number
-  /** Of this process, for each job beyond what goes on anyway; for each site and second idle. */
+  /** The CPU time of this process: per job beyond the idle load, and per site and idle second. */
   readonly cpuMsPerJob: number
   readonly cpuMsPerIdleSecond: number
   readonly commitsPerIdleSecond: number
@@ -209,7 +212,7 @@ function rates(from: Point, to: Point, share: number): Record<Group, Rates> {
 
 type Directory = Pick<Measured, 'known' | 'ageSeconds' | 'outdatedPermille'>
 
-/** Looks now and then at what some sites know. */
+/** Periodically samples the directories of some sites. */
 function lookingAt(federation: ScaleFederation, spanMs: number): () => Directory {
   const { machines, time } = federation
   const ages: number[] = []
@@ -245,7 +248,7 @@ function spread(values: readonly number[]): { readonly mean: number; readonly hi
   return { mean, high: sorted[Math.floor(0.95 * sorted.length)] ?? 0 }
 }
 
-/** After everything that nobody holds is gone. */
+/** Returns the heap size after garbage collection. */
 function heapBytes(): number {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void

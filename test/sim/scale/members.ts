@@ -1,8 +1,8 @@
-// A federation of many sites that belong together already: the founder has admitted them one after
-// the other by the production rules, and every other site's records are made from the founder's,
-// without a thousand times a thousand signatures checked. They are what joining gives, but for one
-// thing: all logs begin with the entries in the founder's order, so that they share one tree (a
-// site that joins has its own genesis first).
+// Creates a large federation whose sites are already members. The founder admits each site by the
+// production rules, and the other sites' records are derived from the founder's, which avoids
+// verifying a million signatures. The result equals that of joining, with one exception: all logs
+// start with the entries in the founder's order, so that they share one tree. A site that joins has
+// its own genesis first.
 
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
@@ -16,11 +16,11 @@ import { Layered } from './layered.ts'
 
 export interface Members {
   readonly federation: FederationId
-  /** The founder's records, cold ones too. */
+  /** The founder's records, including cold ones. */
   readonly tables: Tables
 }
 
-/** The first founds, and admits all others. */
+/** The first site is the founder, and admits all others. */
 export function admitAll(identities: readonly Identity[], at: number): Members {
   const [founder, ...others] = identities
   if (!founder) throw new Error('a federation has a founder')
@@ -49,7 +49,7 @@ export function admitAll(identities: readonly Identity[], at: number): Members {
   return { federation: founded.federation, tables }
 }
 
-/** The records of one of them, on top of what all share. */
+/** Returns one site's records, layered over the shared ones. */
 export function recordsOf({ tables }: Members, site: SiteName, at: number): Tables {
   const own: Tables = new Map()
   for (const [table, records] of tables) own.set(table, new Layered(records))

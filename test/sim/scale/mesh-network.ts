@@ -1,30 +1,28 @@
-// A network of very many sites that loses nothing: messages arrive late and in order, gossip goes
-// along a mesh as gossipsub passes it on, links on demand are made and go when nobody uses them.
-// Everything that is sent is counted.
+// Simulates a lossless network of very many sites, and counts all traffic. Messages are delayed but
+// ordered, gossip follows a mesh as in gossipsub, and on-demand links close when idle.
 //
-// How gossip is counted: every site has `meshDegree` neighbours in a random mesh, and passes each
-// note that is new to it on to all of them but the one that it came from and the author; so a note
-// is sent about (meshDegree - 1) times for each site. A copy costs its text and `gossipFrameBytes`.
-// A flooded offer is sent once to each site [GOSSIP-3].
-// What the library says beside it to keep the mesh alive is not simulated.
+// Gossip accounting: every site has `meshDegree` neighbors in a random mesh, and forwards each new
+// note to all of them except its source and its author. A note is therefore sent about (meshDegree
+// - 1) times per site. A copy costs its text plus `gossipFrameBytes`. A flooded offer is sent once
+// to each site [GOSSIP-3]. The library's mesh maintenance traffic is not simulated.
 
 import type { GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
 import type { Endpoint, Network } from '../network.ts'
 import type { Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
-/** The library's D. */
+/** The gossipsub parameter D. */
 const meshDegree = 6
-/** Topic, author, number, signature and the lengths of a gossipsub message. */
+/** The topic, author, sequence number, signature and length fields of a gossipsub message. */
 const gossipFrameBytes = 260
 const messageFrameBytes = 5
 const delayMs = [1, 40] as const
-/** TLS, the protocols and the two hellos: ways there and back, and bytes as they were measured. */
+/** The measured cost of TLS, protocol negotiation and the two hellos: one-way delays, and bytes. */
 const linkDelays = 6
 const linkBytes = 6_086
-/** Sooner than in life, so that no job finds the links of another. */
+/** Shorter than in production, so that no job reuses the links of another. */
 const idleMs = 30_000
-/** Of a message in its one encoding; nothing within one has a kind. */
+/** Matches the kind of a canonically encoded message. No nested record has a kind. */
 const kindPattern = /"kind":"([a-z_]+)"/
 
 export interface Sum {
@@ -33,15 +31,15 @@ export interface Sum {
 }
 
 export interface Counting {
-  /** By the kind of message, and `gossip` with its topic. */
+  /** By message kind, or `gossip` with its topic. */
   readonly sums: ReadonlyMap<string, Readonly<Sum>>
-  /** Notes that were published, by topic: each is sent many times. */
+  /** The published notes, by topic. Each is sent many times. */
   readonly published: ReadonlyMap<GossipTopic, number>
 }
 
 export interface MeshNetwork extends Network {
   readonly counted: Counting
-  /** Before it nobody hears what is published. */
+  /** Until this is called, no site receives published notes. */
   startGossip(): void
 }
 
@@ -49,9 +47,9 @@ export interface MeshOptions {
   readonly time: VirtualTime
   readonly random: Random
   readonly names: readonly string[]
-  /** A note that has come to a site for the first time. */
+  /** Handles a note that a site receives for the first time. */
   readonly heard: (at: number, from: string, topic: GossipTopic, note: string) => void
-  /** A message leaves. */
+  /** Called when a message is sent. */
   readonly sent?: (from: string, to: string, kind: string) => void
 }
 
@@ -63,10 +61,10 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
   const sums = new Map<string, Sum>()
   const published = new Map<GossipTopic, number>()
   let gossips = false
-  /** When the newest message of a direction arrives: a stream stays in order. */
+  /** The arrival time of the latest message in each direction, which keeps a stream in order. */
   const arrives = new Map<string, number>()
 
-  /** Links on demand, by their two names in order: when something was last said. */
+  /** When each on-demand link was last used, keyed by its two site names in sorted order. */
   const used = new Map<string, number>()
   const pairOf = (left: string, right: string): string =>
     left < right ? `${left} ${right}` : `${right} ${left}`
@@ -161,7 +159,7 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
   }
 }
 
-/** Rings in random order laid over one another: connected, and nearly regular. */
+/** Overlays random rings, which yields a connected and nearly regular graph. */
 function meshOf(size: number, random: Random): readonly (readonly number[])[] {
   const sets = Array.from({ length: size }, () => new Set<number>())
   for (let ring = 0; ring < meshDegree / 2; ring++) {

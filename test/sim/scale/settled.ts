@@ -1,8 +1,8 @@
-// What a federation knows long after its start: every site has the newest offer of every other, and
-// each is as old as it would be, so their renewals are spread over a heartbeat. Without it a
-// thousand sites take minutes of virtual time, and a million events, to get there.
+// Creates the steady state of a federation: every site has the latest offer of every other, with
+// realistic ages, so that renewals are spread over one heartbeat. A thousand sites would otherwise
+// need minutes of virtual time and a million events to reach it.
 //
-// Invariant: a site's own records fit the offer that the others have of it.
+// Invariant: a site's own records match the offer that the other sites have from it.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
@@ -13,7 +13,9 @@ import type { Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import { Layered } from './layered.ts'
 
-/** Machines that have started, and have made their first offers, which nobody has heard. */
+/**
+ * The machines must have started and created their first offers, which no site has received yet.
+ */
 export function settleDirectory(
   machines: readonly Machine[],
   random: Random,

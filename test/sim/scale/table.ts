@@ -1,4 +1,4 @@
-// The table of docs/BENCHMARKS.md: federations of several sizes, a column each.
+// Formats the table of docs/BENCHMARKS.md, with one column for each federation size.
 
 import { measureScale, type Group, type Measured, type ScaleOptions } from './measure.ts'
 
@@ -35,7 +35,7 @@ const rows: readonly Row[] = [
   ['their age: mean, 95 %', ({ ageSeconds }) => pair(ageSeconds, 1)],
   ['of these outdated', ({ outdatedPermille }) => `${(outdatedPermille / 10).toFixed(1)} %`],
   ['batches on the disk in a second, idle', ({ commitsPerIdleSecond: commits }) => fine(commits)],
-  ['processor time: for a job', ({ cpuMsPerJob }) => `${fine(cpuMsPerJob)} ms`],
+  ['CPU time: for a job', ({ cpuMsPerJob }) => `${fine(cpuMsPerJob)} ms`],
   ['for a site and second, idle', ({ cpuMsPerIdleSecond }) => `${fine(cpuMsPerIdleSecond)} ms`],
   ['memory of the simulator for a site', ({ heapBytesPerSite }) => kib(heapBytesPerSite)],
 ]

@@ -1,5 +1,6 @@
-// The disk of one of very many sites: commits take time, nothing fails, and it keeps by reference
-// what the node does not keep in memory: the log and its tree. No process starts on it twice.
+// A lightweight disk for very large simulations. Commits take time and never fail. It stores by
+// reference what the daemon does not keep in memory: the log and its tree. A process starts on it
+// only once.
 
 import { applyWrites, type Tables } from '../../../protocol/base/tables.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
@@ -7,15 +8,15 @@ import type { Disk } from '../site/disk.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
 const commitMs = 5
-/** Read back by whoever shows the head of the log. */
+/** Read by the code that publishes the head of the log. */
 const keptTables: ReadonlySet<string> = new Set([...coldTables, 'ledgerHead'])
 
 export interface ThinDisk extends Disk {
-  /** Batches that were synced. */
+  /** The number of synced batches. */
   commits(): number
 }
 
-/** `stored` is all that lies there; `load` hands out the rest of it. */
+/** `stored` is the whole content of the disk; `load` returns the remaining records. */
 export function thinDisk(time: VirtualTime, stored: Tables): ThinDisk {
   const kept: Tables = new Map()
   for (const table of keptTables) kept.set(table, stored.get(table) ?? new Map())

@@ -1,7 +1,6 @@
-// Snapshots of logs and what follows from them, as operators do it: the state is said in the log
-// and its text kept, and entries below are dropped once they are covered. What is dropped goes to
-// a mirror first, as the node demands it of its operator, so that the whole log can still be
-// checked.
+// Simulates operators who snapshot and truncate logs. The state hash is logged, the snapshot file
+// is stored, and the entries that it covers are dropped. Dropped entries are first copied to a
+// mirror, as the daemon requires, so that the whole log can still be checked.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { unpack } from '../../../protocol/base/record.ts'
@@ -27,7 +26,8 @@ export function startArchivists(world: World): void {
     const least = Math.floor(snapshotEveryMs / 4)
     time.after(random.between(least, Math.floor((snapshotEveryMs * 7) / 4)), () => {
       if (world.healed) return
-      // What a restored site needs of a peer must be there: people bring it from mirrors.
+      // A restored site needs entries from its peers, so operators bring them back from the
+      // mirrors.
       act(world, random.pick(machines), restoreEveryMs > 0 ? undefined : random)
       next()
     })
@@ -35,7 +35,7 @@ export function startArchivists(world: World): void {
   next()
 }
 
-/** One of its snapshots is as good as another to drop something below. */
+/** Any snapshot of the site can serve as the point below which entries are dropped. */
 function act(world: World, machine: Machine, random: Random | undefined): void {
   const { site } = machine.identity
   const sizes = [...machine.snapshots.keys()]
@@ -62,7 +62,7 @@ function act(world: World, machine: Machine, random: Random | undefined): void {
   })
 }
 
-/** Sites that have said something to this one there, or heard something of it. */
+/** Returns the sites that sent or received a statement among the entries below `below`. */
 function partiesBelow({ disk, identity }: Machine, below: number): SiteName[] {
   const found = new Set<SiteName>()
   for (let index = 0; index < below; index++) {
@@ -76,7 +76,7 @@ function partiesBelow({ disk, identity }: Machine, below: number): SiteName[] {
   return [...found]
 }
 
-/** What the node does beside its database and in it. */
+/** Performs the daemon's changes to the database and to the files beside it. */
 export function performKept(machine: Machine, process: Process, effect: Kept): void {
   if (effect.kind === 'storeSnapshot') {
     machine.snapshots.set(effect.size, effect.text)

@@ -1,7 +1,8 @@
-// The batch scheduler beside a simulated node: cores, memory, first come first served, walltime.
-// It outlives crashes of the node. What a task does is drawn from the seed by the task's name
-// alone. Invariants: it counts every start of every task of every tag for ever, so that a second
-// one is seen; it takes no order after a later one of its tag, and no signal twice.
+// Simulates a site's batch scheduler: cores, memory, first come first served, and walltime. It
+// survives crashes of the daemon. A task's outcome depends only on the seed and the task's name.
+// Invariants: it counts every start of every task of every tag permanently, so that a second start
+// is detected; it ignores a command older than the last one for its tag, and delivers no signal
+// twice.
 //
 // Like Slurm, it reserves cores for a submission with a start time, refuses a reservation that does
 // not fit, and deletes it when the task ends. It preempts tasks that have a notice period.
@@ -27,7 +28,7 @@ export interface Submission {
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
-  /** Waits behind the site's own. */
+  /** Queues behind the site's own tasks. */
   readonly guest: boolean
   /** [RENT-7] The start of a rental, by the scheduler's clock. */
   readonly startsEpochMs?: number
@@ -35,7 +36,7 @@ export interface Submission {
   readonly noticeSeconds?: number
 }
 
-/** What happened to a task that has started. Times are by the scheduler's clock. */
+/** The history of a task that has started. Times are by the scheduler's clock. */
 export interface Started {
   readonly submission: Submission
   readonly task: number
@@ -48,22 +49,22 @@ export interface Outcome {
   readonly durationMs: number
   readonly exitCode: number
   readonly missing: readonly string[]
-  /** The machine is restarted under it after so long, or never. */
+  /** The time after which the task's machine restarts, or undefined for never. */
   readonly lostAfterMs: number | undefined
 }
 
 export interface BatchScheduler {
-  /** False while it does not answer. */
+  /** False while the scheduler is unresponsive. */
   reachable: boolean
   submit(submission: Submission): 'submitted' | 'known' | 'refused' | 'busy'
-  /** Without `some` all of its tasks. */
+  /** Applies to all tasks of the tag if `some` is omitted. */
   cancel(tag: TrancheId, some?: Ranges): void
-  /** '' when it is done, else why not. */
+  /** Returns '' on success, and otherwise the reason for the failure. */
   control?(tag: TrancheId, order: ControlCommand): string
   forget(tag: TrancheId): void
   observe(): ObservedTask[]
   capacity(nowEpochMs: number): CapacityRecord
-  /** How often each task was started: key tag/task. */
+  /** The number of starts of each task, keyed by `tag/task`. */
   readonly starts: ReadonlyMap<string, number>
   readonly submitted: ReadonlySet<TrancheId>
   readonly history?: readonly Started[]
@@ -73,9 +74,9 @@ export interface BatchScheduler {
   preempt?(): void
   /** Loses all running tasks, as when their machine fails. */
   loseRunning?(): void
-  /** Nothing queued or running. */
+  /** Whether no task is queued or running. */
   idle(): boolean
-  /** Grows with every change, where it is counted: who has seen this number has seen all. */
+  /** If present, increases with every change, so an unchanged value means that nothing is new. */
   readonly changes?: number
 }
 
@@ -90,17 +91,17 @@ interface Task {
   started?: Started
   /** Set for a machine of a rental whose node is down, so that it never starts [RENT-11]. */
   isStuck?: true
-  /** While it is suspended: how much longer it would run, and to what end. */
+  /** While suspended: the task's remaining run time, and its outcome. */
   left?: { readonly ms: number; readonly fate: () => void }
   due?: { readonly atMs: number; readonly fate: () => void }
 }
 
-/** Where the outcomes of tasks come from. */
+/** The random source of task outcomes. */
 export interface Fates {
   readonly seed: number
-  /** Every task ends so. */
+  /** A fixed outcome for every task. */
   readonly outcome?: Outcome
-  /** Where it is said: every task takes its whole walltime at this speed. */
+  /** If set, every task takes its whole walltime at this speed. */
   readonly wholeAtPermille?: number
 }
 
@@ -123,9 +124,9 @@ export function batchScheduler(options: {
   readonly time: VirtualTime
   readonly fates: Fates
   readonly size: Size
-  /** In a thousand: tasks lost, submissions refused. */
+  /** Lost tasks and refused submissions, per thousand. */
   readonly mischief: { readonly lost: number; readonly refused: number }
-  /** How far its clock is ahead of virtual time. */
+  /** How far the scheduler's clock is ahead of virtual time. */
   readonly offsetMs?: number
   /** A maintenance reservation keeps all tasks pending for this long, although cores are free. */
   readonly maintenanceMs?: number | undefined
@@ -278,7 +279,7 @@ export function batchScheduler(options: {
     task.callOff = time.after(ms, then)
   }
 
-  /** Suspended, a task makes no progress, but its walltime runs on. */
+  /** A suspended task makes no progress, but its walltime keeps running. */
   const suspend = (task: Task): void => {
     const { status, due } = task
     if (status.kind !== 'running' || status.suspended || !due) return

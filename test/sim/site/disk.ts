@@ -1,8 +1,8 @@
-// A disk: synced batches in virtual time, with the store's rule of starting. A batch counts as a
-// whole or not at all; what a crash finds on its way may have arrived, or a part of it may, like
-// the last record of a write-ahead log that was cut: who starts there sees by its length that it
-// is no whole batch, and drops it. The number of batches stands beside them and is behind by one
-// at the most. Values are packed as the real store packs them, so what cannot be stored fails here.
+// Simulates a disk with synced batches in virtual time, and the store's startup checks. A batch is
+// atomic. One that is in progress at a crash may be written fully, partly or not at all. Startup
+// detects a partial batch by its length, as with a truncated write-ahead log, and discards it. The
+// batch count is stored separately, and lags by at most one. Values are encoded as in the real
+// store, so a value that cannot be stored fails here too.
 
 import { attachArchive } from '../../../protocol/base/archive.ts'
 import { pack, unpack } from '../../../protocol/base/record.ts'
@@ -13,31 +13,31 @@ import type { VirtualTime } from '../virtual-time.ts'
 
 export interface Disk {
   commit(writes: readonly Write[], done: (failure?: Error) => void): void
-  /** The machine stops: what is on its way arrives or does not. */
+  /** Stops the machine. A batch in progress may or may not be written. */
   crash(): void
-  /** The next commit fails, and may have arrived all the same. */
+  /** Makes the next commit fail, although it may still be written. */
   failNext(): void
-  /** Written at once, before any process runs. */
+  /** Writes immediately, before any process runs. */
   install(writes: readonly Write[]): void
-  /** What a start finds, without the cold tables. */
+  /** Returns the tables that a process loads at startup, which excludes the cold tables. */
   load(): Tables
   has(table: string, key: string): boolean
   get(table: string, key: string): unknown
-  /** Records of a table by key, cold tables included. */
+  /** Returns the records of a table by key. Cold tables are included. */
   records(table: string): ReadonlyMap<string, string>
-  /** All that lies there now. */
+  /** Returns a copy of the current content. */
   copy(): DiskCopy
-  /** A record has rotted: the checks of the store refuse a start, whatever it was. */
+  /** Corrupts a record, so that the store's checks refuse to start. */
   rot(): void
-  /** What the checks of the store find. */
+  /** The fault that the store's checks detect. */
   damage(): string | undefined
-  /** Nothing else lies there from now on; no process runs. */
+  /** Replaces the whole content. No process may be running. */
   putBack(copy: DiskCopy): void
 }
 
 export type DiskCopy = ReadonlyMap<string, ReadonlyMap<string, string>>
 
-/** Without a text the record goes. */
+/** An entry without a text deletes the record. */
 interface Packed {
   readonly table: string
   readonly key: string
@@ -49,7 +49,7 @@ interface Batch {
   readonly callOff: () => void
 }
 
-/** What lies at the end of the log: so many records were to be there. */
+/** The batch at the end of the log, with its expected number of records. */
 interface Tail {
   readonly sequence: number
   readonly length: number
@@ -60,9 +60,9 @@ export interface DiskOptions {
   readonly time: VirtualTime
   readonly random: Random
   readonly commitMsMax: number
-  /** Whether a batch that is on its way at a crash is torn, and where. */
+  /** Decides whether and where a batch in progress is torn at a crash. */
   readonly tearing: Random
-  /** How often, in a thousand. */
+  /** The probability, in thousandths. */
   readonly torn: () => number
 }
 
@@ -86,7 +86,7 @@ export function openDisk({ time, random, commitMsMax, tearing, torn }: DiskOptio
     }
   }
 
-  /** The store's rule: what is no whole batch never was. */
+  /** As in the store, an incomplete batch is discarded. */
   const settle = (): void => {
     if (tail?.writes.length === tail?.length) {
       apply(tail?.writes ?? [])

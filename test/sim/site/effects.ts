@@ -1,7 +1,6 @@
-// The work of a simulated node: staging, submitting, collecting, fetching, clearing up. Each takes
-// virtual time, may fail, is done once for each name at a time, and tells the core by one event,
-// if there is still a process to be told. What a scheduler was asked, it does, also when the asker
-// is gone.
+// Simulates the daemon's effects: staging, submission, collection, fetching and cleanup. Each takes
+// virtual time, may fail, and runs once per name at a time. It reports to the core with one event
+// if the process still exists. A scheduler executes a request even if the process has died.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
@@ -73,7 +72,7 @@ export function performWork(machine: Machine, process: Process, effect: Work): v
   }
 }
 
-/** The site's own program for prices: it thinks for a while, and some questions it forgets. */
+/** The site's pricing program, which responds after a delay and drops some requests. */
 export function askBidder(
   machine: Machine,
   process: Process,
@@ -101,7 +100,7 @@ export function askBidder(
   )
 }
 
-/** Nobody alters here what a job waits for. */
+/** No simulated user alters a job's dependencies. */
 function mustInherit({ inherits, after = [] }: JobDocument): boolean {
   return inherits === 1 && after.length > 0
 }
@@ -252,7 +251,7 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
     })
     world.time.after(random.int(400), () => {
       process.look()
-      if (!scheduler.reachable) return failed('no answer: unknown whether it was submitted')
+      if (!scheduler.reachable) return failed('no response: unknown whether it was submitted')
       over()
       const detail = answer === 'busy' ? 'Requested nodes are busy' : 'refused: no such account'
       result(
@@ -303,7 +302,7 @@ function control(
     const words = scheduler.control?.(tranche, order) ?? 'unable: it controls no tasks'
     world.time.after(random.int(300), () => {
       process.look()
-      if (!scheduler.reachable) return failed('no answer: unknown whether it was done')
+      if (!scheduler.reachable) return failed('no response: unknown whether it was done')
       over()
       result(machine, process, { kind: 'commandDone', tranche, n, words })
     })
@@ -386,7 +385,7 @@ function remove(machine: Machine, process: Process, { id, over }: Named): void {
   })
 }
 
-/** What its parents left must be here by now, and what is laid is a tree of its own. */
+/** The parents' results must be present by now. The merged inputs form a new tree. */
 function lay(
   machine: Machine,
   process: Process,

@@ -1,6 +1,6 @@
-// Sites of the simulator with their keys, and how they come into a federation: the founder opens
-// its ledger, the others ask a running member to admit them, as a real node does. Keys are the
-// same for every seed: nothing decides by them, and checking new ones takes long.
+// Creates simulated sites with their keys, and enrolls them. The founder opens its ledger, and the
+// others request admission from a running member, as a real daemon does. Keys are the same for
+// every seed, because no decision depends on them and verifying new ones is slow.
 
 import { keyPairFromSeed, sha256, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import { parseSiteName, type FederationId, type SiteName } from '../../../protocol/base/ids.ts'
@@ -89,7 +89,7 @@ export function genesisOf(of: Identity, fed: FederationId, at: number): string {
   return must(sealGenesis(rootSigner(site, root), { fed, site, keys, at })).note
 }
 
-/** The founder's first records. */
+/** Returns the founder's initial records. */
 export function found(founder: Identity, nonce: string, at: number): Founded {
   const { site, root, addresses } = founder
   const sealed = must(
@@ -108,7 +108,7 @@ export function found(founder: Identity, nonce: string, at: number): Founded {
   return { federation: sealed.sid, note: sealed.note, writes: view.writes() }
 }
 
-/** A newcomer's first records, from the answer to its request to join. */
+/** Returns a new member's initial records, from the response to its join request. */
 export function join(of: Identity, genesis: string, encoded: string): readonly Write[] {
   const { federation, members } = must(readJoinResponse(encoded))
   const view = draft<CoreTables>(new Map())

@@ -1,6 +1,6 @@
-// One simulated site: what outlives a crash (disk, spool, scheduler, keys) and the process, while
-// one runs. A crash can come at every point that the process passes: before and after a commit,
-// before and after an effect, before the result of one.
+// One simulated site: its persistent state (disk, spool, scheduler and keys) and its process, if
+// one is running. A crash can occur before and after a commit, before and after an effect, and
+// before an effect's result.
 
 import type { Loop, LoopEvent } from '../../../node/loop/loop.ts'
 import type { Overview } from '../../../node/views/jobs/overview.ts'
@@ -22,25 +22,25 @@ import { identityOf, type Identity } from './identity.ts'
 import { emptySpool, type Spool } from './spool.ts'
 import { poolOf, termsOf } from './terms.ts'
 
-/** What a machine needs of the world around it. */
+/** The interface that a machine needs from the simulation. */
 export interface Surroundings {
   readonly time: VirtualTime
   readonly network: Network
   readonly profile: Profile
-  /** What goes wrong at present: all of it, or nothing once the world is healed. */
+  /** The current faults: those of the profile, or none once the faults have ended. */
   faults(): Faults
   machine(site: SiteName): Machine | undefined
   sites(): readonly SiteName[]
   isInterruptible?(job: JobId): boolean
-  /** Where only some sites know one another well: whom this one gives credit. */
+  /** The sites that this site grants credit to, if only some sites are partners. */
   partners?(site: SiteName): readonly SiteName[]
   /** Whether sites that are not partners get the same credit, as the default limit. */
   readonly creditByDefault?: boolean
-  /** True: the machine crashes here and now. */
+  /** Returns true if the machine crashes at this point. */
   point(machine: Machine, what: string): boolean
   answered(request: string, answer: Extract<Effect, { kind: 'answer' }>['answer']): void
   sent(machine: Machine, to: SiteName, message: Message): void
-  /** A message has come to its addressee: what it says is in the world. */
+  /** Called when a message reaches its addressee, which makes its content externally visible. */
   received(encoded: string): void
   committed(machine: Machine): void
   crashed(machine: Machine, why: string): void
@@ -48,7 +48,7 @@ export interface Surroundings {
 }
 
 export interface Machine {
-  /** Its keys change with an epoch. */
+  /** The keys change with each epoch. */
   identity: Identity
   readonly profile: SiteProfile
   readonly disk: Disk
@@ -58,31 +58,35 @@ export interface Machine {
   readonly jobOfTranche: Map<TrancheId, JobId>
   readonly random: Random
   skewMs: number
-  /** Its operator lets it take no new work. */
+  /** Whether the operator has drained the site. */
   draining: boolean
-  /** It has left the federation and runs no more. */
+  /** Whether the site has left the federation and stopped permanently. */
   isGone: boolean
-  /** Beside the database: the texts of its snapshots by size, and the entries that it dropped. */
+  /** Stored beside the database: the snapshot files by size, and the dropped entries. */
   readonly snapshots: Map<number, string>
   readonly mirror: Map<string, string>
   coreHour: Microcredits
   creditLimit: Microcredits
-  /** What its people may spend, by its config. */
+  /** The users' allowances, from the site's config. */
   people: UsersRules | undefined
-  /** Beside the database: the high-water mark, and what the root key has signed of later epochs. */
+  /**
+   * Stored beside the database: the high-water mark, and the root key's statements about later
+   * epochs.
+   */
   mark: Mark | undefined
   /**
-   * The disk was put back: `known` to its operator, or to the count of commits that was kept beside
-   * it, so that no process starts on it; `unnoticed`: that is lost, and nobody thinks of it.
+   * Whether the disk was restored. With `known`, the operator or the commit count beside the
+   * database reveals it, so no process starts. With `unnoticed`, the count is lost and the operator
+   * is unaware.
    */
   restored: 'no' | 'known' | 'unnoticed'
-  /** How often it was put back. */
+  /** The number of times that the disk was restored. */
   restores: number
   /** The next process is a standby that takes over from a failed leader [FAILOVER-10]. */
   isTakenOver: boolean
   readonly renewals: string[]
   federation: FederationId | undefined
-  /** What becomes of its effects; undefined for an honest site. */
+  /** Transforms the site's effects; undefined for an honest site. */
   lie: ((effect: Effect) => readonly Effect[]) | undefined
   process: Process | undefined
   readonly world: Surroundings
@@ -93,11 +97,11 @@ export interface Process {
   readonly overview: Overview
   readonly endpoint: Endpoint
   alive: boolean
-  /** Pieces of work under way, each name once. */
+  /** The names of the operations in progress. */
   readonly busy: Set<string>
-  /** Virtual time of its start. */
+  /** The virtual time at which the process started. */
   readonly startedMs: number
-  /** Looks at the scheduler soon. */
+  /** Schedules a prompt poll of the scheduler. */
   look(): void
 }
 
@@ -204,7 +208,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
   }
 }
 
-/** One point at which a crash may be planned; true if the process is gone. */
+/** A possible crash point. Returns true if the process has died. */
 export function pass(machine: Machine, process: Process, what: string): boolean {
   if (!process.alive) return true
   if (!machine.world.point(machine, what)) return false
@@ -212,7 +216,7 @@ export function pass(machine: Machine, process: Process, what: string): boolean 
   return true
 }
 
-/** Something that was under way is over: its result, unless the process is gone. */
+/** Completes an operation, and delivers its result unless the process has died. */
 export function result(machine: Machine, process: Process, testEvent: LoopEvent): void {
   if (!process.alive || pass(machine, process, `result ${testEvent.kind}`)) return
   machine.world.log(machine, `${testEvent.kind} ${idsOf(testEvent)}`)

@@ -34,7 +34,7 @@ import {
 } from './show-head.ts'
 import { startWatch } from './watch.ts'
 
-/** Its operator may have put a backup in place of a damaged disk. */
+/** The operator may have replaced a damaged disk with a backup. */
 const startAgainMs = 5_000
 
 export function startMachine(machine: Machine): void {
@@ -82,7 +82,7 @@ export function startMachine(machine: Machine): void {
         pass(machine, process, `after ${named}`)
       },
       failed: (failure) => {
-        // A step that broke is a bug of ours, and no crash to recover from.
+        // A step that throws indicates a bug, not a crash to recover from.
         if (bug) throw bug
         crash(machine, failure.message)
       },
@@ -214,7 +214,7 @@ type LogWork = Extract<
   }
 >
 
-/** What shows the log to others, at once: the disk of a simulated site is quick to read. */
+/** Publishes the log synchronously, because a simulated disk is fast to read. */
 function performLog(machine: Machine, process: Process, effect: LogWork): void {
   const { world, identity } = machine
   const reader =

@@ -1,6 +1,6 @@
-// Disks that are put back to an earlier state, and what an operator does then: the same functions
-// as `gridnode ledger recover`, on the disk of a machine that does not run. The mark and the keys
-// lie outside the database.
+// Simulates disks that are restored to an earlier state, and the operator's recovery. It runs the
+// same functions as `gridnode ledger recover`, on the disk of a stopped machine. The mark and the
+// keys are stored outside the database.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root as rootOf } from '../../../protocol/base/merkle.ts'
@@ -17,7 +17,7 @@ import type { DiskCopy } from './disk.ts'
 import { keyFor, must } from './identity.ts'
 import { crash, type Machine } from './machine.ts'
 
-/** What was shown is remembered outside the database, before it leaves. */
+/** A head is recorded outside the database before it is published. */
 export function raiseMark(machine: Machine): void {
   const head = machine.disk.get('ledgerHead', 'head') as CoreTables['ledgerHead'] | undefined
   if (!head) return
@@ -27,7 +27,7 @@ export function raiseMark(machine: Machine): void {
   machine.mark = { epoch, size: frontier.size, root: toHex(rootOf(frontier)) }
 }
 
-/** Why a start is refused: what lies on the disk is not what was shown. */
+/** Returns why startup is refused, if the disk does not match the published head. */
 export function behindMark({ mark, disk, renewals }: Machine): string | undefined {
   const head = disk.get('ledgerHead', 'head') as CoreTables['ledgerHead'] | undefined
   if (head && head.epoch <= renewals.length) return 'its keys are of a later epoch'
@@ -44,7 +44,7 @@ export function behindMark({ mark, disk, renewals }: Machine): string | undefine
   return toHex(rootOf(frontier)) === mark.root ? undefined : 'it has other entries than were shown'
 }
 
-/** A start that is refused, or an operator who knows: the site is recovered before it runs. */
+/** Recovers the site before it runs, if startup is refused or the operator knows of the restore. */
 export function repairIfNeeded(machine: Machine): void {
   if (machine.restored === 'no') return
   const why = machine.restored === 'known' ? 'its disk was put back' : behindMark(machine)
@@ -54,7 +54,7 @@ export function repairIfNeeded(machine: Machine): void {
   machine.restored = 'no'
 }
 
-/** `gridnode ledger recover`, on a machine that does not run. */
+/** Runs `gridnode ledger recover` on a stopped machine. */
 export function recoverMachine(machine: Machine): void {
   const { disk, world } = machine
   const now = world.time.now() + machine.skewMs
@@ -104,13 +104,13 @@ const backupsKept = 5
 const noticeMs = 5_000
 
 export interface RestorePlan {
-  /** Puts the disks of one or two sites back to what they were. */
+  /** Restores the disks of one or two sites to an earlier state. */
   restore(random: Random): void
-  /** A record rots, so nothing starts; after a while the operator puts a backup in its place. */
+  /** Corrupts a record, so that no process starts. The operator later restores a backup. */
   rot(random: Random): void
 }
 
-/** Backups of all sites, taken all the time; operators who look after theirs. */
+/** Takes continuous backups of all sites, and simulates the operators who maintain them. */
 export function planRestores(world: RestoreWorld): RestorePlan {
   const { time, machines } = world
   const backups = new Map<Machine, Backup[]>()
@@ -168,7 +168,7 @@ export function planRestores(world: RestoreWorld): RestorePlan {
       if (machine.process) crash(machine, 'its disk is damaged')
       machine.disk.rot()
       time.after(by.between(2_000, 40_000), () => {
-        // Another fault may have had it put back meanwhile.
+        // Another fault may have caused a restore in the meantime.
         if (machine.disk.damage() !== undefined) putBack(machine, 'known', by.bernoulli(500))
       })
     },
@@ -184,12 +184,12 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     },
   }
 
-  /** Who does not follow the guide is caught by its peers, if they have not lost anything. */
+  /** Peers detect a restore that skips the documented recovery, unless they have lost data too. */
   function isUnsafe(): boolean {
     return machines.some((machine) => machine.restored === 'unnoticed' && !isHeard(machine))
   }
 
-  /** Somebody whose admission only this disk holds would have to be invited anew. */
+  /** A site whose admission is recorded only on this disk would have to be invited again. */
   function isForgetful(machine: Machine, copy: DiskCopy): boolean {
     return machines.some(({ identity, federation }) => {
       const { site } = identity
@@ -205,7 +205,7 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     })
   }
 
-  /** All others hold what they ever held: what only `one` forgets somebody knows. */
+  /** All other sites retain all their data, so some site has whatever `one` loses. */
   function areWhole(one: Machine): boolean {
     return machines.every((other) => {
       const tables = other.process?.loop.tables
@@ -225,19 +225,21 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     })
   }
 
-  /** Every peer has said since how much it holds. */
+  /** Every peer has since reported how many statements it has. */
   function isHeard({ process }: Machine): boolean {
     const heard = process?.loop.tables.get('heardPeers')?.size ?? 0
     return heard === machines.filter(({ federation }) => federation).length - 1
   }
 }
 
-/** Nothing tells a copy from before the first word to a peer from a site that has just joined. */
+/**
+ * A copy from before the first statement to a peer is indistinguishable from a newly joined site.
+ */
 function isNew(copy: DiskCopy): boolean {
   return [...(copy.get('ledgerDirections')?.keys() ?? [])].every((key) => key.endsWith('>*'))
 }
 
-/** Work under way would be done again before a peer has said a word. */
+/** Work in progress would be repeated before any peer has responded. */
 function isBusy(copy: DiskCopy): boolean {
   const size = (table: string): number => copy.get(table)?.size ?? 0
   return (

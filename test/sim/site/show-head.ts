@@ -1,5 +1,5 @@
-// What a simulated site shows of its log: heads that are on its disk with the proofs that a witness
-// asked for, receipts, and the replay of another site's log.
+// Publishes a simulated site's log: durable heads with the proofs that a witness requested, and
+// receipts. Also replays another site's log.
 
 import { formatCheckpoint, parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
@@ -28,7 +28,7 @@ import {
 
 type Read = (table: string, key: string) => unknown
 
-/** Undefined when the disk is behind what was asked for. */
+/** Returns undefined if the disk is behind the requested size. */
 export function headShown(
   read: Read,
   logKey: KeyPair,
@@ -54,7 +54,7 @@ export function headShown(
 
 const newest = new WeakMap<KeyPair, { readonly text: string; readonly note: string }>()
 
-/** As the node does it: a log that has not grown is not signed anew. */
+/** As in the daemon, a log that has not grown is not signed again. */
 function signedOnce(text: string, signer: Signer): string {
   const before = newest.get(signer.key)
   if (before?.text === text) return before.note
@@ -63,7 +63,7 @@ function signedOnce(text: string, signer: Signer): string {
   return note
 }
 
-/** A receipt for the entry under a head that this site signed. */
+/** Returns a receipt for the entry under a head that this site signed. */
 export function proofShown(
   read: Read,
   { hold, index, note }: Extract<Effect, { kind: 'proveHold' }>,
@@ -82,7 +82,7 @@ export function proofShown(
   }
 }
 
-/** Receipts for what is on the disk of what was asked for. */
+/** Returns receipts for the requested entries that are on disk. */
 export function receiptsShown(
   read: Read,
   logKey: KeyPair,
@@ -104,7 +104,7 @@ export function receiptsShown(
   return { kind: 'receipts', proofs }
 }
 
-/** Whether the first `size` entries on a payer's disk keep all rules and have that root. */
+/** Whether the first `size` entries on a payer's disk satisfy all rules and have that root. */
 export function replayed(
   read: Read,
   { home, size, root: expected, epoch, closedBy }: Extract<Effect, { kind: 'replayPayer' }>,
@@ -123,7 +123,9 @@ export function replayed(
   return { holds, detail: holds ? '' : 'another log was cosigned' }
 }
 
-/** Entries of the own log; undefined when a peer has only said again what is there. */
+/**
+ * Returns entries of the site's own log, or undefined if a peer has only repeated existing ones.
+ */
 export function entriesRead(
   read: Read,
   { search, entries }: Extract<Effect, { kind: 'readEntries' }>,
@@ -137,7 +139,7 @@ export function entriesRead(
   return notes[0] === search.note ? undefined : { kind: 'entriesRead', search, notes }
 }
 
-/** As the node's `readPlaces`, over all keys of the places that are on the disk. */
+/** Like the daemon's `readPlaces`, over all keys of the places on disk. */
 export function placesTaken(
   read: Read,
   keys: Iterable<string>,
@@ -156,7 +158,7 @@ export function placesTaken(
   })
 }
 
-/** The size of a head that we signed and whose root the tree on the disk does not have. */
+/** Returns the size of a head that this site signed and whose root is not in the tree on disk. */
 export function deniedIn(
   read: Read,
   { roots }: Pick<Extract<Effect, { kind: 'sendHead' }>, 'roots'>,

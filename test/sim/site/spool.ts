@@ -1,19 +1,19 @@
-// Files of a simulated site, by name only: inputs of its own jobs, workspaces and results of tasks
-// that ran here, results that were taken home. They lie on the disk, so they outlive a crash.
+// Tracks a simulated site's files by name only: the inputs of its own jobs, the workspaces and
+// results of hosted tasks, and fetched results. They are on disk, so they survive a crash.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 
 export interface Spool {
-  /** Jobs of this home whose inputs are kept. */
+  /** The jobs of this home whose inputs are stored. */
   readonly inputs: Set<string>
-  /** Trees that were made of inputs and what others left. */
+  /** Trees that were merged from inputs and inherited results. */
   readonly laid: Set<string>
-  /** Tranches whose directories are laid out here. */
+  /** Tranches whose directories are staged here. */
   readonly workspaces: Set<string>
-  /** Tranche → trees that its tasks have left here. */
+  /** Tranche → the result trees of its tasks at this site. */
   readonly results: Map<string, Set<string>>
-  /** job/task → the tree that lies here for the owner. */
+  /** job/task → the result tree that is stored here for the owner. */
   readonly taken: Map<string, string>
 }
 

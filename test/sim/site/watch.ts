@@ -1,5 +1,5 @@
-// The look at the scheduler, as the node's own watch does it: only what changed becomes an event,
-// and a scheduler that does not answer changes no task.
+// Polls the scheduler as the daemon does. Only changes become events, and an unresponsive scheduler
+// changes no task.
 
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
@@ -10,7 +10,7 @@ import type { Machine, Process } from './machine.ts'
 const busyMs = 1_000
 const idleMs = 6_000
 
-/** Starts looking; returns how to ask for a look soon. */
+/** Starts polling, and returns a function that requests an early poll. */
 export function startWatch(machine: Machine, process: Process): () => void {
   const { world, scheduler } = machine
   const platform = world.profile.platforms && platformAt(world.profile, machine.identity.site)

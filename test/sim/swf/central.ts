@@ -1,20 +1,20 @@
-// Schedulers that know every job as soon as it comes: first come first served with EASY backfill,
-// by the same function as the embedded executor; of several each lets the jobs of its own site pass
-// those of others that wait. One over all processors of a federation is the omniscient scheduler
-// that a market is measured against; one over those of a site is that site alone; several need
-// somebody who chooses among them for each job.
+// Schedulers that see every job on arrival, and use first come first served with EASY backfill,
+// through the embedded executor's function. With several queues, each site's own jobs overtake
+// pending guest jobs. One queue over all processors is the omniscient baseline for the market, and
+// one over a site's processors is that site alone. Several queues need a function that assigns each
+// job to one.
 
 import { startable, type RunningTask } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TraceJob } from './workload.ts'
 
-/** What became of a job: times from the beginning of the window. */
+/** The outcome of a job. Times are relative to the start of the window. */
 export interface Ran {
   readonly job: TraceJob
   readonly startMs: number
   readonly endMs: number
-  /** The site where it ran; undefined when the processors belong to no site. */
+  /** The site where the job ran; undefined if the processors belong to no site. */
   readonly at?: number
-  /** By its home to the other site that ran it; where the market has prices. */
+  /** The amount that the home paid to the host, if the market has prices. */
   readonly paid?: bigint
 }
 
@@ -26,18 +26,18 @@ export interface Running extends RunningTask {
 export interface Queue {
   readonly processors: number
   free: number
-  /** In the order in which they came; of several queues the guests last. */
+  /** In order of arrival. With several queues, guests come last. */
   readonly waiting: TraceJob[]
   running: readonly Running[]
 }
 
-/** Which queue takes the job now; undefined when none does yet. */
+/** Returns the queue that takes the job now, or undefined if none does yet. */
 export type Choice = (job: TraceJob, queues: readonly Queue[], nowMs: number) => number | undefined
 
 /** Lets other work start on a queue, or leave it, after jobs have arrived or finished there. */
 export type AfterChange = (queue: Queue, at: number, nowMs: number) => void
 
-/** Runs the jobs, in order of submission, on that many processors. */
+/** Runs the jobs, in order of submission, on the given number of processors. */
 export function runQueue(processors: number, jobs: readonly TraceJob[]): Ran[] {
   return runQueues([processors], jobs, () => 0).map(({ at: _, ...ran }) => ran)
 }

@@ -1,5 +1,6 @@
-// What users of a workload want beside their results: some pay any price, some only a low one, some
-// have time. The logs do not tell, so every fourth job stands for a kind of user.
+// Assigns constraints to the users of a workload: some pay any price, some only a low price, and
+// some can wait. The logs lack this information, so each job's position modulo four selects a type
+// of user.
 
 import { microcredits, zeroMicrocredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { capFor } from '../../../protocol/rules/ledger/tariff.ts'
@@ -11,15 +12,18 @@ const flatRates = { task: zeroMicrocredits, core_hour: flatCoreHour, gib_hour: z
 const noHurryMs = 12 * 3_600_000
 
 /**
- * Of four users two pay any price, one pays no more than the flat price, one three quarters of it.
- * At home nobody pays.
+ * Of every four users, two pay any price, one at most the flat price, and one at most three
+ * quarters of it. Jobs at the home are free.
  */
 export function thrifty(job: TraceJob, at: number): TraceJob {
   const payPermille = [undefined, undefined, 1_000, 750][at % 4]
   return payPermille === undefined ? job : { ...job, payPermille }
 }
 
-/** Every second user has twelve hours more than the job takes, and wants it as cheap as can be. */
+/**
+ * Every second user has a deadline twelve hours beyond the job's run time, and wants the lowest
+ * price.
+ */
 export function withDeadline(job: TraceJob, at: number): TraceJob {
   const { submitMs, walltimeSeconds } = job
   return at % 2 === 0 ? job : { ...job, deadlineMs: submitMs + walltimeSeconds * 1_000 + noHurryMs }

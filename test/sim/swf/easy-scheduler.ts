@@ -1,8 +1,8 @@
-// The batch scheduler of a simulated site that runs a workload: first come first served, guests
-// last, with EASY backfill over its processors, by the very function of the embedded executor. A
-// task runs as long as its job did in the log, and it tells when each started and ended.
+// The batch scheduler of a simulated site that replays a workload: first come first served, guests
+// last, with EASY backfill through the embedded executor's function. A task runs as long as its job
+// did in the log, and the scheduler records each start and end.
 //
-// Invariant: no more cores are in use than there are, and no task of a tag is started twice.
+// Invariant: no more cores are in use than exist, and no task of a tag is started twice.
 
 import { startable } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
@@ -14,7 +14,7 @@ import type { VirtualTime } from '../virtual-time.ts'
 export interface EasyOptions {
   readonly time: VirtualTime
   readonly size: Size
-  /** How long the task would run if nobody ended it. */
+  /** The task's run time if it is not terminated. */
   readonly runMs: (submission: Submission) => number
   readonly started: (submission: Submission, nowMs: number, task: number) => void
   readonly ended: (submission: Submission, nowMs: number, task: number, how: How) => void

@@ -1,6 +1,6 @@
-// Workloads on a federation: each site has the production core and the production loop, on virtual
-// time, beside a scheduler of its real size; its users submit what the log says when the log says
-// it. Nothing fails here: what is measured is where the market puts the work, and what it says.
+// Replays workloads on a federation in virtual time. Each site runs the production core and loop
+// with a scheduler of its real size, and its users submit the logged jobs at the logged times.
+// There are no faults: the run measures the market's placement and its traffic.
 
 import type { Settings } from '../../../node/config/settings.ts'
 import type { LoopEvent } from '../../../node/loop/loop.ts'
@@ -31,17 +31,17 @@ import type { TraceJob, Workload } from './workload.ts'
 export interface FederationOptions {
   readonly seed: number
   readonly queueAheadPermille: number
-  /** What sites say also without work is made rarer than life: it would be most of it. */
+  /** Makes idle traffic less frequent than in production, because it would dominate the run. */
   readonly isLong?: boolean
-  /** How each site prices its work; all alike when left out. */
+  /** Each site's pricing strategy. By default, all sites have the same prices. */
   readonly strategies?: readonly Strategy[]
-  /** The settings of every site, in place of the simulator's own. */
+  /** The settings of every site, instead of the simulator's defaults. */
   readonly settings?: Settings
-  /** Of every job; `soonest` when left out. */
+  /** The policy of every job. Default: `soonest`. */
   readonly policy?: JobDocument['policy']
   /** Called for every message between sites, and once for a note that is gossiped. */
   readonly sent?: (kind: Message['kind'] | Gossip['topic']) => void
-  /** Called now and then, with the share of the jobs that have ended. */
+  /** Called periodically with the share of the jobs that have ended. */
   readonly progress?: (ended: number, of: number) => void
 }
 
@@ -52,9 +52,9 @@ interface Count {
 
 export interface FederationRun {
   readonly ran: readonly Ran[]
-  /** Of each site: what it said to others about jobs. */
+  /** The job-related traffic that each site sent. */
   readonly traffic: readonly Readonly<Count>[]
-  /** Of each site, in credits: earned from the others, and owed to them. */
+  /** The credits that each site earned from the others and owes to them. */
   readonly credits: readonly { readonly earned: number; readonly spent: number }[]
 }
 
@@ -69,7 +69,7 @@ export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
   readonly time: VirtualTime
   readonly network: Network
   readonly machines: readonly Machine[]
-  /** In order of time. `ran` has only the tasks that were not cancelled. */
+  /** In order of time. `ran` has only the tasks that were not canceled. */
   readonly started: readonly Started[]
   /** Submits the job when its time comes. A rejected submission throws. */
   readonly submit: (job: TraceJob) => void
@@ -78,19 +78,19 @@ export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
 }
 
 export const startEpochMs = 1_750_000_000_000
-/** Before the first submission: the sites join and hear one another's offers. */
+/** The time before the first submission, in which the sites join and exchange offers. */
 const enrolMs = 30_000
-/** The time from which the jobs' times count. */
+/** The origin of the jobs' times. */
 export const zeroEpochMs = startEpochMs + enrolMs
 /** The reason of a crash that a scenario causes. Any other crash ends the run. */
 export const outage = 'outage'
 const restMsMax = 400 * 86_400_000
 const stepMs = 60_000
 const walltimeSecondsMax = 365 * 86_400
-/** In a long run. */
+/** Applies to long runs. */
 const standingMs = 600_000
 
-/** Said whether there are jobs or not. */
+/** Messages that are sent with or without jobs. */
 const standing: ReadonlySet<string> = new Set([
   'summary',
   'members',
@@ -104,10 +104,10 @@ const standing: ReadonlySet<string> = new Set([
   'evidence_known',
 ])
 
-/** Said to one peer after the other every 15 s, and answered. */
+/** Sent to one peer after another every 15 s, and each gets a response. */
 const repeated: ReadonlySet<string> = new Set(['summary', 'evidence_known', 'head_wanted', 'heads'])
 
-/** Runs every workload at a site of its own until all of it is done. */
+/** Runs each workload at its own site until all jobs have ended. */
 export function runFederation(
   workloads: readonly Workload[],
   options: FederationOptions,
@@ -393,7 +393,7 @@ function signedJob(job: TraceJob, at: number, policy: JobDocument['policy']): Si
   })
 }
 
-/** Both sites of each account have the same sums, so that all balances together are nothing. */
+/** Both sites of each account have the same sums, so all balances add up to zero. */
 export function requireConserved(machines: readonly Machine[]): void {
   const accountsOf = ({ process }: Machine): Map<string, Account> =>
     (process?.loop.tables.get('ledgerAccounts') ?? new Map()) as Map<string, Account>
@@ -418,7 +418,7 @@ export function atRest(machines: readonly Machine[]): boolean {
   })
 }
 
-/** Microcredits to credits, for people: nothing is decided by it. */
+/** Converts microcredits to credits, for display only. */
 export function creditsOf({ identity, process }: Machine): { earned: number; spent: number } {
   const accounts = (process?.loop.tables.get('ledgerAccounts')?.values() ?? []) as Iterable<Account>
   let [earned, spent] = [0n, 0n]

@@ -1,5 +1,5 @@
-// Compares ways to price work over the same window of logs: what they do to waiting times and to
-// what each site earns. Rules only, without nodes and messages, so a month takes seconds.
+// Compares pricing strategies over the same window of logs, by waiting times and by each site's
+// earnings. It uses only the rules, without daemons and messages, so a month takes seconds.
 
 import { strategyOf, type Strategy, type StrategyName } from '../actors/strategies.ts'
 import type { Ran } from './central.ts'
@@ -11,7 +11,7 @@ import type { TraceJob, Workload } from './workload.ts'
 
 interface Scene {
   readonly name: string
-  /** Of each site; the last one counts for all further sites. */
+  /** One for each site. The last one applies to all further sites. */
   readonly strategies: readonly StrategyName[]
   readonly users: (job: TraceJob, at: number) => TraceJob
 }
@@ -41,7 +41,7 @@ export interface SceneRun {
   readonly name: string
   readonly jobs: number
   readonly ran: readonly Ran[]
-  /** Microcredits that each site got from the others, and paid to them. */
+  /** The microcredits that each site received from the others and paid to them. */
   readonly earned: readonly bigint[]
   readonly spent: readonly bigint[]
 }
@@ -100,7 +100,7 @@ function minutes(seconds: number): string {
   return `${(seconds / 60).toFixed(0)} min`
 }
 
-/** Of credits. */
+/** Formats an amount of credits. */
 function thousands(amount: bigint): string {
   return `${(Number(amount) / 1e9).toFixed(1)}k`
 }

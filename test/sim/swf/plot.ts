@@ -1,5 +1,5 @@
-// A picture of waiting times: for each site and for all of them the share of jobs that had started
-// after so long, one curve for each way to schedule. The axis of time is logarithmic.
+// Plots waiting times: the share of jobs that had started after a given wait, for each site and for
+// all sites, with one curve per scheduling method. The time axis is logarithmic.
 
 export interface Curve {
   readonly label: string
@@ -23,7 +23,7 @@ const ticks: readonly (readonly [number, string])[] = [
   [360_000, '100 h'],
 ]
 
-/** An SVG document, two panels a row. */
+/** Returns an SVG document with two panels per row. */
 export function waitsPlot(title: string, panels: readonly Panel[]): string {
   const rows = Math.ceil(panels.length / 2)
   const [wide, high] = [2 * (width + gap) + gap, rows * (height + gap) + 2 * gap]
@@ -89,7 +89,7 @@ function panelOf({ title, curves }: Panel): string {
 
 type Point = readonly [x: string, y: string]
 
-/** Leaves out points that nobody could tell from the one before: there is one for each job. */
+/** Omits points that are indistinguishable from the previous one, because each job has a point. */
 function through(points: readonly Point[]): string {
   let [lastX, lastY, path] = [0, height, '']
   for (const [x, y] of points) {

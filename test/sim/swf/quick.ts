@@ -1,6 +1,6 @@
-// The market without nodes: each job is called out, bid for, ranked and awarded by the rules of the
-// production core, at once and without a message. Months of several logs take seconds, so rules can
-// be compared over many windows; what messages, staging and lost time cost only the nodes tell.
+// Simulates the market without daemons. The production rules announce, bid on, rank and award each
+// job instantly, without messages. Months of several logs take seconds, so rules can be compared
+// over many windows. Only a run with daemons shows the cost of messages, staging and delays.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -26,7 +26,7 @@ import type { TraceJob, Workload } from './workload.ts'
 const fed = sha256Hex('workload') as Announcement['fed']
 const siteOf = (at: number): SiteName => `site-${at}.example` as SiteName
 
-/** Terms of an award. */
+/** The terms of an award. */
 interface Terms {
   readonly rates: Rates
   readonly factorPermille: number
@@ -34,7 +34,7 @@ interface Terms {
 
 type Offered = RankedBid & { readonly terms: Terms }
 
-/** Runs every workload at a site of its own, as the federation would place it. */
+/** Runs each workload at its own site, and places the jobs as the federation would. */
 export function runMarket(
   workloads: readonly Workload[],
   {
@@ -43,7 +43,7 @@ export function runMarket(
     afterChange,
   }: {
     readonly queueAheadPermille: number
-    /** Of each site; flat prices when left out. */
+    /** One for each site. Default: flat prices. */
     readonly strategies?: readonly Strategy[]
     readonly afterChange?: AfterChange
   },
@@ -58,7 +58,7 @@ export function runMarket(
         (queue, at) =>
           bidOf(job, { queue, at, nowMs, queueAheadPermille, strategy: strategies[at]! }) ?? [],
       )
-      // Who has a deadline need not have the soonest site.
+      // A job with a deadline does not need the site that finishes soonest.
       const policy = job.deadlineMs === undefined ? 'soonest' : 'cheapest'
       const [best] = allot(rankBids(policy, bids), 1, budgetOf(job), policy)
       const chosen = best && bids.find(({ bid }) => bid.host === best.host)
@@ -153,7 +153,7 @@ function bidOf(job: TraceJob, asked: Asked): Offered | undefined {
   }
 }
 
-/** What the site asks for the job; undefined: its program refuses. */
+/** Returns the site's price for the job, or undefined if its pricing program refuses. */
 function termsFor(job: TraceJob, { queue, at, nowMs, strategy }: Asked): Terms | undefined {
   const { coreHour, factorPermilleMax, prices, bid } = strategy
   const { cores, walltimeSeconds } = job

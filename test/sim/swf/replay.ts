@@ -1,6 +1,6 @@
-// Replays windows of logs in three ways and tells what came of each: every site alone, the
-// federation, and one omniscient scheduler over all processors. The policy of each scheduler is
-// the same: first come first served with EASY backfill.
+// Replays windows of logs in three ways, and reports the results: each site alone, the federation,
+// and one omniscient scheduler over all processors. All schedulers use first come first served with
+// EASY backfill.
 
 import { writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
@@ -17,16 +17,21 @@ import { offeredLoad, windowAt, workload, type Workload } from './workload.ts'
 export interface ReplayOptions {
   readonly paths: readonly string[]
   readonly hours: number
-  /** Where each log's window begins; else by its rank: 0 is its busiest, 0.5 the median. */
+  /**
+   * The start of each log's window. If unset, its rank selects it: 0 is the busiest, 0.5 the
+   * median.
+   */
   readonly fromSeconds: readonly number[]
   readonly ranks: readonly number[]
   readonly queueAheadPermille: number
   readonly seed: number
-  /** How each site prices its work; all alike when there are none. */
+  /** Each site's pricing strategy. If empty, all sites have the same prices. */
   readonly strategies: readonly StrategyName[]
-  /** The market's rules alone, without nodes and messages: seconds instead of hours. */
+  /**
+   * Uses only the market rules, without daemons and messages, which takes seconds instead of hours.
+   */
   readonly quick: boolean
-  /** Where the picture goes; undefined for none. */
+  /** The path of the plot; undefined for none. */
   readonly svg: string | undefined
 }
 
@@ -39,7 +44,7 @@ export interface Replayed {
 const ways = ['isolated', 'federation', 'omniscient'] as const
 export type Windows = Pick<ReplayOptions, 'paths' | 'hours' | 'fromSeconds' | 'ranks'>
 
-/** The window of each log, and a line about it. */
+/** Returns the window of each log, and a line that describes it. */
 export function readWorkloads(options: Windows, say: (line: string) => void): Workload[] {
   const { paths, hours } = options
   return paths.map((path, site) => {
@@ -123,7 +128,9 @@ export function replayAll(
   return { isolated, federation, central: runQueue(processors, all) }
 }
 
-/** The time zone by which the window begins at its own hour when it begins at `epochMs`. */
+/**
+ * Returns the UTC offset at which `epochMs` is the local time of day at which the window starts.
+ */
 export function offsetOf({ dayMinutes = 0 }: Workload, epochMs: number): number {
   const later = (dayMinutes - (Math.floor(epochMs / 60_000) % 1_440) + 1_440) % 1_440
   return later > 720 ? later - 1_440 : later
@@ -133,7 +140,10 @@ function runsOf({ isolated, federation, central }: Replayed): readonly (readonly
   return [isolated, federation.ran, central]
 }
 
-/** Figures of the jobs of one site, or of all; the utilisation is of what ran at the site. */
+/**
+ * Metrics for the jobs of one site, or of all sites. Utilization counts the jobs that ran at the
+ * site.
+ */
 function figures(ran: readonly Ran[], workloads: readonly Workload[], site?: number): Figures {
   const own = site === undefined ? ran : ran.filter(({ job }) => job.site === site)
   const there = site === undefined ? ran : ran.filter(({ at }) => at === site)

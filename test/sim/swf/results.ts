@@ -1,5 +1,5 @@
-// What a run of a workload comes to, in the terms of the field: waits, bounded slowdowns (Feitelson
-// et al., "Theory and practice in parallel job scheduling", 1997), utilisation, makespan.
+// Computes the standard metrics of a workload run: waits, bounded slowdowns (Feitelson et al.,
+// "Theory and practice in parallel job scheduling", 1997), utilization and makespan.
 
 import type { Ran } from './central.ts'
 
@@ -9,13 +9,13 @@ export interface Figures {
   readonly waitSeconds95: number
   readonly slowdownMean: number
   readonly slowdown95: number
-  /** Busy core seconds by all core seconds of that span; of 1. */
+  /** Busy core-seconds divided by all core-seconds of that span, from 0 to 1. */
   readonly utilisation: number
   /** From the first submission to the last end. */
   readonly makespanSeconds: number
 }
 
-/** Runs shorter than this would make the slowdown a figure of short jobs alone. */
+/** Without this bound, very short jobs would dominate the slowdown. */
 const boundSeconds = 10
 
 export function waitSeconds({ job, startMs }: Ran): number {
@@ -27,7 +27,7 @@ export function boundedSlowdown(ran: Ran): number {
   return Math.max(1, (waitSeconds(ran) + run) / Math.max(run, boundSeconds))
 }
 
-/** What the jobs ran on, or the site that they came from, which may have run others too. */
+/** The processors that the jobs ran on, or their home site, which may also have run other jobs. */
 export interface Busy {
   readonly processors: number
   readonly busyCoreMs: number
@@ -66,7 +66,7 @@ export function mean(values: readonly number[]): number {
   return values.length === 0 ? 0 : values.reduce((sum, value) => sum + value, 0) / values.length
 }
 
-/** The smallest value that so large a part of them does not exceed. */
+/** Returns the smallest value that the given fraction of the values does not exceed. */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = values.toSorted((a, b) => a - b)
   return sorted[Math.max(0, Math.ceil(part * sorted.length) - 1)] ?? 0

@@ -1,5 +1,5 @@
-// The three ways to schedule a workload, on a few jobs: one queue by hand and against a scheduler
-// that looks at every second, sites alone, and a federation of production nodes.
+// Tests the three scheduling methods on a few jobs: one queue, by example and against a reference
+// that checks every second; isolated sites; and a federation of production daemons.
 
 import { assert, suite } from '../../harness.ts'
 import { seededRandom } from '../random.ts'
@@ -21,9 +21,9 @@ import {
 import { runSweep, type Sweep } from './sweep.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
-const t = suite('three ways to schedule a workload')
+const t = suite('workload schedulers')
 
-/** Submitted, cores, run, asked for; in seconds. */
+/** The submission time, cores, run time and requested time. Times are in seconds. */
 type Row = readonly [submit: number, cores: number, run: number, walltime: number]
 
 function job([submit, cores, run, walltimeSeconds]: Row, site = 0): TraceJob {
@@ -37,7 +37,7 @@ function starts(ran: readonly Ran[], jobs: readonly TraceJob[]): (number | undef
     .map((one) => one && one.startMs / 1_000)
 }
 
-t('first come first served: a later one overtakes only if it delays nobody before it', () => {
+t('first come first served: a later job is backfilled only if it delays no earlier job', () => {
   const jobs = [
     [0, 3, 100, 100],
     [1, 4, 10, 10],
@@ -46,16 +46,16 @@ t('first come first served: a later one overtakes only if it delays nobody befor
     [4, 1, 5, 5],
   ].map((row) => job(row as unknown as Row))
   assert.equal(starts(runQueue(4, jobs), jobs), [0, 100, 2, 110, 110])
-  // It ended sooner than it had asked for: whoever waits starts then.
+  // The job ended before its requested time, so the pending job starts then.
   const early = [job([0, 4, 10, 100]), job([1, 4, 1, 1])]
   assert.equal(starts(runQueue(4, early), early), [0, 10])
 })
 
-t('nothing is lost, no core is used twice, and the site scheduler does the same', () => {
+t('no job is lost, no core is used twice, and the site scheduler gives the same result', () => {
   for (let seed = 0; seed < 40; seed++) {
     const random = seededRandom(seed, 'queue')
     const jobs = Array.from({ length: 30 }, () => {
-      // To the millisecond, so that hardly two things happen at once.
+      // Millisecond resolution makes simultaneous events rare.
       const [submit, run] = [random.int(200_000) / 1_000, random.int(40_000) / 1_000]
       const walltime = Math.ceil(run) + random.between(1, 30)
       return job([submit, random.between(1, 8), run, walltime])
@@ -99,7 +99,7 @@ function bySiteScheduler(cores: number, jobs: readonly TraceJob[]): (number | un
   return jobs.map((_, at) => started.get(String(at)))
 }
 
-t('waits, bounded slowdowns, utilisation and makespan are those of the field', () => {
+t('waits, bounded slowdowns, utilization and makespan match their standard definitions', () => {
   const ran = [
     { job: job([0, 2, 100, 100]), startMs: 0, endMs: 100_000 },
     { job: job([10, 1, 1, 100]), startMs: 100_000, endMs: 101_000 },
@@ -115,7 +115,7 @@ t('waits, bounded slowdowns, utilisation and makespan are those of the field', (
   )
 })
 
-t('a crowded site is helped by an idle one, as the omniscient scheduler would have it', () => {
+t('an idle site takes jobs from an overloaded one, as under the omniscient scheduler', () => {
   const workloads: Workload[] = [
     {
       name: 'crowded',
@@ -137,12 +137,13 @@ t('a crowded site is helped by an idle one, as the omniscient scheduler would ha
   const meanWait = (ran: readonly Ran[]): number =>
     ran.reduce((sum, one) => sum + waitSeconds(one), 0) / ran.length
   assert.ok(meanWait(federation.ran) < meanWait(isolated) / 2)
-  // Some seconds for each auction and for staging, and one job that does not fit beside another.
+  // Allows a few seconds for each auction and for staging, and for one job that must wait for
+  // another.
   assert.ok(
     meanWait(federation.ran) < meanWait(central) + 120,
     `${meanWait(federation.ran)} s, the omniscient ${meanWait(central)} s`,
   )
-  // By the market's rules alone the jobs go to the same sites.
+  // The market rules alone place the jobs at the same sites.
   const quick = runMarket(workloads, { queueAheadPermille: 8_000 })
   const sites = (ran: readonly Ran[]): string[] =>
     ran.map(({ job: { site, submitMs }, at }) => `${site}/${submitMs} at ${at}`).sort()
@@ -154,7 +155,7 @@ t('a crowded site is helped by an idle one, as the omniscient scheduler would ha
   assert.ok(federation.traffic.every(({ messages, bytes }) => messages > 0 && bytes > 0))
 })
 
-/** Each site has a busy hour of its own, in which it needs the others. */
+/** Each site has its own peak hour, in which it needs the other sites. */
 const busyInTurns = [0, 1, 2].map((site): Workload => ({
   name: `site ${site}`,
   processors: 4,
@@ -162,7 +163,7 @@ const busyInTurns = [0, 1, 2].map((site): Workload => ({
   jobs: Array.from({ length: 9 }, (_, at) => job([site * 7_200 + 10 * at, 4, 600, 900], site)),
 }))
 
-t('sites that price their work in different ways all sell and buy, and no credit is lost', () => {
+t('sites with different pricing strategies all buy and sell, and credits are conserved', () => {
   const {
     federation: { ran, credits },
   } = replayAll(busyInTurns, {
@@ -179,7 +180,7 @@ t('sites that price their work in different ways all sell and buy, and no credit
   assert.ok(Math.abs(left) < 1e-6, `${left} credits come from nowhere`)
 })
 
-t('by the rules alone each way to price work conserves credits, and every job runs in time', () => {
+t('with rules only, each pricing strategy conserves credits, and every job runs in time', () => {
   for (const { name, jobs, ran, earned, spent } of runScenes(busyInTurns, 8_000)) {
     const sum = (amounts: readonly bigint[]): bigint => amounts.reduce((all, one) => all + one, 0n)
     assert.equal([name, ran.length, sum(earned) - sum(spent)], [name, jobs, 0n])
@@ -213,7 +214,7 @@ t('a sweep delays a local job by its run time or by the notice, and lost work is
   assert.equal(run('checkpoints'), [120, 1_000, 120, 1])
 })
 
-t('the picture has a panel for each site and one curve for each way', () => {
+t('the plot has one panel per site and one curve per scheduling method', () => {
   const curves = ['a', 'b', 'c'].map((label) => ({ label, waitSeconds: [0, 5, 4_000] }))
   const svg = waitsPlot('R&D', [
     { title: 'one <site>', curves },
@@ -225,7 +226,7 @@ t('the picture has a panel for each site and one curve for each way', () => {
   assert.equal([...svg.matchAll(/stroke-width="1.6"/g)].length, 6)
 })
 
-t('the picture of many jobs is as large as its curves are long', () => {
+t('the plot of 20,000 jobs stays small', () => {
   const waitSeconds = Array.from({ length: 20_000 }, (_, at) => at)
   const svg = waitsPlot('many', [{ title: 'all', curves: [{ label: 'a', waitSeconds }] }])
   assert.ok(svg.length < 20_000, `${svg.length} characters`)

@@ -1,5 +1,5 @@
-// The reader of the Standard Workload Format: everything that real files contain, on a few lines
-// and on the logs themselves; which windows are found in them.
+// Tests the Standard Workload Format parser on samples of everything that real files contain and on
+// the real logs, and tests the selection of windows.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +26,7 @@ const text = `; Version: 2.2
      22 what is this
 `
 
-t('fields, blanks, fractions, what is unknown, and lines that are no jobs', () => {
+t('parses fields, whitespace, fractions and unknown values, and counts invalid lines', () => {
   const { header, processors, jobs, skipped } = parseSwf(text)
   assert.equal(processors, 338)
   assert.equal(header.get('Note'), ['uses the EASY scheduler', 'there is more'])
@@ -55,14 +55,14 @@ t('fields, blanks, fractions, what is unknown, and lines that are no jobs', () =
   )
 })
 
-t('no header, more columns than eighteen, other line ends: the largest job is the machine', () => {
+t('accepts extra columns and CRLF; without a header the largest job sets the size', () => {
   const row = '1 0 -1 10 4 -1 -1 4 20 -1 1 1 1 1 1 -1 -1 -1 77 some.text'
   const { processors, jobs } = parseSwf(`${row}\r\n${row.replace('10 4', '10 6')}\r\n`)
   assert.equal([processors, jobs.length], [6, 2])
   assert.equal(parseSwf('; MaxProcs: 100\n').processors, 100)
 })
 
-t('a file is read whether it is compressed or not; one without jobs says so', (ctx) => {
+t('reads compressed and uncompressed files, and reports a file without jobs', (ctx) => {
   const path = join(ctx.tmp(), 'log')
   for (const bytes of [Buffer.from(text), gzipSync(text)]) {
     writeFileSync(path, bytes)
@@ -72,7 +72,7 @@ t('a file is read whether it is compressed or not; one without jobs says so', (c
   assert.throws(() => readSwf(path), /expected jobs in the Standard Workload Format in .*log/)
 })
 
-t('the three logs, as they are', () => {
+t('parses the three real logs', () => {
   const logs = ['KTH-SP2-1996-2.1', 'NASA-iPSC-1993-3.1', 'CTC-SP2-1996-3.1'].map((name) =>
     readSwf(`test/fixtures/traces/${name}-cln.swf.gz`),
   )
@@ -94,7 +94,7 @@ t('the three logs, as they are', () => {
     assert.ok(offeredLoad(log, peak) > 1.2 * offeredLoad(log, median))
     return workload(log, { name: 'a log', site: 0, window: median })
   })
-  // Nobody asks for less than it takes, also where no request is known.
+  // No job requests less time than it uses, even if its request is unknown.
   for (const { jobs } of [kth!, nasa!, ctc!]) {
     assert.ok(jobs.every(({ runMs, walltimeSeconds }) => runMs <= walltimeSeconds * 1_000))
     assert.ok(jobs.every(({ submitMs }) => submitMs >= 0 && submitMs < 86_400_000))

@@ -1,34 +1,34 @@
-// The Standard Workload Format (Chapin et al., "Benchmarks and standards for the evaluation of
-// parallel job schedulers", 1999), as the logs of the Parallel Workloads Archive really are: one
-// job a line, fields apart by blanks, -1 for unknown, headers in lines that begin with `;`.
+// Parses the Standard Workload Format (Chapin et al., "Benchmarks and standards for the evaluation
+// of parallel job schedulers", 1999) as used in the Parallel Workloads Archive: one job per line,
+// whitespace-separated fields, -1 for unknown, and header lines that start with `;`.
 //
-// Invariants: reading is total, and a line that cannot be a job is counted with its reason, never
-// guessed at; jobs come in the order of their submission.
+// Invariants: parsing never fails; a line that is not a valid job is counted with its reason, and
+// never guessed at; jobs are in order of submission.
 
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 
 export interface SwfJob {
   readonly number: number
-  /** From the log's own zero; the first one's is often not 0. */
+  /** Relative to the log's origin. The first job's value is often not 0. */
   readonly submitSeconds: number
-  /** In the real system. */
+  /** As measured in the real system. */
   readonly waitSeconds: number | undefined
-  /** 0 for a job that was cancelled as soon as it had started. */
+  /** 0 for a job that was canceled immediately after its start. */
   readonly runSeconds: number
-  /** Allocated, or requested if that is all that is known; at least 1. */
+  /** The allocated count, or the requested count if only that is known; at least 1. */
   readonly cores: number
   readonly requestedSeconds: number | undefined
   readonly user: number | undefined
 }
 
-/** Why a line is not a job that can be run. */
+/** Why a line is not a runnable job. */
 export type SwfSkip = 'not_numbers' | 'no_submit_time' | 'no_run_time' | 'no_processors'
 
 export interface SwfLog {
-  /** Header field → its values: some, such as `Note`, come again. */
+  /** Header field → its values. Some fields, such as `Note`, repeat. */
   readonly header: ReadonlyMap<string, readonly string[]>
-  /** Of the machine, by its header; else of its largest job. */
+  /** The size of the machine from the header, or else the size of the largest job. */
   readonly processors: number
   readonly jobs: readonly SwfJob[]
   readonly skipped: ReadonlyMap<SwfSkip, number>
@@ -37,7 +37,7 @@ export interface SwfLog {
 const bytesMax = 512 * 2 ** 20
 const number = /^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$/
 
-/** Reads a file, compressed by gzip or not, whatever it is called. */
+/** Reads a plain or gzip-compressed file, regardless of its name. */
 export function readSwf(path: string): SwfLog {
   const bytes = readFileSync(path)
   const compressed = bytes[0] === 0x1f && bytes[1] === 0x8b
@@ -79,7 +79,7 @@ function readHeader(header: Map<string, string[]>, line: string): void {
   else header.set(name, [value])
 }
 
-/** Words may follow: `338 (batch partition; 512 total)`. */
+/** Text may follow the number: `338 (batch partition; 512 total)`. */
 function statedCount(
   header: ReadonlyMap<string, readonly string[]>,
   name: string,
@@ -89,7 +89,7 @@ function statedCount(
 }
 
 function readJob(line: string): SwfJob | SwfSkip {
-  // More columns than the format's eighteen are somebody's own.
+  // Columns beyond the standard eighteen are site-specific extensions.
   const fields = line.split(/\s+/).slice(0, 18)
   if (!fields.every((field) => number.test(field))) return 'not_numbers'
   const [id, submit, wait, run, allocated, , , requested, walltime, , , user] = fields

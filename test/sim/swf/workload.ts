@@ -1,27 +1,27 @@
-// A window of a log as a site's workload: every job with when it comes, how long it runs, and how
-// long it says that it will.
+// Converts a window of a log into a site's workload: each job's submission time, run time and
+// requested time.
 
 import type { SwfLog } from './swf.ts'
 
 export interface TraceJob {
   readonly site: number
-  /** The owner; the same user for all jobs when left out. */
+  /** The owner. By default, all jobs have the same user. */
   readonly user?: string
-  /** From the beginning of the window. */
+  /** Relative to the start of the window. */
   readonly submitMs: number
   readonly cores: number
-  /** 1 GiB for each core when left out. */
+  /** Default: 1 GiB per core. */
   readonly memoryMib?: number
-  /** Keeps the job at its home; it runs anywhere when left out. */
+  /** Restricts the job to its home. By default, it runs anywhere. */
   readonly place?: 'home'
   readonly runMs: number
-  /** What it asks for: never less than what it takes. */
+  /** The requested time, which is never less than the run time. */
   readonly walltimeSeconds: number
-  /** Of an array: so many tasks, each of them as above; one when left out. */
+  /** The number of identical tasks of an array. Default: 1. */
   readonly tasks?: number
-  /** The most that its owner pays, in thousandths of the flat price; anything when left out. */
+  /** The owner's price limit, in thousandths of the flat price. Default: no limit. */
   readonly payPermille?: number
-  /** When it has to have ended, from the beginning of the window; whenever when left out. */
+  /** The deadline, relative to the start of the window. Default: none. */
   readonly deadlineMs?: number
 }
 
@@ -30,9 +30,9 @@ export interface Workload {
   readonly processors: number
   readonly fromSeconds: number
   readonly jobs: readonly TraceJob[]
-  /** Minutes of the site's day when the window begins; 0 when left out. */
+  /** The site's local time at the start of the window, in minutes since midnight. Default: 0. */
   readonly dayMinutes?: number
-  /** Of its cores; the jobs' times are for 1,000, which it is when left out. */
+  /** The speed of the site's cores. Job times assume 1,000, which is the default. */
   readonly speedPermille?: number
 }
 
@@ -42,9 +42,9 @@ export interface Window {
 }
 
 /**
- * The jobs of `log` in the window, at the site number `site`. One that asked for less time than it
- * took is taken to have asked for what it took, for it was not killed; so is one that asked for
- * none. Wider ones than the machine are left out.
+ * Returns the jobs of `log` in the window, for the site with index `site`. If a job requested no
+ * time or less than it used, its run time counts as its request, because it was not killed. Jobs
+ * that are wider than the machine are omitted.
  */
 export function workload(
   log: SwfLog,
@@ -77,7 +77,7 @@ export function workload(
   }
 }
 
-/** By the log's header; daylight saving is not followed. */
+/** Taken from the log's header. Daylight saving time is ignored. */
 function dayMinutes({ header }: SwfLog, fromSeconds: number): number {
   const [start, zone] = ['UnixStartTime', 'TimeZone'].map((name) =>
     Number(header.get(name)?.[0] ?? 0),
@@ -92,15 +92,13 @@ function inside(log: SwfLog, { fromSeconds, hours }: Window): SwfLog['jobs'] {
   )
 }
 
-/** Core seconds that the jobs of a window bring, by the core seconds that the machine has. */
+/** Returns the core-seconds that a window's jobs submit, divided by the machine's core-seconds. */
 export function offeredLoad(log: SwfLog, window: Window): number {
   const work = inside(log, window).reduce((sum, job) => sum + job.cores * job.runSeconds, 0)
   return work / (log.processors * window.hours * 3_600)
 }
 
-/**
- * Where a window begins that brings the site at `rank` of its busiest: 0 the peak, 0.5 the median.
- */
+/** Returns the start of the window whose load is at `rank`: 0 is the peak, 0.5 the median. */
 export function windowAt(log: SwfLog, hours: number, rank: number): number {
   const step = Math.max(3_600, hours * 900)
   const first = log.jobs[0]?.submitSeconds ?? 0

@@ -1,4 +1,4 @@
-// A property that a few cases out of a hundred break, so that most seeds do not find it.
+// A property that fails for a few cases in a hundred, so that most seeds do not find the failure.
 
 import { suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'

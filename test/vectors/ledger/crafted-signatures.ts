@@ -1,5 +1,5 @@
-// Signatures that some verifiers take and others refuse, made with point arithmetic: torsion in R
-// or in the key, the identity, S beyond the group's order. gridnode refuses all of them
+// Crafts signatures that some verifiers accept and others reject, using point arithmetic: torsion
+// in R or in the key, the identity, and S beyond the group order. gridnode rejects all of them
 // (protocol/base/crypto.ts).
 
 import { createHash } from 'node:crypto'
@@ -15,7 +15,7 @@ export interface CraftedSignature {
 const { n: order, p: prime } = ed.Point.CURVE()
 const base = ed.Point.BASE
 
-/** Signatures over `message` that must not count under `key`. */
+/** Returns signatures over `message` that must be invalid under `key`. */
 export function badSignatures(key: KeyPair, message: Uint8Array): CraftedSignature[] {
   const good = sign(key, message)
   const s = bigOf(good.subarray(32))
@@ -61,7 +61,7 @@ export function badSignatures(key: KeyPair, message: Uint8Array): CraftedSignatu
   ]
 }
 
-/** Keys that must not sign, with a signature that holds for lenient verifiers. */
+/** Returns keys that must be rejected, each with a signature that lenient verifiers accept. */
 export function badKeys(message: Uint8Array): (CraftedSignature & { publicKey: Uint8Array })[] {
   const zero = new Uint8Array(32)
   const identity = ed.Point.ZERO.toBytes()
@@ -100,7 +100,7 @@ export function badKeys(message: Uint8Array): (CraftedSignature & { publicKey: U
   ]
 }
 
-/** A key with torsion, and a nonce for which its part vanishes from the equation. */
+/** A key with torsion, and a nonce for which the torsion component cancels out of the equation. */
 function mixedOrderKey(message: Uint8Array) {
   const secret = scalar('mixed')
   const publicKey = base.multiply(secret).add(eighth()).toBytes()
@@ -121,12 +121,12 @@ function eighth(): ed.Point {
       const small = point.multiplyUnsafe(order - 1n).add(point)
       if (!small.double().double().is0()) return small
     } catch {
-      // Half of all y are on no point of the curve.
+      // Half of all y values correspond to no point on the curve.
     }
   }
 }
 
-/** The secret scalar of RFC 8032 behind a seed. */
+/** Derives the RFC 8032 secret scalar from a seed. */
 function secretOf({ secretKey }: KeyPair): bigint {
   const digest = createHash('sha512').update(secretKey).digest().subarray(0, 32)
   digest[0] = (digest[0] ?? 0) & 248

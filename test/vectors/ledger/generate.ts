@@ -1,5 +1,5 @@
-// Writes the vectors of this folder: deterministic, from fixed keys. Run it after a change of the
-// formats on purpose; test/verifiers/vectors.test.ts holds the files to what it makes.
+// Writes the vectors in this directory deterministically, from fixed keys. Run it after an intended
+// format change. test/verifiers/vectors.test.ts checks the files against its output.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
-// Cases of whole logs, as exported files: honest ones; files that do not fit together; and logs
-// that fit and are signed by their log key, but hold what no log may hold.
+// Test vectors of whole logs, as exported files: valid logs, inconsistent files, and consistent
+// logs that are signed by their log key but contain invalid entries.
 
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { toBase64, toHex } from '../../../protocol/base/crypto.ts'
@@ -34,7 +34,7 @@ import { invalid, seededKey, valid, type VectorCase, type VectorFile } from './v
 
 type Files = Map<string, Uint8Array>
 
-/** Where a case is wrong: the entry, -1 for the log as a whole. */
+/** The location of the fault: the entry's index, or -1 for the whole log. */
 type At = readonly [index: number, rule: string]
 
 export function logVectors(): VectorFile {
@@ -84,7 +84,7 @@ function filesOf(at: TestSite): Files {
   return filesWith(notesOf(at), signerOf(at))
 }
 
-/** The files of a log with these entries, whatever they are; at most 256. */
+/** Returns the files of a log with these entries, valid or not; at most 256 entries. */
 function filesWith(notes: readonly string[], signer: Signer): Files {
   const nodes = new Map<string, Uint8Array>()
   let frontier = emptyFrontier
@@ -128,7 +128,7 @@ function broken(name: string, why: string, files: Files, [index, rule]: At): Vec
   return invalid(name, why, { ...encoded(files), index, rule })
 }
 
-/** Files that do not fit together. */
+/** Files that are inconsistent with each other. */
 function spoiledFiles(home: TestSite): VectorCase[] {
   const files = filesOf(home)
   const size = notesOf(home).length
@@ -198,7 +198,7 @@ function spoiledFiles(home: TestSite): VectorCase[] {
   ]
 }
 
-/** Heads that are not this log's. */
+/** Heads that do not belong to this log. */
 function spoiledHeads(home: TestSite): VectorCase[] {
   const notes = notesOf(home)
   const signer = signerOf(home)
@@ -258,7 +258,7 @@ function spoiledHeads(home: TestSite): VectorCase[] {
   ]
 }
 
-/** Logs that their log key has signed, with entries that may not be there. */
+/** Logs that are signed by their log key but contain invalid entries. */
 function spoiledEntries(home: TestSite, host: TestSite): VectorCase[] {
   const notes = notesOf(home)
   const signer = signerOf(home)
@@ -415,7 +415,7 @@ function sidAt(notes: readonly string[], index: number): Sid {
   return must(parseStatement(notes.at(index) ?? '')).sid
 }
 
-/** Geneses and new keys that do not follow from what was there. */
+/** Genesis statements and key changes that do not follow from the preceding entries. */
 function spoiledEpochs(home: TestSite, host: TestSite): VectorCase[] {
   const notes = notesOf(home)
   const signer = signerOf(home)
@@ -522,7 +522,7 @@ function spoiledEpochs(home: TestSite, host: TestSite): VectorCase[] {
   ]
 }
 
-/** A `key` statement, and what the old key and the new one may sign around it. */
+/** A `key` statement, and what the old and the new key may sign before and after it. */
 function replacedKeys(home: TestSite, host: TestSite): VectorCase[] {
   const notes = notesOf(home)
   const end = notes.length

@@ -1,4 +1,4 @@
-// Cases of signed texts: raw signatures, checkpoints, cosignatures.
+// Test vectors of signed text: raw signatures, checkpoints and cosignatures.
 
 import { formatCheckpoint, parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign, cosignatureSecondsMax } from '../../../protocol/base/cosignature.ts'
@@ -50,13 +50,13 @@ export function signatureVectors(): VectorFile {
   }
 }
 
-/** A note of `text` whose one signature line holds `signature`, whatever it is. */
+/** Returns a note of `text` whose only signature line contains `signature`, valid or not. */
 export function noteWith(text: string, { name, key }: Signer, signature: Uint8Array): string {
   const line = signatureLine({ name, keyId: keyId(name, key.publicKey), signature })
   return `${text}\n${line}`
 }
 
-/** What is no signed note, or not by that key; the text itself is a good one. */
+/** Notes that are malformed or not signed by that key. The text itself is valid. */
 export function spoiledNotes(text: string, signer: Signer): VectorCase[] {
   const note = signNote(text, signer)
   const vkey = vkeyOf(signer)

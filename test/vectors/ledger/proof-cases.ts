@@ -1,5 +1,5 @@
-// Cases of proofs: inclusion and consistency in the tree of RFC 6962, and receipts, which carry one
-// with the head it leads to.
+// Test vectors of proofs: inclusion and consistency in the RFC 6962 tree, and receipts, which
+// combine a proof with its head.
 
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { toBase64, toHex } from '../../../protocol/base/crypto.ts'
@@ -47,7 +47,7 @@ function rootOf(size: number): Uint8Array {
 
 const zero = new Uint8Array(32)
 
-/** A proof that is too short, too long or in disorder; by what it was, named. */
+/** Returns named variants of a proof that are too short, too long or out of order. */
 function spoiledProofs(proof: readonly Uint8Array[]): [name: string, proof: Uint8Array[]][] {
   const [first = zero] = proof
   return [

@@ -1,5 +1,5 @@
-// Cases of statements: each kind as docs/LEDGER.md shows it, then changed in ways that no signature
-// may cover (the text is another one) and in ways that a signature does not mend ([LEDGER-1],
+// Test vectors of statements: each kind as docs/LEDGER.md shows it, then with changes that
+// invalidate the signature, and with changes that are invalid even if signed ([LEDGER-1],
 // [LEDGER-2]).
 
 import { decode, encode, type Value } from '../../../protocol/base/encoding.ts'
@@ -19,7 +19,7 @@ import {
 
 type Body = Readonly<Record<string, Value>>
 
-/** Fields that every statement has; what a kind says itself is more worth changing. */
+/** The fields common to all statements. Changing the kind-specific fields is more useful. */
 const place = new Set(['at', 'e', 'fed', 'from', 'n', 'prev', 'to'])
 
 export function statementVectors(): VectorFile {
@@ -90,7 +90,7 @@ function ofKind({ kind, note, signer }: Example): VectorCase[] {
   ]
 }
 
-/** One statement in every form that is not the one form. */
+/** One statement in every non-canonical form. */
 function spoiledUsages({ note, signer }: Example): VectorCase[] {
   const vkey = vkeyOf(signer)
   const text = textOf(note)

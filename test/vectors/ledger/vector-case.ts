@@ -1,4 +1,4 @@
-// The form of the cases in this folder, as its README describes it for other implementations.
+// The format of the cases in this directory, as its README describes it for other implementations.
 
 import {
   keyPairFromSeed,
@@ -9,14 +9,14 @@ import {
 } from '../../../protocol/base/crypto.ts'
 import { keyId, noteAlgorithm, type Signer } from '../../../protocol/base/note.ts'
 
-/** Beside these: the inputs of the file's check, as text, hexadecimal, base64 or numbers. */
+/** A case also has the inputs of the file's check, as text, hexadecimal, base64 or numbers. */
 export interface VectorCase {
   /** Unique within its file. */
   readonly name: string
   readonly expect: 'valid' | 'invalid'
   /** One sentence. */
   readonly why: string
-  /** What a check of a valid case gives. */
+  /** The result of checking a valid case. */
   readonly gives?: Readonly<Record<string, string | number>>
   readonly [input: string]: unknown
 }
@@ -35,7 +35,7 @@ export function invalid(name: string, why: string, inputs: object): VectorCase {
   return { name, expect: 'invalid', why, ...inputs }
 }
 
-/** The key as Go writes verifier keys: name, key id, base64 of type and key. */
+/** Formats the key as a Go verifier key: name, key id, and base64 of type and key. */
 export function vkeyOf({ name, key }: Signer, algorithm: number = noteAlgorithm.ed25519): string {
   const id = keyId(name, key.publicKey, algorithm).toString(16).padStart(8, '0')
   return `${name}+${id}+${toBase64(Uint8Array.of(algorithm, ...key.publicKey))}`
@@ -45,7 +45,7 @@ export function seededKey(text: string): KeyPair {
   return keyPairFromSeed(sha256(`test vectors: ${text}`))
 }
 
-/** Text where it is UTF-8 (`note`), else base64 (`note_base64`). */
+/** Returns text (`note`) if the bytes are valid UTF-8, and otherwise base64 (`note_base64`). */
 export function textOrBase64(name: string, bytes: Uint8Array): Record<string, string> {
   const text = Buffer.from(bytes).toString('utf8')
   return Buffer.from(text).equals(bytes)

@@ -1,4 +1,4 @@
-// What was done for the whole site is kept, but not for ever.
+// Tests the retention limits of the log of administrative actions.
 
 import { adminLogEntriesMax } from '../../../../protocol/machine/operator/admin-log.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -7,13 +7,13 @@ import { federation, dispatch, view } from '../pair.ts'
 const t = suite('acts')
 const dayMs = 86_400_000
 
-t('the oldest go when they are too old, or too many', () => {
+t('the oldest entries are deleted when they exceed the age or count limit', () => {
   const [world, site] = federation(1)
   const act = (what: string) => dispatch(world, site!, { kind: 'acted', who: 'root', what })
   const kept = (): readonly string[] => [...view(site!).entries('acts')].map(([, { what }]) => what)
   act('reload')
   act('drain')
-  assert.equal(kept(), ['reload', 'drain'], 'two of one moment')
+  assert.equal(kept(), ['reload', 'drain'], 'two entries with the same timestamp')
   world.nowMs += 401 * dayMs
   act('undrain')
   assert.equal(kept(), ['undrain'])

@@ -1,5 +1,4 @@
-// What two operators do by hand about claims that do not settle by themselves, and about each
-// other.
+// Tests the operator commands that resolve unsettled claims and manage relations between two sites.
 
 import { previewStatements } from '../../../../node/api/ledger/ledger-draft.ts'
 import { openRows } from '../../../../node/views/site/open-items.ts'
@@ -36,7 +35,7 @@ const t = suite('operators')
 
 type Terms = Partial<Self['market']>
 
-/** Of three sites the third is the arbiter. */
+/** Creates three sites, of which the third is the arbiter. */
 function three(change: Terms = {}): [World, Site, Site, Site] {
   const { market } = selfOf({} as never, '' as never)
   const terms = { market: { ...market, ...change } }
@@ -48,11 +47,11 @@ function word(world: World, site: Site, said: OperatorRequest): MachineResponse 
   const effects = dispatch(world, site, { kind: 'operatorRequested', request: 'r', asked: said })
   carry(world)
   const answer = effects.find((effect) => effect.kind === 'answer')
-  assert.ok(answer, 'it is answered')
+  assert.ok(answer, 'the request gets a response')
   return answer!.answer
 }
 
-/** Said now: the number of statements, and the sentence. */
+/** Asserts that the request issues this number of statements, and returns the response's detail. */
 function does(world: World, site: Site, said: OperatorRequest, statements: number): string {
   const answer = word(world, site, said)
   assert.equal(answer.kind, 'issued', JSON.stringify(answer))
@@ -66,7 +65,11 @@ function refuses(world: World, site: Site, said: OperatorRequest, why: RegExp): 
   const answer = word(world, site, said)
   assert.equal(answer.kind, 'refused')
   assert.match(answer.kind === 'refused' ? answer.detail : '', why)
-  assert.equal(view(site).get('ledgerHead', 'head')!.frontier.size, before, 'nothing was said')
+  assert.equal(
+    view(site).get('ledgerHead', 'head')!.frontier.size,
+    before,
+    'no statement was issued',
+  )
 }
 
 const credits = (amount: number) => microcredits(BigInt(amount))
@@ -102,7 +105,7 @@ function overclaimed(change: Terms = {}): [World, Site, Site, Site, Sid] {
     ...usage,
     meter: sha256Hex('-'),
   })
-  // From here on the host's books are those in which it lied.
+  // From here on the host's ledger contains the false claim.
   const { id } = hostTranches(host)[0]!
   const tranche = host.tables.get('hostTranches')!.get(id)
   for (const [name, all] of liar.tables)
@@ -128,7 +131,7 @@ function agreeOn(sites: readonly Site[], sid: Sid, wanted: { state: string; acce
   }
 }
 
-t('a claim beyond the reports is listed with what to do, and disputed: the rest is paid', () => {
+t('a claim above the reports is listed with advice; a dispute pays the uncontested part', () => {
   const [world, home, host, , sid] = overclaimed()
   const [row] = openRows(home.tables, home.name, world.nowMs)
   const told = [row!.kind, row!.role, row!.claimed, row!.pastDue]
@@ -162,7 +165,7 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
   assert.equal(openRows(home.tables, home.name, world.nowMs), [])
 })
 
-t('what would be said is known before, and nothing is said by asking', () => {
+t('a preview shows the statements of a request without issuing them', () => {
   const [world, home, , , sid] = overclaimed()
   const draft = (asked: OperatorRequest) =>
     previewStatements(home, { kind: 'operatorRequested', asked }, world.nowMs)
@@ -174,7 +177,7 @@ t('what would be said is known before, and nothing is said by asking', () => {
   const drafted = draft(asked)
   assert.ok(drafted.ok)
   assert.equal(drafted.value.detail, 'accepted 0.005 cr')
-  assert.equal(size(), before, 'nothing is said')
+  assert.equal(size(), before, 'no statement is issued')
   does(world, home, asked, 1)
   const [said] = drafted.value.statements
   assert.equal(
@@ -182,12 +185,12 @@ t('what would be said is known before, and nothing is said by asking', () => {
     [before, 'accept', sid, '5000'],
   )
   const number = view(home).get('ledgerDirections', `${said!.from}>${said!.to}`)!.n
-  assert.equal(said!.number, number, 'the same number')
+  assert.equal(said!.number, number, 'the statement has the previewed number')
   const refused = draft({ ...asked, amount: credits(70_000) })
   assert.match(refused.ok ? '' : refused.refusal.detail, /more than the 0.061 cr claimed/)
 })
 
-t('a claim beyond the reports is accepted by hand, in part or whole', () => {
+t('an operator can accept a claim above the reports in part or in full', () => {
   const [world, home, host, , sid] = overclaimed()
   refuses(world, host, { verb: 'accept', hold: sid }, /only site-a.example can accept/)
   refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /hold ffffffff not found/)
@@ -205,7 +208,7 @@ t('a claim beyond the reports is accepted by hand, in part or whole', () => {
   agreeOn([home, host], sid, { state: 'done', accepted: 61_000 })
 })
 
-t('a host gives up what it claimed too much; the home then pays by itself', () => {
+t('after the host forgives the excess of its claim, the home pays automatically', () => {
   const [world, home, host, , sid] = overclaimed()
   const gift: OperatorRequest = { verb: 'forgive_claim', hold: sid, amount: credits(1) }
   refuses(world, home, gift, /only site-b.example/)
@@ -215,7 +218,7 @@ t('a host gives up what it claimed too much; the home then pays by itself', () =
   does(world, host, { verb: 'forgive_claim', hold: sid, amount: credits(59_000) }, 0)
 })
 
-t('an arbiter rules once; either side brings its word', () => {
+t('an arbiter rules once, and either site can submit the ruling', () => {
   const [world, home, host, third, sid] = overclaimed({ arbiter: 'site-c.example' as never })
   const ruled = word(world, third, { verb: 'rule', hold: sid, amount: credits(7_000) })
   assert.equal(ruled.kind, 'issued')
@@ -236,7 +239,7 @@ t('an arbiter rules once; either side brings its word', () => {
   agreeOn([home, host], sid, { state: 'done', accepted: 7_000 })
 })
 
-t('[CLAUSE-2] [CLAUSE-3] a silent home pays what it signed for in advance, when it is due', () => {
+t('[CLAUSE-2] [CLAUSE-3] an unresponsive home pays the pre-agreed share when it is due', () => {
   const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
   refuses(world, home, { verb: 'clause', hold: sid }, /only site-b.example, the host of/)
   refuses(world, host, { verb: 'clause', hold: sid }, /has 35\d\d s to respond/)
@@ -248,7 +251,7 @@ t('[CLAUSE-2] [CLAUSE-3] a silent home pays what it signed for in advance, when 
   refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr is already accepted/)
 })
 
-t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by it', () => {
+t('[CLAUSE-2] a clause that arrives early is deferred, and never pays a disputed claim', () => {
   for (const disputed of [false, true]) {
     const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
     if (disputed) {
@@ -265,7 +268,7 @@ t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by
         1,
       )
     }
-    // The host's own machine would not say it yet.
+    // The host's state machine would not issue this statement yet.
     const claim = holdAt(host, sid).claims[0]!.sid
     state(world, host, home, {
       kind: 'resolve',
@@ -283,7 +286,7 @@ t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by
   }
 })
 
-t('payments outside count when both say so, each reference once; a gift needs nobody', () => {
+t('an external payment needs both sites and a new reference; a gift needs no consent', () => {
   const [world, home, host] = three()
   submitJob(
     world,
@@ -330,7 +333,7 @@ t('payments outside count when both say so, each reference once; a gift needs no
   assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [0n, 0n])
 })
 
-t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', () => {
+t('[CLOSE-1] closing a disconnected site leaves both host and home in a defined state', () => {
   for (const forgive of [false, true]) {
     const [world, home, host, , sid] = overclaimed()
     refuses(
@@ -349,7 +352,11 @@ t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', (
     assert.equal(answer.left.length, forgive ? 0 : 1)
     if (!forgive) assert.match(answer.left[0]!, /0.061 cr claimed but not accepted: use --forgive/)
     const again = word(world, host, { verb: 'close', site: home.name, forgive })
-    assert.equal(again.kind === 'issued' && again.sids.length, 0, 'the same again says nothing')
+    assert.equal(
+      again.kind === 'issued' && again.sids.length,
+      0,
+      'repeating the command issues no statement',
+    )
 
     const mine = word(world, home, { verb: 'close', site: host.name, forgive })
     if (mine.kind !== 'issued') throw new Error(JSON.stringify(mine))
@@ -360,7 +367,7 @@ t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', (
   }
 })
 
-t('[CLOSE-1] work for a site that is gone ends, and what was not claimed is given up', () => {
+t('[CLOSE-1] closing a site stops its tasks and waives the unclaimed usage', () => {
   const [world, home, host] = three()
   submitJob(
     world,

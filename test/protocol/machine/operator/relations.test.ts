@@ -142,7 +142,7 @@ t('[GRANT-6] the authority owes the work, and its payment changes no balance', (
   }
 })
 
-t('a reload changes every credit limit except those granted by hand', () => {
+t('a reload changes every credit limit except those granted manually', () => {
   const [world, host, plain, listed, byHand] = federation(4)
   const limits = (): bigint[] =>
     [plain!, listed!, byHand!].map(({ name }) => creditLimit(view(host!), host!.name, name))
@@ -157,7 +157,7 @@ t('a reload changes every credit limit except those granted by hand', () => {
   assert.equal(limits(), [0n, 0n, 0n])
 })
 
-t('after an upgrade a limit that differs from the config stays', () => {
+t('an upgrade preserves a credit limit that differs from the config', () => {
   const [world, host, plain, other] = federation(3)
   const limit = microcredits(3n)
   dispatch(world, host!, { kind: 'creditRequested', request: 'r', site: other!.name, limit })
@@ -182,7 +182,7 @@ t('[BLOCK-1] a blocked site gets no bid until it is unblocked', () => {
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t("[BLOCK-1] a blocked guest's job is never staged, though the call names nobody", () => {
+t("[BLOCK-1] a blocked guest's job is never staged, although the call names no user", () => {
   const [world, home, host] = federation(2)
   const staged = (): number => host!.effects.filter(({ kind }) => kind === 'stageTranche').length
   operate(world, host!, { verb: 'block', site: home!.name, user: 'eve', reason: 'mining' })
@@ -193,7 +193,7 @@ t("[BLOCK-1] a blocked guest's job is never staged, though the call names nobody
   assert.equal(staged(), 1)
 })
 
-t('[CLOSE-2] a retired site gets no credit and no work when it comes back', () => {
+t('[CLOSE-2] a retired site gets no credit and no work when it reconnects', () => {
   const [world, site, gone] = federation(2)
   const retire = { verb: 'retire', site: gone!.name, forgive: false } as const
   assert.match(operate(world, site!, retire), /is connected/)
@@ -219,7 +219,11 @@ t('[SLICE-6] a stranded hold returns to the project only when the authority has 
   const stranded = [{ host: host.name, amount }]
   const usage = { allocations: [{ sid, held: amount, spent: amount, stranded }], months: [] }
   dispatch(world, authority, { kind: 'usageReported', home: host.name, usage })
-  assert.equal(view(authority).get('allocationUsage', sid), undefined, 'only its grantee reports')
+  assert.equal(
+    view(authority).get('allocationUsage', sid),
+    undefined,
+    'only the grantee can report usage of the allocation',
+  )
   dispatch(world, authority, { kind: 'usageReported', home: home.name, usage })
   assert.equal(given(), [1_000_000_000n])
   pass(world, 1_000)

@@ -1,5 +1,5 @@
-// Private documents against commitments: each kind opens what its hash is in, and what it says must
-// be what the statement says.
+// Tests private documents against commitments. Each kind opens the commitment that contains its
+// hash, and its content must match the statement.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import {
@@ -60,14 +60,14 @@ function world(tasks: string, meterCoreSeconds: number) {
   return { home, host, deal, tranche, meter }
 }
 
-t('each kind opens what commits to it', () => {
+t('a document of each kind opens its commitment', () => {
   const { host, home, deal, tranche, meter } = world('1-2', 1)
   const bid = { kind: 'bid', note: 'a bid\n' } as const
   tell(home, host, offerInput(host, deal.tariff, { bid: sha256Hex(bid.note) }))
   assert.equal(audited(host, [tranche, meter, bid]), { findings: [], opened: [true, true, true] })
 })
 
-t('what nothing commits to opens nothing', () => {
+t('a document without a matching commitment opens nothing', () => {
   const { host, tranche, meter } = world('1-2', 1)
   const others = [
     { ...tranche, salt: '22'.repeat(16) },
@@ -77,7 +77,7 @@ t('what nothing commits to opens nothing', () => {
   assert.equal(audited(host, others), { findings: [], opened: [false, false, false] })
 })
 
-t('a document that says something else than its statement is found', () => {
+t('a document that contradicts its statement is reported', () => {
   const { host, tranche, meter } = world('1-3', 0)
   const entries = [...view(host).entries('ledgerEntries')].map(([, note]) => note)
   const at = (kind: string): number =>
@@ -91,7 +91,7 @@ t('a document that says something else than its statement is found', () => {
   ])
 })
 
-t('a line that is no document is refused', () => {
+t('a line that is not a document is rejected', () => {
   for (const [line, said] of [
     ['', /not JSON/],
     ['{"kind":"other"}', /expected one of job, bid, tranche, meter/],

@@ -1,5 +1,5 @@
-// Logs of one federation held against one another: what is owed, claimed, disputed and settled, how
-// far two logs cover each other, and allocations that nobody spends twice.
+// Tests the cross-check of a federation's logs: amounts owed, claimed, disputed and settled, how
+// far two logs cover each other, and double spending of allocations.
 
 import type { Sid } from '../../../../protocol/base/ids.ts'
 import { crossCheck, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
@@ -56,7 +56,7 @@ function summaries(...sites: readonly TestSite[]): LogSummary[] {
   return sites.map((each) => replayed(each).summary)
 }
 
-/** A hold that is held; the sid of its final usage where one is claimed. */
+/** Creates a granted hold, and returns the sid of its final usage if there is a claim. */
 function claimed(deal: Deal, amount: number): { readonly hold: Sid; readonly usage: Sid } {
   const { home, host } = deal
   const hold = tell(home, host, holdInput(deal, amount)).sid
@@ -70,7 +70,7 @@ function pair(): Deal {
   return agreedDeal(home, host)
 }
 
-t('what is disputed is told from what is only claimed, and what is settled is owed no more', () => {
+t('disputed and claimed amounts are reported separately, and settled ones are not owed', () => {
   const deal = pair()
   const { home, host } = deal
   const paid = claimed(deal, 1_000)
@@ -102,7 +102,7 @@ t('what is disputed is told from what is only claimed, and what is settled is ow
   )
 })
 
-t('two logs are complete up to the earlier of what each has of the other', () => {
+t('two logs are complete up to the earlier of the last entries each has from the other', () => {
   const deal = pair()
   const { home, host } = deal
   const credit = { kind: 'credit', limit: credits(1) } as const
@@ -113,12 +113,12 @@ t('two logs are complete up to the earlier of what each has of the other', () =>
   const root = hashOf('nothing')
   say(home, { kind: 'digest', to: '*', at: start + 20, day: 1, count: 0, root })
   assert.equal(until(), start + 20)
-  // On its way: what the host has of the home ends at the last one it received.
+  // Still in transit: the host's copy of the home's sequence ends at the last statement received.
   say(home, { ...credit, to: host.name, at: start + 40 })
   assert.equal(until(), start + 10)
 })
 
-t('an allocation that several hosts hold more of than there is names its grantee', () => {
+t('an allocation that is overspent across several hosts is attributed to its grantee', () => {
   const sites = federation('home.example', 'host-a.example', 'host-b.example') as [
     TestSite,
     TestSite,
@@ -148,7 +148,7 @@ t('an allocation that several hosts hold more of than there is names its grantee
   }
   const [said, grant] = [say(home, policy), say(home, grantInput)]
   const branches = deals.map((deal) => {
-    // A liar's own log, once for each host: neither host sees what the other holds.
+    // The dishonest site keeps one log for each host, so neither host sees the other's hold.
     const branch: TestSite = { ...home, tables: copyOf(home) }
     for (const { note } of [said, grant]) hearPublic(deal.host, note)
     const hold = tell(
@@ -172,7 +172,7 @@ t('an allocation that several hosts hold more of than there is names its grantee
   )
 })
 
-t('what follows from a fault names its first cause', () => {
+t('a finding that follows from an earlier fault names the root cause', () => {
   const deal = pair()
   const { home, host } = deal
   const { hold, usage } = claimed(deal, 1_000)
@@ -196,11 +196,11 @@ t('what follows from a fault names its first cause', () => {
       .every(([, cause]) => cause === at),
     true,
   )
-  // What is not there at all has no entry to name: the first that misses it is the cause.
+  // A missing statement has no entry to cite, so the first entry that refers to it is the cause.
   assert.equal(causes(missing)[0]?.[1], undefined)
 })
 
-t('a hold that a reconciliation made both forget takes no further word', () => {
+t('a statement about a hold that a reconciliation has purged is reported', () => {
   const deal = pair()
   const { home, host } = deal
   const { hold, usage } = claimed(deal, 1_000)
@@ -209,7 +209,7 @@ t('a hold that a reconciliation made both forget takes no further word', () => {
   tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(5) })
   const notes = leaves(host)
   assert.equal(replayed(host).findings, [])
-  // The same acceptance again, in its place behind the others.
+  // Repeats the acceptance, correctly chained after the other statements.
   const { statement } = must(parseStatement(accept.note))
   const last = directionOf(view(host), home.name, host.name)
   const again = must(
@@ -229,7 +229,9 @@ t('a hold that a reconciliation made both forget takes no further word', () => {
   }
 })
 
-/** Records as the command keeps them: what has ended is not among the entries, and not removed. */
+/**
+ * Stores records as the audit command does: ended records are retained, but not listed as entries.
+ */
 function keepingDead(_: string, isDead: ((value: unknown) => boolean) | undefined) {
   const all = new Map<string, unknown>()
   return {

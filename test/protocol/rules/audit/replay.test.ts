@@ -1,5 +1,5 @@
-// The audit of logs in memory: what a liar or an accident can do to a log, each named with its
-// entry and its invariant; one fault does not hide or multiply the next.
+// Tests the audit of in-memory logs against tampering and accidental damage. Each finding names its
+// entry and invariant, and one fault neither hides nor multiplies the next.
 
 import { sameBytes } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
@@ -64,14 +64,14 @@ function brief(findings: readonly Finding[]): (readonly [number | undefined, str
   return findings.map(({ index, rule }) => [index, rule] as const)
 }
 
-/** The note with some fields changed, signed by its author's own key. */
+/** Returns the note with some fields changed, signed with its author's key. */
 function resigned(by: TestSite, note: string, change: object): string {
   const { statement } = must(parseStatement(note))
   const changed = { ...statement, ...change } as Statement
   return must(sealStatement(changed, by.signer.statement)).note
 }
 
-t('an honest log has no findings, and its summary is its state', () => {
+t('an honest log has no findings, and its summary matches its state', () => {
   const { home, host, deal } = pair()
   const hold = tell(home, host, holdInput(deal, 1_000)).sid
   tell(host, home, heldInput(deal, hold))
@@ -103,7 +103,7 @@ t('an honest log has no findings, and its summary is its state', () => {
   ])
 })
 
-t('a log that opens with anything else has no summary', () => {
+t('a log with invalid opening entries is reported, and has no summary', () => {
   const { home, host } = pair()
   const notes = leaves(home)
   const own = notes[1] as string
@@ -116,7 +116,7 @@ t('a log that opens with anything else has no summary', () => {
   assert.equal(replayed(home, []).summary, undefined)
 })
 
-t('a missing entry is one gap, and what follows is replayed', () => {
+t('a missing entry is reported as one gap, and later entries are still replayed', () => {
   const { home, host } = pair()
   for (const limit of [1, 2, 3]) {
     say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) })
@@ -127,7 +127,7 @@ t('a missing entry is one gap, and what follows is replayed', () => {
   assert.equal(summary?.limits.get('home.example>host.example'), 3n)
 })
 
-t('a repeated or replaced entry is found', () => {
+t('a repeated or replaced entry is reported', () => {
   const { home, host } = pair()
   const credit = { kind: 'credit', to: host.name, at: start } as const
   say(home, { ...credit, limit: credits(1) })
@@ -142,7 +142,7 @@ t('a repeated or replaced entry is found', () => {
   assert.equal(brief(replayed(home, swapped).findings), [[notes.length - 1, 'I2']])
 })
 
-t("bytes that are not the one encoding, and strangers' statements, are found", () => {
+t('non-canonical encodings and statements of non-members are reported', () => {
   const { home } = pair()
   const [other] = federation('other.example') as [TestSite]
   const notes = leaves(home)
@@ -164,7 +164,7 @@ t("bytes that are not the one encoding, and strangers' statements, are found", (
   assert.equal(brief(replay.leaf(Uint8Array.of(0xff, 0xfe))), [[end, 'I11']])
 })
 
-t('a fault in what is said is found once, and its sequence goes on', () => {
+t('an invalid statement is reported once, and its sequence continues', () => {
   const { home, host, deal } = pair()
   const hold = tell(home, host, holdInput(deal, 1_000)).sid
   tell(host, home, heldInput(deal, hold))
@@ -178,7 +178,7 @@ t('a fault in what is said is found once, and its sequence goes on', () => {
   assert.equal(summary?.limits.get('host.example>home.example'), 5n)
 })
 
-t('a creditor that went beyond its own limit is found in its own log', () => {
+t('a creditor that exceeded its credit limit is detected in its own log', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 1_000)
   const hold = tell(home, host, holdInput(deal, 900)).sid
@@ -189,7 +189,7 @@ t('a creditor that went beyond its own limit is found in its own log', () => {
   assert.equal(brief(replayed(host, rewritten).findings), [[notes.length - 1, 'I6']])
 })
 
-t('time that falls within a sequence is found', () => {
+t('a timestamp that decreases within a sequence is reported', () => {
   const { home, host } = pair()
   const credit = { kind: 'credit', to: host.name, limit: credits(1) } as const
   say(home, { ...credit, at: start + 10 })
@@ -200,7 +200,7 @@ t('time that falls within a sequence is found', () => {
   assert.equal(brief(findings), [[notes.length - 1, 'I8']])
 })
 
-t('logs of two federations, and public statements that differ, do not agree', () => {
+t('logs of different federations or with conflicting public statements are reported', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const tariff = tell(host, home, tariffInput({ task: 1, core: 1, gib: 1 }))
   const summaryOf = (at: TestSite, notes = leaves(at)) => replayed(at, notes).summary as LogSummary
@@ -229,7 +229,7 @@ t('logs of two federations, and public statements that differ, do not agree', ()
   )
 })
 
-t('an accepted claim and what it set off are reported net', () => {
+t('accepted claims in opposite directions are reported as a net amount', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   for (const [home, host, amount] of [
     [a, b, 900],
@@ -251,7 +251,7 @@ t('an accepted claim and what it set off are reported net', () => {
   )
 })
 
-t('a reference to nothing is found', () => {
+t('a dangling reference is reported', () => {
   const { home, host, deal } = pair()
   say(home, offerInput(host, deal.tariff))
   const notes = leaves(home)
@@ -260,7 +260,10 @@ t('a reference to nothing is found', () => {
   assert.equal(brief(findings), [[notes.length - 1, 'I5']])
 })
 
-/** A whole history re-signed by a liar from entry `from` on: its own statements chain up again. */
+/**
+ * Re-signs a history from entry `from` on, as a forger would, so that its own statements chain
+ * again.
+ */
 function rewriteFrom(
   by: TestSite,
   notes: readonly string[],

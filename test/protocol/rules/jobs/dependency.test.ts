@@ -1,4 +1,4 @@
-// What a job waits for, held against a slow table of all small cases.
+// Tests job dependencies against an exhaustive table of small cases.
 
 import { emptyRanges, formatRanges } from '../../../../protocol/base/ranges.ts'
 import {
@@ -37,7 +37,7 @@ const on = (kind: Dependency['kind'], delay_seconds = 0, job = id): Dependency =
 const ends = (how: 'done' | 'failed' | 'cancelled' | 'expired'): Parent =>
   parent({ end: { how, epochMs: now - 5_000 } })
 
-t('[JOB-8] each kind by what its parent came to', () => {
+t("[JOB-8] each dependency type is evaluated by its parent's outcome", () => {
   const [yes, never, waits] = ['1-3||', '|1-3|', '||']
   const table: Readonly<Record<string, readonly string[]>> = {
     //          open   done   failed cancelled expired unknown
@@ -66,20 +66,20 @@ t('[JOB-8] each kind by what its parent came to', () => {
   assert.equal(stand([on('singleton', 0, '')], {}, 0, id), waits)
 })
 
-t('[JOB-8] a delay counts from the end or the begin, and says until when', () => {
+t("[JOB-8] a delay counts from the parent's end or start, and reports when it expires", () => {
   assert.equal(stand([on('afterany', 4)], { [id]: ends('failed') }), '1-3||')
   assert.equal(stand([on('afterok', 6)], { [id]: ends('done') }), `||${now + 1_000}`)
   assert.equal(stand([on('after', 6)], { [id]: parent({ begunEpochMs: now }) }), `||${now + 6_000}`)
 })
 
-t('[JOB-8] aftercorr goes task by task', () => {
+t('[JOB-8] aftercorr is evaluated for each task', () => {
   const task = (number: number): 'done' | 'over' | 'open' =>
     number === 1 ? 'done' : number === 2 ? 'over' : 'open'
   assert.equal(stand([on('aftercorr')], { [id]: parent({ task }) }), '1|2|')
   assert.equal(stand([on('aftercorr')], { [id]: { ...ends('failed'), task } }), '1|2-3|')
 })
 
-t('[JOB-9] all of them, or any one', () => {
+t('[JOB-9] a dependency list requires either all of its conditions or any one', () => {
   const other = '012345abcdef'
   const parents = { [id]: ends('done'), [other]: ends('failed') }
   const both = [on('afterok'), on('afterok', 0, other)]

@@ -53,7 +53,7 @@ function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
   return [assert.accepted(read), attributes!.bytes]
 }
 
-t('[STAGE-9] times and links travel as one more file, which counts for the size', () => {
+t('[STAGE-9] times and links are sent as an extra file, which counts toward the size', () => {
   const [plain, content] = packed(tree)
   assert.equal(
     plain.files.map(({ path }) => path),
@@ -74,7 +74,7 @@ t('[STAGE-9] attributes that a released host returns with other files are ignore
   assert.equal(applyAttributes(packed(tree)[0], Buffer.from('{')), withoutAttributes(tree))
 })
 
-t('times from the future move before the present, and all keep their order', () => {
+t('future file times are moved into the past, and all times keep their order', () => {
   const times = [9_000_000, 5_000_000, 4_999_500, 9_000_000, 1_000_000, 7_000_000]
   const moved = withTimesUpTo(
     times.map((modifiedEpochUs) => ({ modifiedEpochUs })),
@@ -86,7 +86,7 @@ t('times from the future move before the present, and all keep their order', () 
   )
 })
 
-t('a link has a destination only if its text cannot leave the tree', () => {
+t('a link resolves only if its target cannot leave the tree', () => {
   const targets = ['c', './c/', '../c', '..', '../..', '/a', 'c/../../..', 'c/..']
   assert.equal(
     targets.map((target) => linkDestination({ path: 'a/b', target })),
@@ -103,7 +103,7 @@ t('[STAGE-10] the default outputs are the files that differ from the inputs', ()
   )
 })
 
-t('[INHERIT-1] a job inherits the links and the new times of the job before it', () => {
+t('[INHERIT-1] a job inherits the links and the changed file times of its predecessor', () => {
   const left = {
     files: [...tree.files.slice(0, 2), file('z', '2', 9_000_000)],
     directories: [],

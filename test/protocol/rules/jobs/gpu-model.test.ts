@@ -1,4 +1,4 @@
-// Which sites fit a job that requests a GPU model.
+// Tests which sites match a job that requests a GPU model.
 
 import { gpuModelAttributes, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import {
@@ -35,7 +35,7 @@ t('a model that the host would not request from its scheduler does not fit a mix
   assert.equal(fits(requirement, siteWith('a100')), true)
 })
 
-t('a single model is published as released homes read it, and a long list is cut', () => {
+t('a single model is published in the released format, and a long list is truncated', () => {
   assert.equal(siteWith('a100'), { gpu_model: 'a100' })
   const many = Array.from({ length: 40 }, (_, at) => `model_${100 + at}`)
   assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })

@@ -1,4 +1,4 @@
-// Weekly hours: their forms, and when they open and close, also across a change of the offset.
+// Tests weekly hours: their formats, and when they open and close, also across a UTC offset change.
 
 import {
   closesAt,
@@ -14,7 +14,7 @@ import { at, hours } from './week.ts'
 const t = suite('hours')
 const utc: Zone = { offsetMinutes: 0 }
 
-t("[QUEUE-5] hours: over midnight, over the weekend, in the site's own time", () => {
+t("[QUEUE-5] hours can span midnight and the weekend, and use the site's local time", () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')
   const waits = (day: number, hour: number, offsetMinutes = 0): number =>
     (opensAt(night, at(day, hour), { offsetMinutes }) - at(day, hour)) / 3_600_000
@@ -26,9 +26,9 @@ t("[QUEUE-5] hours: over midnight, over the weekend, in the site's own time", ()
   assert.equal(waits(5, 12), 0)
   assert.equal(waits(6, 23), 0)
   assert.equal(waits(0, 0), 18, 'Sunday ends at midnight')
-  assert.equal(waits(0, 17, 60), 0, 'it is six already where the site is')
+  assert.equal(waits(0, 17, 60), 0, 'it is already six in local time')
   const late = hours('sun 22:00-06:00')
-  assert.equal(opensAt(late, at(0, 5), utc), at(0, 5), 'the night of Sunday ends on Monday')
+  assert.equal(opensAt(late, at(0, 5), utc), at(0, 5), 'Sunday night ends on Monday')
   assert.equal(opensAt(late, at(0, 6), utc), at(6, 22))
   assert.equal(opensAt(hours('12:00-13:00'), at(2, 13), utc), at(3, 12))
   for (const wrong of ['', 'mo', 'mon-xyz', '25:00-26:00', '10:00', 'mon 10:61-11:00']) {
@@ -36,7 +36,7 @@ t("[QUEUE-5] hours: over midnight, over the weekend, in the site's own time", ()
   }
 })
 
-t('hours close where the last of the spans ends that touch', () => {
+t('adjacent spans close at the end of the last span', () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')
   assert.equal(closesAt(night, at(0, 18), utc), at(1, 8))
   assert.equal(closesAt(night, at(1, 7, 59), utc), at(1, 8))
@@ -47,7 +47,7 @@ t('hours close where the last of the spans ends that touch', () => {
   assert.equal(closesAt([], at(2, 5), utc), undefined)
 })
 
-t('short hours and lists of days become the form that released sites parse', () => {
+t('short times and lists of days are normalized to the format of released versions', () => {
   const texts = (text: string): string[] =>
     assert.accepted(parseHoursParts(text)).map((part) => part.text)
   assert.equal(texts('Mon-Fri 8:00-18:00'), ['mon-fri 08:00-18:00'])
@@ -60,7 +60,7 @@ t('short hours and lists of days become the form that released sites parse', () 
   }
 })
 
-t('[PRICE-8] hours follow the local clock across both changes of the offset', () => {
+t('[PRICE-8] hours follow local time across both daylight saving transitions', () => {
   const [stepMs, dayMs] = [30 * 60_000, 86_400_000]
   const changeMs = at(6, 1)
   for (const [before, after] of [

@@ -1,4 +1,4 @@
-// What jobs before it left is laid over a job's inputs.
+// Tests how the results of preceding jobs are overlaid on a job's inputs.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
@@ -53,7 +53,7 @@ function patterns(...words: readonly string[]) {
 
 let jobs = 0
 
-/** A job that was given what it inherits, and then did `work`. */
+/** A job that received its inherited files and then ran `work`. */
 function ran(
   sent: Tree,
   from: readonly TaskFiles[],
@@ -78,7 +78,7 @@ function laid(sent: Tree, from: readonly TaskFiles[]): { manifest: Manifest; pas
 const files = (sent: Tree, from: readonly TaskFiles[]): Tree => shown(laid(sent, from).manifest)
 const beside = ({ job }: TaskFiles): string => `gridnode-${Number.parseInt(job, 16)}`
 
-t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
+t('[INHERIT-1] new, changed and deleted files are inherited, also through a chain', () => {
   const sent = { code: 'x', old: 'o', log: '1' }
   const a = ran(sent, [], (at) => {
     at['made'] = 'by a'
@@ -88,7 +88,7 @@ t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
   assert.equal(files(sent, [a]), { code: 'x', log: '12', made: 'by a' })
   const b = ran(sent, [a], (at) => void (at['log'] += '3'))
   assert.equal(files(sent, [b]), { code: 'x', log: '123', made: 'by a' })
-  // Both are named, and the directory was brought up to date by some of them already.
+  // Both jobs are dependencies, and the directory may already contain some of their results.
   for (const now of [sent, { code: 'x', log: '12' }, { code: 'x', log: '123', made: 'by a' }]) {
     for (const from of [
       [a, b],
@@ -99,7 +99,7 @@ t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
   }
 })
 
-t('[INHERIT-1] what no output pattern takes is no deletion', () => {
+t('[INHERIT-1] a file that matches no output pattern is not treated as deleted', () => {
   const left = tree({ out: 'made', stdout: '' })
   const given = tree({ in: 'x', out: 'old', tmp: 'y' })
   const legacy: TaskFiles = {
@@ -114,7 +114,7 @@ t('[INHERIT-1] what no output pattern takes is no deletion', () => {
   assert.equal(files(sent, [legacy]), { in: 'x', mine: 'z', out: 'made' })
 })
 
-t('[INHERIT-2] the newer stays over two branches, whichever comes first', () => {
+t('[INHERIT-2] the newer version wins across two branches, in either order', () => {
   const sent = { f: '0' }
   const a = ran(sent, [], (at) => void (at['f'] = '1'))
   const changed = ran(sent, [a], (at) => void (at['f'] = '2'))
@@ -128,7 +128,7 @@ t('[INHERIT-2] the newer stays over two branches, whichever comes first', () => 
   }
 })
 
-t('[INHERIT-2] of two changes the first stays, of what is sent since that', () => {
+t('[INHERIT-2] in a conflict the first change wins, and a resubmitted edit overrides it', () => {
   const sent = { f: '0' }
   const [a, b] = ['a', 'b'].map((name) => ran(sent, [], (at) => void (at['f'] = name)))
   assert.equal(files(sent, [a!, b!]), { f: 'a', [`f.${beside(b!)}`]: 'b' })
@@ -142,7 +142,7 @@ t('[INHERIT-2] of two changes the first stays, of what is sent since that', () =
   assert.equal(files(sent, tasks), { f: '1', [`f.${beside(a!)}`]: '2', [`f.${beside(a!)}-2`]: '3' })
 })
 
-t('[INHERIT-2] of many tasks of a job 16 versions lie beside a file, the first ones', () => {
+t('[INHERIT-2] of many conflicting task versions, the first 16 are kept beside the file', () => {
   const first = ran({}, [], (at) => void (at['f'] = '1'))
   const tasks = Array.from({ length: 40 }, (_, at) => ({
     ...first,
@@ -159,7 +159,7 @@ t('[INHERIT-2] of many tasks of a job 16 versions lie beside a file, the first o
   assert.equal(files({ f: 'edited' }, tasks), { f: 'edited', ...besides(1) })
 })
 
-t('[INHERIT-3] a file and a directory of one name', () => {
+t('[INHERIT-3] a conflict between a file and a directory renames the inherited file', () => {
   const a = ran({ f: '0' }, [], (at) => {
     delete at['f']
     at['f/x'] = 'below'
@@ -170,7 +170,7 @@ t('[INHERIT-3] a file and a directory of one name', () => {
   assert.equal(files({ 'd/y': '' }, [b]), { 'd/y': '', [`d.${beside(b)}`]: 'file' })
 })
 
-t('empty directories come and go', () => {
+t('the creation and deletion of empty directories is inherited', () => {
   const given = tree({ 'a/x': '1' }, ['old'])
   const legacy: TaskFiles = {
     job: '00000000fffe' as JobId,

@@ -1,5 +1,5 @@
-// A job's note: what is read back, the bounds of each field, and every reason to refuse it in its
-// order of precedence.
+// Tests a job's signed note: decoding, the bounds of each field, and every refusal reason in order
+// of precedence.
 
 import { keyPairFromSeed, sha256, sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { Value } from '../../../../protocol/base/encoding.ts'
@@ -55,7 +55,7 @@ const good: JobDocument = {
   start_within_seconds: 3_600,
 }
 
-/** The note of the document with some members changed, to values of any kind; signed by Ada. */
+/** Returns the document's note with some members changed to arbitrary values, signed by Ada. */
 function noteWith(change: Readonly<Record<string, unknown>>, signer = owner): string {
   const members = { ...(unshape(good) as Readonly<Record<string, Value>>) }
   for (const [name, value] of Object.entries(change)) {
@@ -65,7 +65,7 @@ function noteWith(change: Readonly<Record<string, unknown>>, signer = owner): st
   return seal('job', members, signer).note
 }
 
-/** Refused for this reason; gives what is said of it. */
+/** Asserts a refusal with this reason, and returns its detail. */
 function refusedAs(note: string, reason: JobRefusal['reason']): string {
   const outcome = readJob(note)
   assert.refused(outcome, reason)
@@ -75,7 +75,7 @@ function refusedAs(note: string, reason: JobRefusal['reason']): string {
 const many = <T>(count: number, of: (at: number) => T): T[] =>
   Array.from({ length: count }, (_, at) => of(at))
 
-t('what its owner signed is read back, with its id, its sid and its tasks', () => {
+t('a signed job decodes with its id, its sid and its tasks', () => {
   const document: JobDocument = { ...good, tasks: '1-16,20', array: 1 }
   const { note, sid } = signJob(document, owner)
   const job = assert.accepted(readJob(note))
@@ -91,10 +91,10 @@ t('what its owner signed is read back, with its id, its sid and its tasks', () =
   })
   assert.equal(jobIdOf(sid), job.id)
   assert.equal(sid, sha256Hex(note.slice(0, note.indexOf('\n\n') + 1)))
-  assert.equal(readJob(note), readJob(note), 'again the same')
+  assert.equal(readJob(note), readJob(note), 'decoding is deterministic')
 })
 
-t('each job has an id of its own by its nonce', () => {
+t('the nonce gives each job a distinct id', () => {
   const other = signJob({ ...good, nonce: '01'.repeat(16) }, owner)
   assert.notEqual(other.sid, signJob(good, owner).sid)
   assert.notEqual(jobIdOf(other.sid), jobIdOf(signJob(good, owner).sid))
@@ -109,7 +109,7 @@ const data = {
   datasets: [],
 }
 
-/** For each field values that are just within its bounds, and such as are not. */
+/** For each field, values just within its bounds and values outside them. */
 const bounds: {
   readonly [K in keyof JobDocument]: readonly [fit: readonly unknown[], wrong: readonly unknown[]]
 } = {
@@ -223,7 +223,7 @@ const bounds: {
     ],
   ],
   chunks: [
-    // Its sums are those of the job.
+    // The totals of the chunks equal the job's resources.
     [[{ nodes: 1, cores: 1, memory_mib: 64, gpus: 0 }]],
     [
       [],
@@ -303,9 +303,9 @@ const bounds: {
   ],
 }
 
-/** Which a job need not have. */
+/** The optional fields. */
 const free = new Set([
-  // Whoever pays on the home's credit names no allocation.
+  // A job that is paid from the home's credit names no allocation.
   'allocation',
   'gpus',
   'chunks',
@@ -327,7 +327,7 @@ const free = new Set([
   'inherits',
 ])
 
-t('[JOB-1] every field has its bounds, and just within them it is taken', () => {
+t('[JOB-1] every field accepts values at its bounds and rejects values beyond them', () => {
   for (const [field, [fit, wrong]] of Object.entries(bounds)) {
     for (const value of fit) {
       const signer = field === 'user' ? { ...owner, name: userSignerName(value as string) } : owner
@@ -342,7 +342,7 @@ t('[JOB-1] every field has its bounds, and just within them it is taken', () => 
   }
 })
 
-t('[JOB-1] a job has exactly its fields', () => {
+t('[JOB-1] a job with a missing or unknown field is rejected', () => {
   assert.equal(Object.keys(jobDocumentShape.fields).toSorted(), Object.keys(bounds).toSorted())
   for (const field of Object.keys(bounds).filter((name) => !free.has(name))) {
     const detail = refusedAs(noteWith({ [field]: undefined }), 'malformed')
@@ -352,7 +352,7 @@ t('[JOB-1] a job has exactly its fields', () => {
   assert.match(detail, 'more: unknown key')
 })
 
-t('[JOB-1] a job is one encoding, of its kind, with one signature', () => {
+t('[JOB-1] a job must be canonical, have the right kind, and have one signature', () => {
   const { note } = signJob(good, owner)
   const line = note.slice(note.indexOf('— '))
   const body = note.slice(note.indexOf('{'), note.indexOf('\n\n'))
@@ -373,7 +373,7 @@ t('[JOB-1] a job is one encoding, of its kind, with one signature', () => {
   }
 })
 
-/** A note of exactly so many bytes. */
+/** Returns a note of exactly this many bytes. */
 function noteOfBytes(bytes: number, change: Readonly<Record<string, unknown>> = {}): string {
   const script = 'x'.repeat(bytes - Buffer.byteLength(noteWith({ ...change, script: '' })))
   const note = noteWith({ ...change, script })
@@ -381,7 +381,7 @@ function noteOfBytes(bytes: number, change: Readonly<Record<string, unknown>> = 
   return note
 }
 
-t('[JOB-2] a note may be as long as a text of a message, and no longer', () => {
+t('[JOB-2] a note is limited to the maximum length of a string in a message', () => {
   assert.equal(jobNoteBytesMax, limits.jsonStringBytes)
   assert.accepted(readJob(noteOfBytes(jobNoteBytesMax)))
   const detail = refusedAs(noteOfBytes(jobNoteBytesMax + 1), 'too_large')
@@ -395,7 +395,7 @@ t('[JOB-2] the length counts bytes, not characters', () => {
   assert.refused(readJob(note), 'too_large')
 })
 
-t('[JOB-3] only the key that it names, under the name of its user, has signed it', () => {
+t("[JOB-3] a job must be signed by the key that it names, under its user's name", () => {
   const foreign = [
     noteWith({}, stranger),
     noteWith({}, { ...owner, name: 'ada/gridnode/users' }),
@@ -456,7 +456,7 @@ t('[JOB-4] only an array has more than one task', () => {
   for (const array of [0, 1]) assert.accepted(readJob(noteWith({ tasks: '5', array })))
 })
 
-t('[JOB-5] a variable is set once', () => {
+t('[JOB-5] a variable can be set only once', () => {
   const twice = [
     { name: 'A', value: '1' },
     { name: 'B', value: '2' },
@@ -470,7 +470,7 @@ t('[JOB-5] a variable is set once', () => {
   assert.accepted(readJob(noteWith({ environment: cases })))
 })
 
-t('of several reasons the first in order is given', () => {
+t('if several refusal reasons apply, the first in order of precedence is reported', () => {
   const environment = [
     { name: 'A', value: '' },
     { name: 'A', value: '' },
@@ -494,7 +494,7 @@ t('of several reasons the first in order is given', () => {
   }
 })
 
-t('the document of a job that was read decodes to itself', () => {
+t('the document of a decoded job round-trips', () => {
   const { document } = assert.accepted(readJob(noteWith({})))
   assert.equal(document, good)
   assert.equal(assert.accepted(shaped(jobDocumentShape, unshape(document))), good)

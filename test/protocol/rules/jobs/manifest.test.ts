@@ -1,4 +1,5 @@
-// Manifests: one text a tree, and every hostile text refused with its reason.
+// Tests manifests: each tree has one encoding, and every malicious input is rejected with its
+// reason.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { encode, type Value } from '../../../../protocol/base/encoding.ts'
@@ -30,7 +31,7 @@ function file(path: string, sizeBytes = 0, chunks: readonly Hash[] = []): Manife
   return { path, executable: 0, sizeBytes, chunks }
 }
 
-/** The manifest's document, for bending. */
+/** Returns the manifest's document, for tests to modify. */
 function unpackDocument(document: Value): Outcome<Manifest, StageRefusal> {
   const bytes = new TextEncoder().encode(encode(document))
   return unpackManifest({ chunks: [sha256Hex(bytes)], sizeBytes: bytes.length }, bytes)
@@ -96,7 +97,7 @@ t('a tree round-trips through its chunks and has one hash [STAGE-1]', () => {
   assert.equal(unpackWhole(empty), empty)
 })
 
-t('the tree hash of a known tree stays what it is', () => {
+t('the hash of a known tree is stable', () => {
   const files = [file('a', 1, [hashA])]
   const manifest = assert.accepted(manifestOf({ files, directories: ['d'] }))
   const packed = assert.accepted(packTree(manifest))
@@ -114,7 +115,7 @@ t('the tree hash of a known tree stays what it is', () => {
   assert.equal(packed.treeHash, sha256Hex(root ?? ''))
 })
 
-t('a manifest longer than a chunk travels in several pieces', () => {
+t('a manifest longer than one chunk is sent in several chunks', () => {
   const files = Array.from({ length: 40_000 }, (_, i) =>
     file(`dir/${i}-${'x'.repeat(60)}`, 1, [hashA]),
   )
@@ -123,7 +124,7 @@ t('a manifest longer than a chunk travels in several pieces', () => {
   assert.equal(unpackWhole(manifest).files.length, files.length)
 })
 
-t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
+t('unsafe paths are rejected, each with its reason [STAGE-3]', () => {
   const faults: [string, ReturnType<typeof pathErrorOf>][] = [
     ['', 'empty'],
     ['x'.repeat(1025), 'too_long'],
@@ -171,7 +172,7 @@ t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
   }
 })
 
-t('order and repetition are refused [STAGE-4]', () => {
+t('unsorted and duplicate entries are rejected [STAGE-4]', () => {
   assert.refused(unpackDocument(documentOf([file('b'), file('a')])), 'unsorted')
   assert.refused(unpackDocument(documentOf([file('a'), file('a')])), 'unsorted')
   assert.refused(unpackDocument(documentOf([], ['b', 'a'])), 'unsorted')
@@ -179,7 +180,7 @@ t('order and repetition are refused [STAGE-4]', () => {
   assert.refused(manifestOf({ files: [file('a'), file('a')], directories: [] }), 'unsorted')
 })
 
-t('nothing lies below a file or an empty directory [STAGE-5]', () => {
+t('an entry below a file or an empty directory is rejected [STAGE-5]', () => {
   const conflicts: [string[], string[]][] = [
     [['a', 'a/b'], []],
     [['a', 'a/b/c'], []],
@@ -196,7 +197,7 @@ t('nothing lies below a file or an empty directory [STAGE-5]', () => {
   assert.accepted(unpackDocument(documentOf([file('a'), file('a-/b'), file('a.b')], ['a ', 'b'])))
 })
 
-t('sizes and chunks agree [STAGE-6] [STAGE-7]', () => {
+t('file sizes must be consistent with their chunks [STAGE-6] [STAGE-7]', () => {
   const bad: ManifestFile[] = [
     file('f', 0, [hashA]),
     file('f', 1),
@@ -213,13 +214,13 @@ t('sizes and chunks agree [STAGE-6] [STAGE-7]', () => {
   )
 })
 
-t('too many entries are refused [STAGE-2]', () => {
+t('a manifest with too many entries is rejected [STAGE-2]', () => {
   const files = Array.from({ length: limits.filesPerManifest }, (_, i) => file(`${i}`))
   assert.accepted(manifestOf({ files, directories: [] }))
   assert.refused(manifestOf({ files, directories: ['d'] }), 'too_many')
 })
 
-t('texts that are not exactly a manifest are refused [STAGE-1]', () => {
+t('input that is not a canonical manifest is rejected [STAGE-1]', () => {
   const good = documentOf([file('a', 1, [hashA])]) as { [key: string]: Value }
   const bent: Value[] = [
     [],
@@ -243,7 +244,7 @@ t('texts that are not exactly a manifest are refused [STAGE-1]', () => {
   assert.refused(unpackManifest(root, notText), 'malformed')
 })
 
-t('a root that does not add up is refused', () => {
+t('a root that is malformed or whose size does not match its chunks is rejected', () => {
   const root = (value: Value): Outcome<unknown, StageRefusal> =>
     unpackRoot(new TextEncoder().encode(encode(value)))
   const kind = 'gridnode/v1/tree'
@@ -256,7 +257,7 @@ t('a root that does not add up is refused', () => {
   assert.refused(unpackRoot(new Uint8Array(limits.chunkBytes + 1)), 'too_many')
 })
 
-t('comparePaths is a total order in which what lies below a path follows it', () => {
+t('comparePaths is a total order in which a path is followed by its descendants', () => {
   const names = ['a', 'a/a', 'a/b', 'a/b/c', 'a-b', 'a b', 'aa', 'b', '!', 'ä', '😀']
   for (const left of names) {
     for (const right of names) {

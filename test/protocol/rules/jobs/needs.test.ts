@@ -1,4 +1,5 @@
-// What a task needs beyond cores, memory and time: each reason, in order, at home and at the host.
+// Tests a task's needs beyond cores, memory and time: each refusal reason in order, at the home and
+// at the host.
 
 import {
   checkResourceCombination,
@@ -31,13 +32,13 @@ function lack(job: ResourceRequest, has: SiteResources = site): string {
   return outcome.ok ? 'fits' : outcome.refusal.reason
 }
 
-t('most jobs need nothing', () => {
+t('an ordinary job has no additional needs', () => {
   assert.equal(needsOf(small), undefined)
   assert.equal(needsOf({ ...small, chunks: [{ ...chunk, nodes: 1 }] }), undefined)
   assert.equal(lack(small), 'fits')
 })
 
-t('[NEED-1] [NEED-2] what lies in one node fits one node, and all of it the site', () => {
+t('[NEED-1] [NEED-2] per-node resources must fit one node, and the total the site', () => {
   assert.equal(lack({ ...small, cores: 17 }), 'cores')
   assert.equal(lack({ ...small, memory_mib: 1_025 }), 'memory')
   assert.equal(lack({ ...small, cores: 17, memory_mib: 1_025 }), 'cores')
@@ -47,7 +48,7 @@ t('[NEED-1] [NEED-2] what lies in one node fits one node, and all of it the site
   assert.equal(lack({ cores: 80, memory_mib: 80, chunks: [{ ...chunk, nodes: 10 }] }), 'cores')
 })
 
-t('[NEED-3] what the scheduler cannot do is refused, whatever else it has', () => {
+t('[NEED-3] a capability that the scheduler lacks is refused, regardless of resources', () => {
   const none = { ...site, abilities: [] }
   for (const more of [
     { gpus: 1 },
@@ -61,7 +62,7 @@ t('[NEED-3] what the scheduler cannot do is refused, whatever else it has', () =
   assert.equal(lack(two, { ...site, abilities: ['nodes'] }), 'ability')
 })
 
-t('[NEED-4] [NEED-5] [NEED-6] no more nodes, gpus or licences than there are', () => {
+t('[NEED-4] [NEED-5] [NEED-6] more nodes, GPUs or licenses than a site has are refused', () => {
   const spread = { ...chunk, nodes: 5, cores: 1 }
   assert.equal(lack({ cores: 5, memory_mib: 5, chunks: [spread] }), 'nodes')
   assert.equal(lack({ ...small, gpus: 2 }), 'fits')
@@ -71,14 +72,14 @@ t('[NEED-4] [NEED-5] [NEED-6] no more nodes, gpus or licences than there are', (
   assert.equal(lack({ ...small, licences: [{ name: 'idl', count: 1 }] }), 'licences')
 })
 
-t('[NEED-7] the job is the sum of its chunks', () => {
+t("[NEED-7] a job's resources must equal the sum of its chunks", () => {
   assert.equal(chunkMismatch(small), undefined)
   assert.equal(chunkMismatch(wide), undefined)
   assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks total 16 cores')
   assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job requests')
 })
 
-t('[NEED-8] what lies in several queues or nodes is not there for one task', () => {
+t('[NEED-8] a task cannot combine the limits of different queues or nodes', () => {
   const largest = [
     { cores: 16, memory_mib: 512, walltime_seconds: 3_600 },
     { cores: 4, memory_mib: 1_024, walltime_seconds: 3_600 },
@@ -99,7 +100,7 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
     assert.equal(found({ cores, memory_mib }, walltime_seconds, { largest }), 'fits')
   }
   const both = { cores: 16, memory_mib: 1_024 }
-  assert.equal(found(both, 60, {}), 'fits', 'one node has all')
+  assert.equal(found(both, 60, {}), 'fits', 'one node has all the resources')
   assert.equal(found(both, 60, { largest }), 'memory: no node has both 16 cores and 1 GiB')
   assert.equal(
     found({ cores: 8, memory_mib: 64 }, 7_200, { largest }),
@@ -108,6 +109,6 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
   assert.equal(
     found(wide, 7_200, { largest }),
     'walltime: a task requests 2h, but the limit for 8 cores and 512 MiB is 1h',
-    'each chunk counts',
+    'each chunk is checked',
   )
 })

@@ -1,4 +1,4 @@
-// Where standard output and error go, in the words of each scheduler.
+// Tests the paths of standard output and standard error, in the syntax of each scheduler.
 
 import {
   namesSite,
@@ -34,7 +34,7 @@ function paths(
   return streamPaths(factsOf(dialect, more), place, (path) => directories.includes(path))
 }
 
-t('by default, as the scheduler names them', () => {
+t('default file names follow the convention of each scheduler', () => {
   assert.equal(paths('slurm'), { out: `slurm-${id}_7.out`, error: `slurm-${id}_7.out` })
   assert.equal(paths('slurm', { array: false }).out, `slurm-${id}.out`)
   assert.equal(paths('pbs'), { out: `count.o${id}.7`, error: `count.e${id}.7` })
@@ -46,7 +46,7 @@ t('by default, as the scheduler names them', () => {
   assert.equal(paths('lsf'), { out: '7/stdout', error: '7/stderr' })
 })
 
-t('patterns of Slurm, with a width; both in one file unless there are two', () => {
+t('Slurm patterns support a width, and both streams share a file unless two are given', () => {
   assert.equal(
     paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
     `logs/count-0007-${id}.alice.b.example.%`,
@@ -59,7 +59,7 @@ t('patterns of Slurm, with a width; both in one file unless there are two', () =
   assert.equal(paths('slurm', { out: '/dev/null', error: 'e' }), { out: undefined, error: 'e' })
 })
 
-t('whether the site of a task is in a name', () => {
+t("detects whether a file name pattern contains the task's site", () => {
   const named = [
     { out: '%N/o' },
     { out: 'o', error: 'e.%N' },
@@ -71,12 +71,12 @@ t('whether the site of a task is in a name', () => {
   assert.equal(namesSite(factsOf('grid_engine', { out: 'o.$HOSTNAME' })), true)
 })
 
-t('%j tells the tasks of an array apart, unless %a does', () => {
+t('%j includes the array index unless the pattern also has %a', () => {
   assert.equal(paths('slurm', { out: 'o%j' }).out, `o${id}_7`)
   assert.equal(paths('slurm', { out: 'o%j-%a' }).out, `o${id}-7`)
 })
 
-t('patterns of the others', () => {
+t('the patterns of LSF, Grid Engine, PBS and Torque are expanded', () => {
   assert.equal(paths('lsf', { out: 'o.%J.%I' }), { out: `o.${id}.7`, error: `o.${id}.7` })
   assert.equal(paths('grid_engine', { out: '$JOB_NAME.$JOB_ID.$TASK_ID', join: true }), {
     out: `count.${id}.7`,
@@ -87,7 +87,7 @@ t('patterns of the others', () => {
   assert.equal(paths('pbs', { out: 'a$PBS_JOBIDx', array: false }).out, `a${id}x`)
 })
 
-t('a directory gets the name by default; nothing leaves the directory', () => {
+t('a directory gets the default file name, and no path escapes the job directory', () => {
   assert.equal(paths('grid_engine', { out: 'logs/', array: false }).out, `logs/count.o${id}`)
   assert.equal(
     paths('grid_engine', { out: 'logs', array: false }, ['logs']).out,

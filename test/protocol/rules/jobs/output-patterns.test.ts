@@ -1,4 +1,5 @@
-// Output patterns: by example, and against a slow matcher that follows the words of the rule.
+// Tests output patterns with examples, and against a slow matcher that implements the rule
+// literally.
 
 import {
   canPrune,
@@ -22,7 +23,7 @@ function taken(pattern: string, ...files: string[]): string[] {
   return matchOutputs(parsed(pattern), { files, directories: [] }).files
 }
 
-t('takes files, directories and what is below them [STAGE-8]', () => {
+t('patterns match files, directories and their contents [STAGE-8]', () => {
   assert.equal(taken('out', 'out', 'out/a', 'out/b/c', 'outer', 'x/out'), [
     'out',
     'out/a',
@@ -44,13 +45,13 @@ t('takes files, directories and what is below them [STAGE-8]', () => {
   assert.equal(taken('a b/*', 'a b/c d'), ['a b/c d'])
 })
 
-t('empty directories are taken, and say that a pattern took something', () => {
+t('an empty directory is collected, and counts as a match of its pattern', () => {
   const tree = { files: ['x'], directories: ['out', 'other/deep'] }
   const matched = matchOutputs(parsed('out/', 'other/**', 'none', 'x/'), tree)
   assert.equal(matched, { files: [], directories: ['out', 'other/deep'], missing: ['none', 'x/'] })
 })
 
-t('patterns that are no paths are refused', () => {
+t('patterns that are not valid relative paths are rejected', () => {
   for (const bad of [
     '',
     '/',
@@ -72,7 +73,7 @@ t('patterns that are no paths are refused', () => {
   )
 })
 
-t('a walk sees where nothing can match', () => {
+t('a traversal prunes directories in which nothing can match', () => {
   const patterns = parsed('a/b/*.txt', 'c/')
   const down = (...names: string[]): boolean =>
     canPrune(names.reduce((at, name) => enterName(patterns, at, name), matchAtRoot(patterns)))
@@ -80,7 +81,7 @@ t('a walk sees where nothing can match', () => {
   assert.equal([down('b'), down('a', 'x'), down('a', 'b', 'x.png')], [true, true, true])
 })
 
-t('hostile patterns take a bounded number of steps', () => {
+t('malicious patterns take a bounded number of steps', () => {
   assert.equal(matchName('a*'.repeat(120) + 'b', 'a'.repeat(255)), false)
   const [pattern] = parsed('**/a/'.repeat(200) + 'b')
   assert.ok(pattern)
@@ -88,7 +89,7 @@ t('hostile patterns take a bounded number of steps', () => {
   assert.equal(taken('**/**/**/*'.repeat(1) + '/**'.repeat(200), 'a/b'), ['a/b'])
 })
 
-/** The rule word by word, over code points and names, with no regard to time. */
+/** Implements the rule literally, over code points and names, without regard to performance. */
 function slowName(pattern: readonly string[], name: readonly string[]): boolean {
   const [wanted, ...rest] = pattern
   if (wanted === undefined) return name.length === 0
@@ -111,7 +112,7 @@ function slowTakes(pattern: string, path: string): boolean {
   const names = path.split('/')
   const isDirectory = pattern.endsWith('/')
   const wanted = (isDirectory ? pattern.slice(0, -1) : pattern).split('/')
-  // Some directory above it, or (unless only directories count) the file itself.
+  // Matches an ancestor directory, or the file itself unless the pattern matches only directories.
   for (let depth = 0; depth <= names.length - (isDirectory ? 1 : 0); depth++) {
     if (slowNames(wanted, names.slice(0, depth))) return true
   }
@@ -135,7 +136,7 @@ const pattern = fc
   )
   .map(([names, isDirectory]) => names.join('/') + (isDirectory ? '/' : ''))
 
-t('agrees with the slow matcher', () => {
+t('matching agrees with the reference implementation', () => {
   always(
     fc.property(
       fc.array(pattern, { minLength: 1, maxLength: 4 }),

@@ -55,7 +55,7 @@ t('[PLATFORM-1] the term is true, keeps the GPU model last, and survives an alte
   )
 })
 
-t('[PLATFORM-3] names match by level and by the start of a version', () => {
+t('[PLATFORM-3] module names match by level and by version prefix', () => {
   const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'gcc-tools/2', 'R/4.3-foss', 'x/13']
   const found = (separators: string, wanted: string): string =>
     wanted
@@ -68,7 +68,7 @@ t('[PLATFORM-3] names match by level and by the start of a version', () => {
   assert.equal(found('.-', 'R/4.3 gcc-tools gcc/2'), 'R/4.3 gcc-tools')
 })
 
-t('[PLATFORM-3] a list of 5,000 modules is exact, and a longer one is cut at its limit', () => {
+t('[PLATFORM-3] a list of 5,000 modules is exact, and a longer one is truncated', () => {
   const names = Array.from({ length: 10_000 }, (_, at) => `tool${at % 777}/${at}.0-foss-2023a`)
   const modules = listOf(names.filter((_, at) => at % 2 === 0))
   assert.ok(names.every((name, at) => !missingModule(modules, [name]) === (at % 2 === 0)))

@@ -1,4 +1,4 @@
-// The queues of a home: admission in its order, room, points.
+// Tests a home's queues: the order of admission checks, capacity, and priority points.
 
 import {
   admitted,
@@ -51,7 +51,7 @@ function reason(of: QueueRules, job: object = {}, how: object = {}): string {
   return outcome.ok ? outcome.value.name : outcome.refusal.reason
 }
 
-t('[QUEUE-1] a queue that is not there is named, with those that are', () => {
+t('[QUEUE-1] an unknown queue is rejected with the list of available queues', () => {
   assert.equal(reason(rules({})), 'normal')
   assert.equal(reason(rules({}, { name: 'night' }), { queue: 'night' }), 'night')
   const outcome = admitted(rules({}), { ...ask, queue: 'nihgt' }, size)
@@ -61,7 +61,7 @@ t('[QUEUE-1] a queue that is not there is named, with those that are', () => {
   )
 })
 
-t('[QUEUE-2] the first entry of the access list that matches counts', () => {
+t('[QUEUE-2] the first matching entry of the access list applies', () => {
   const access = ['-eve', 'ada', 'project:physics']
   assert.equal(reason(rules({ access })), 'normal')
   assert.equal(reason(rules({ access }), { user: 'bob' }), 'queue_access')
@@ -70,7 +70,7 @@ t('[QUEUE-2] the first entry of the access list that matches counts', () => {
   assert.equal(reason(rules({ access }), { user: 'eve', project: 'physics' }), 'queue_access')
 })
 
-t('[QUEUE-3] [QUEUE-4] no larger jobs and no more of them', () => {
+t("[QUEUE-3] [QUEUE-4] a job beyond the queue's size or job count limit is rejected", () => {
   assert.equal(reason(rules({ tasksPerJob: 9 })), 'queue_size')
   assert.equal(reason(rules({ coresPerTask: 3 })), 'queue_size')
   assert.equal(reason(rules({ walltimeSeconds: 599 })), 'queue_size')
@@ -80,7 +80,7 @@ t('[QUEUE-3] [QUEUE-4] no larger jobs and no more of them', () => {
   assert.equal(reason(rules({ jobsPerUser: 2 }), {}, { all: { jobs: 9, tasks: 0 } }), 'normal')
 })
 
-t('[QUEUE-5] room is what the limits leave, with the reason when there is none', () => {
+t('[QUEUE-5] free capacity follows from the limits, and a full queue states the reason', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>
     queueHeadroom(
       rules(),
@@ -106,18 +106,22 @@ t('[QUEUE-5] room is what the limits leave, with the reason when there is none',
 
 const points = (...asked: Parameters<typeof pointParts>): number => pointsOf(pointParts(...asked))
 
-t('[QUEUE-6] points: queue, owner, age, the job, less what was used', () => {
+t('[QUEUE-6] priority adds points for queue, owner, age and job, and subtracts usage', () => {
   const by = { ...rules({}), owners: new Map([['ada', 50]]) }
   const job = { user: 'ada', submittedEpochMs: 0, priority: 1_024, usedPermille: 0 }
   assert.equal(points(by, open, job, 0), 150)
   assert.equal(points(by, open, job, 2 * 3_600_000), 170)
-  assert.equal(points(by, open, job, 10_000 * 3_600_000), 150 + 10 * 168, 'age has a bound')
+  assert.equal(
+    points(by, open, job, 10_000 * 3_600_000),
+    150 + 10 * 168,
+    'the points for age are capped',
+  )
   assert.equal(points(by, open, { ...job, priority: 1_000 }, 0), 126)
   assert.equal(points(by, open, { ...job, usedPermille: 500 }, 0), -100)
   assert.equal(points(by, open, { ...job, user: 'bob' }, 0), 100)
 })
 
-t('what was used fades by half', () => {
+t('past usage halves with each half-life', () => {
   const used = { coreSeconds: 1_000, atEpochMs: 0 }
   assert.equal(decayedUsage(used, 0, 10), 1_000)
   assert.equal(decayedUsage(used, 10_000, 10), 500)

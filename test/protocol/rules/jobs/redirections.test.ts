@@ -9,7 +9,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('redirections')
 
-t('[INHERIT-7] a file is appended to only if the script names it for that', () => {
+t('[INHERIT-7] a file counts as appended to only if the script names it for appending', () => {
   for (const [script, path, expected] of [
     ['echo x >>t.csv', 'run/t.csv', 'append'],
     ['echo x 2>> "$PWD/logs/a b"', 'logs/a b', 'append'],

@@ -1,4 +1,5 @@
-// Requests of an owner: read at the home that they name, from the site that they name, in time.
+// Tests an owner's requests, which are valid only at the named home, from the named site, and until
+// they expire.
 
 import { keyPairFromSeed, toHex } from '../../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
@@ -36,7 +37,7 @@ const sign = (body: JobRequest, by = key): string =>
 const read = (note: string, change: Partial<Parameters<typeof readRequest>[1]> = {}) =>
   readRequest(note, { site: home!, from: via!, nowMs, ...change })
 
-t('[ASK-1] is read where it belongs, and nowhere else', () => {
+t('[ASK-1] a request is accepted only at its home and from the site that it names', () => {
   const body = request({ tasks: '1-3', change: { walltime_seconds: 60 } })
   assert.equal(assert.accepted(read(sign(body))), body)
   assert.refused(read(sign(request()), { from: third! }), 'not_here')
@@ -47,7 +48,7 @@ t('[ASK-1] is read where it belongs, and nowhere else', () => {
   assert.refused(read(search, { site: third!, from: home! }), 'not_here')
 })
 
-t('[ASK-1] is refused late, and under another key', () => {
+t('[ASK-1] a request that has expired or is signed with another key is rejected', () => {
   const note = sign(request())
   assert.accepted(read(note, { nowMs: nowMs + requestAgeMsMax }))
   assert.refused(read(note, { nowMs: nowMs + requestAgeMsMax + 1 }), 'too_old')

@@ -1,5 +1,5 @@
-// Expressions over what sites publish: what they mean, and that nothing in them can hang, drift or
-// depend on a machine.
+// Tests expressions over site attributes: their semantics, and that evaluation cannot hang, drift
+// or depend on the machine.
 
 import type { Outcome } from '../../../../protocol/base/outcome.ts'
 import {
@@ -28,7 +28,7 @@ const site: Attributes = {
   software_size: 7,
 }
 
-/** The refusal, whose reason must be this. */
+/** Asserts a refusal with this reason, and returns it. */
 function refusal<R extends { readonly reason: string }>(
   outcome: Outcome<unknown, R>,
   reason: R['reason'],
@@ -42,31 +42,34 @@ function meets(text: string, attributes: Attributes = site): boolean {
   return assert.accepted(assert.accepted(compileRequirement(text))(attributes))
 }
 
-requirements('compare, combine, look into maps and lists', () => {
-  const holds = [
-    'cores_total >= 64',
-    'cores_free * 8 == cores_total',
-    '-cores_free < 0',
-    '7 / 2 == 3',
-    'os == "linux" && arch in ["x86_64", "aarch64"]',
-    '!(cores_free > 8) || false',
-    '"gcc" in software',
-    'software["gcc"] == "12.2"',
-    'software.gcc.startsWith("12.")',
-    'has(software.gcc) && !has(software.python)',
-    'size(software) == 1',
-    'os.size() == 5',
-    'speed_permille > 1000 ? cores_free >= 4 : cores_free >= 8',
-    'site.endsWith(".example")',
-    'rate_core_hour <= 50000',
-    'scheduler.contains("lur")',
-    'cores_total % 10 == 4',
-  ]
-  for (const text of holds) assert.ok(meets(text), text)
-  for (const text of holds) assert.ok(!meets(`!(${text})`), text)
-})
+requirements(
+  'expressions support comparison, logical operators, and lookups in maps and lists',
+  () => {
+    const holds = [
+      'cores_total >= 64',
+      'cores_free * 8 == cores_total',
+      '-cores_free < 0',
+      '7 / 2 == 3',
+      'os == "linux" && arch in ["x86_64", "aarch64"]',
+      '!(cores_free > 8) || false',
+      '"gcc" in software',
+      'software["gcc"] == "12.2"',
+      'software.gcc.startsWith("12.")',
+      'has(software.gcc) && !has(software.python)',
+      'size(software) == 1',
+      'os.size() == 5',
+      'speed_permille > 1000 ? cores_free >= 4 : cores_free >= 8',
+      'site.endsWith(".example")',
+      'rate_core_hour <= 50000',
+      'scheduler.contains("lur")',
+      'cores_total % 10 == 4',
+    ]
+    for (const text of holds) assert.ok(meets(text), text)
+    for (const text of holds) assert.ok(!meets(`!(${text})`), text)
+  },
+)
 
-requirements('texts are ordered as versions, and equal only letter by letter', () => {
+requirements('strings are ordered as versions, and are equal only if identical', () => {
   const attributes: Attributes = { ...site, kernel: '2.6.32', os_version: 'debian-9' }
   for (const text of [
     'kernel >= "2.6.5"',
@@ -85,7 +88,7 @@ requirements('texts are ordered as versions, and equal only letter by letter', (
     assert.ok(meets(text, attributes), text)
 })
 
-requirements('numbers by name, lists, and GLUE 2 names', () => {
+requirements('expressions support maps of numbers, lists and GLUE 2 names', () => {
   const attributes: Attributes = {
     ...site,
     licences: { matlab: 2 },
@@ -106,7 +109,7 @@ requirements('numbers by name, lists, and GLUE 2 names', () => {
   assert.refused(missing(attributes), 'missing')
 })
 
-requirements('a rank is a whole number', () => {
+requirements('a rank is an integer', () => {
   const rank = (text: string): bigint => assert.accepted(assert.accepted(compileRank(text))(site))
   assert.equal(rank('speed_permille - rate_core_hour / 100'), 1_300n)
   assert.equal(rank('software["gcc"] >= "12" ? 10 : 0'), 10n)
@@ -115,12 +118,12 @@ requirements('a rank is a whole number', () => {
   assert.refused(assert.accepted(compileRank('gpus_total'))(site), 'missing')
 })
 
-requirements('[REQ-1] a text that is too long is refused', () => {
+requirements('[REQ-1] an expression that is too long is rejected', () => {
   const long = `cores_total > 1 ${' '.repeat(requirementBytesMax)}`
   assert.refused(compileRequirement(long), 'too_long')
 })
 
-requirements('[REQ-2] syntax errors name their place', () => {
+requirements('[REQ-2] a syntax error reports its position', () => {
   const cases: readonly (readonly [text: string, position: number])[] = [
     ['cores_total >', 13],
     ['', 0],
@@ -136,39 +139,42 @@ requirements('[REQ-2] syntax errors name their place', () => {
   assert.refused(compileRequirement(`true${' && true'.repeat(400)}`), 'syntax')
 })
 
-requirements('[REQ-3] what may hang, drift or differ is refused', () => {
-  for (const text of [
-    'os.matches("(a+)+$")',
-    'matches(os, "a")',
-    '[1, 2].all(x, x > 0)',
-    '[1].exists(x, x > 0)',
-    '[1].map(x, x) == [1]',
-    'cores_total > 1.5',
-    'double(cores_total) > 1',
-    'int("4") > 3',
-    'timestamp("2026-01-01T00:00:00Z") == timestamp("2026-01-01T00:00:00Z")',
-    '1u < 2u',
-    'b"a" == b"a"',
-    'null == null',
-    'type(1) == int',
-    'dyn(1) == 1',
-    'string(1) == "1"',
-    'cel.bind(x, 1, x > 0)',
-    'os.split("n").size() == 2',
-    'os.lowerAscii() == "linux"',
-  ]) {
-    const compiled = compileRequirement(text)
-    assert.equal([text, compiled.ok], [text, false])
-    if (!compiled.ok) {
-      assert.ok(['forbidden', 'type', 'syntax'].includes(compiled.refusal.reason), text)
+requirements(
+  '[REQ-3] constructs that could hang, drift or differ between machines are rejected',
+  () => {
+    for (const text of [
+      'os.matches("(a+)+$")',
+      'matches(os, "a")',
+      '[1, 2].all(x, x > 0)',
+      '[1].exists(x, x > 0)',
+      '[1].map(x, x) == [1]',
+      'cores_total > 1.5',
+      'double(cores_total) > 1',
+      'int("4") > 3',
+      'timestamp("2026-01-01T00:00:00Z") == timestamp("2026-01-01T00:00:00Z")',
+      '1u < 2u',
+      'b"a" == b"a"',
+      'null == null',
+      'type(1) == int',
+      'dyn(1) == 1',
+      'string(1) == "1"',
+      'cel.bind(x, 1, x > 0)',
+      'os.split("n").size() == 2',
+      'os.lowerAscii() == "linux"',
+    ]) {
+      const compiled = compileRequirement(text)
+      assert.equal([text, compiled.ok], [text, false])
+      if (!compiled.ok) {
+        assert.ok(['forbidden', 'type', 'syntax'].includes(compiled.refusal.reason), text)
+      }
     }
-  }
-  const compiled = compileRequirement('true && cores_total > 1.5')
-  const { position, detail } = refusal(compiled, 'forbidden')
-  assert.equal([position, detail], [22, 'expected an integer, got 1.5'])
-})
+    const compiled = compileRequirement('true && cores_total > 1.5')
+    const { position, detail } = refusal(compiled, 'forbidden')
+    assert.equal([position, detail], [22, 'expected an integer, got 1.5'])
+  },
+)
 
-requirements('[REQ-4] names and types are checked before any site is looked at', () => {
+requirements('[REQ-4] names and types are checked before any site is evaluated', () => {
   const cases: readonly (readonly [text: string, detail: string])[] = [
     ['core_total > 4', "unknown name 'core_total'; did you mean cores_total?"],
     ['frobs > 4', "unknown name 'frobs'"],
@@ -181,31 +187,34 @@ requirements('[REQ-4] names and types are checked before any site is looked at',
   }
 })
 
-requirements('a site that does not publish what is needed is unknown, not true or false', () => {
+requirements('the result is unknown if a site does not publish a required attribute', () => {
   const asked = assert.accepted(compileRequirement('cpu_model == "x"'))
   assert.equal(refusal(asked(site), 'missing').detail, 'the site does not publish cpu_model')
   const key = assert.accepted(compileRequirement('software["python"] == "3"'))
   assert.equal(refusal(key(site), 'missing').detail, 'No such key: python')
-  assert.ok(meets('cpu_model == "x" || cores_total > 1'), 'what is not needed may be absent')
+  assert.ok(
+    meets('cpu_model == "x" || cores_total > 1'),
+    'an attribute that is not needed may be absent',
+  )
   const wrong = assert.accepted(compileRequirement('cores_total > 1'))
   assert.refused(wrong({ cores_total: 'many' }), 'missing')
   assert.refused(wrong({ cores_total: 2 ** 60 }), 'missing')
 })
 
-requirements('arithmetic without a value is unknown', () => {
+requirements('arithmetic with an undefined result is unknown', () => {
   for (const text of ['cores_total / 0 > 1', '9223372036854775807 + cores_total > 0']) {
     assert.refused(assert.accepted(compileRequirement(text))(site), 'undefined')
   }
 })
 
-requirements("names of the language's own machinery are plain keys of a site", () => {
+requirements('JavaScript property names such as __proto__ are ordinary attribute keys', () => {
   for (const name of ['__proto__', 'constructor', 'toString']) {
     assert.ok(!meets(`"${name}" in software`))
     assert.ok(meets(`"${name}" in software`, { [`software_${name}`]: '1' }))
   }
 })
 
-requirements('everything that an offer says by itself can be asked for', () => {
+requirements('every built-in attribute of an offer can be used in an expression', () => {
   const numbers = { tasks_queued: 0, tasks_running: 0, cores_total: 1, cores_free: 1 }
   const given = offerAttributes({
     ...numbers,
@@ -240,7 +249,7 @@ requirements('everything that an offer says by itself can be asked for', () => {
   }
 })
 
-requirements('any text is compiled or refused, and what compiled answers the same twice', () => {
+requirements('any string compiles or is rejected, and evaluation is deterministic', () => {
   const piece = fc.constantFrom(
     'cores_total',
     'os',
@@ -290,7 +299,7 @@ requirements('any text is compiled or refused, and what compiled answers the sam
       const compiled = compileRequirement(text)
       if (!compiled.ok) {
         const { position } = compiled.refusal
-        assert.ok(position >= 0 && position <= text.length, 'the position is in the text')
+        assert.ok(position >= 0 && position <= text.length, 'the position is within the expression')
         return
       }
       assert.equal(compiled.value(site), compiled.value(site))
@@ -299,7 +308,7 @@ requirements('any text is compiled or refused, and what compiled answers the sam
   )
 })
 
-requirements('takes every character, and never throws', () => {
+requirements('any character is accepted, and the compiler never throws', () => {
   for (const [text, os] of [
     ['os == "a\u{1F600}b"', 'a\u{1F600}b'],
     [String.raw`os == "\\ud83d\\ude00"`, String.raw`\ud83d\ude00`],
@@ -312,7 +321,7 @@ requirements('takes every character, and never throws', () => {
   assert.refused(compileRequirement(String.raw`os == "\ud83d\ude00"`), 'syntax')
 })
 
-requirements('values of GLUE 2 stand for ours beside its names', () => {
+requirements('GLUE 2 values are aliases of native values when used with GLUE 2 names', () => {
   const glue = { ...site, scheduler: 'grid-engine' }
   for (const text of [
     'platform == "amd64"',
@@ -327,13 +336,13 @@ requirements('values of GLUE 2 stand for ours beside its names', () => {
   assert.equal(meets('product_name == "toString"'), false)
 })
 
-/** An expression as text, each operation in parentheses, and its value as JavaScript has it. */
+/** A fully parenthesized expression, and its value according to JavaScript. */
 interface Random<Value> {
   readonly text: string
   readonly value: Value
 }
 
-requirements('random expressions mean what they say', () => {
+requirements('random expressions evaluate to the same value as in JavaScript', () => {
   const { integer } = fc.letrec<{ integer: Random<bigint>; truth: Random<boolean> }>((tie) => ({
     integer: fc.oneof(
       { depthSize: 'medium', maxDepth: 4 },
@@ -383,7 +392,7 @@ requirements('random expressions mean what they say', () => {
   always(
     fc.property(integer, ({ text, value }) => {
       const compiled = compileRank(text)
-      // Too deep or too long is refused, and that is said elsewhere.
+      // Expressions that are too deep or too long are rejected; other tests cover that.
       if (!compiled.ok) return assert.ok(/exceeded|limit/i.test(compiled.refusal.detail), text)
       assert.equal(assert.accepted(compiled.value(site)), value, text)
     }),

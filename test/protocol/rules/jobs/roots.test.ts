@@ -17,7 +17,7 @@ function errorOf(change: Partial<Roots>, place = 'home'): string | undefined {
   return rootsError({ seen_at: seenAt, roots: { ...roots, ...change }, place })
 }
 
-t('[ROOT-2] accepts valid roots, and refuses them where a job cannot have any', () => {
+t('[ROOT-2] accepts valid roots, and rejects them where a job cannot have any', () => {
   assert.equal(
     [errorOf({}, 'anywhere'), errorOf(original('/lustre/ada/big'))],
     [undefined, undefined],
@@ -30,7 +30,7 @@ t('[ROOT-2] accepts valid roots, and refuses them where a job cannot have any', 
   assert.equal(errorOf(original('/big'), 'anywhere'), 'in_place requires the place home')
 })
 
-t('[ROOT-2] refuses a malformed, reserved or system path in every list', () => {
+t('[ROOT-2] rejects a malformed, reserved or system path in every list', () => {
   const paths = [
     '',
     '/',
@@ -62,7 +62,7 @@ t('[ROOT-2] refuses a malformed, reserved or system path in every list', () => {
   }
 })
 
-t('[ROOT-2] refuses roots that overlap', () => {
+t('[ROOT-2] rejects roots that overlap', () => {
   const misplaced = 'a root is below a file or a link, or a link is inside a root'
   const long = Array.from({ length: 100 }, (_, at) => layerAt(`/${at}/${'x'.repeat(200)}`))
   const cases: readonly (readonly [Partial<Roots>, string])[] = [

@@ -1,5 +1,5 @@
-// What the end of a task means, over every way it can end; what is metered, and what of it may be
-// claimed.
+// Tests the outcome of a task for every way it can end, the metering of its usage, and what the
+// host may claim.
 
 import { limits } from '../../../../protocol/base/limits.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
@@ -34,7 +34,7 @@ const tree = 'ab'.repeat(32)
 const states = ['queued', 'running', 'collecting', 'ended'] as const
 const ways = ['', 'exited', 'walltime', 'memory', 'cancelled', 'lost', 'refused'] as const
 
-/** A task that ran well, but for the changes. */
+/** A successful task, with the given changes. */
 function report(change: Partial<TaskReport> = {}): TaskReport {
   return {
     ...unstartedTask,
@@ -52,7 +52,7 @@ function report(change: Partial<TaskReport> = {}): TaskReport {
   }
 }
 
-/** Every end of a task: how, with or without results, exit code, promised outputs. */
+/** Every combination of termination cause, presence of results, exit code and declared outputs. */
 function* ends(): Iterable<TaskReport> {
   for (const how of ways) {
     for (const left of ['', tree]) {
@@ -67,7 +67,7 @@ function* ends(): Iterable<TaskReport> {
   }
 }
 
-t('[RUN-1] no report says that a task cannot be seen', () => {
+t('[RUN-1] a report with a state such as unknown or gone is rejected', () => {
   for (const state of states) {
     for (const how of ways) assert.accepted(shaped(taskReportShape, report({ state, how })))
   }
@@ -80,7 +80,7 @@ t('[RUN-1] no report says that a task cannot be seen', () => {
   assert.accepted(shaped(taskReportShape, { ...unstartedTask, task: 7 }))
 })
 
-t('a report has its bounds', () => {
+t('the fields of a report are bounded', () => {
   const wrong: readonly Partial<Record<keyof TaskReport, unknown>>[] = [
     { task: -1 },
     { task: 0.5 },
@@ -108,7 +108,7 @@ t('a report has its bounds', () => {
   assert.equal(assert.accepted(shaped(taskReportShape, largest)), largest)
 })
 
-t('[RUN-2] what the site lost or refused is placed again, whatever else is said of it', () => {
+t('[RUN-2] a task that the site lost or refused is rescheduled, regardless of other fields', () => {
   for (const end of ends()) {
     const again = verdictOf(end).kind === 'again'
     const siteEnd = end.how === 'lost' || end.how === 'refused'
@@ -127,7 +127,9 @@ t('[RUN-2] what the site lost or refused is placed again, whatever else is said 
   }
 })
 
-/** The scheduler takes what was staged and loses it; gives how many tasks. */
+/**
+ * Simulates a scheduler that accepts the staged tasks and loses them. Returns the number of tasks.
+ */
 function lose(world: World, host: Site): number {
   let lost = 0
   for (const { id: tranche, tasks, phase } of hostTranches(host)) {
@@ -145,7 +147,7 @@ function lose(world: World, host: Site): number {
   return lost
 }
 
-t('[RUN-2] a task that is lost every time is tried five times in all', () => {
+t('[RUN-2] a task that is lost every time is attempted five times in total', () => {
   const [world, home, ...hosts] = federation(3)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   let lost = 0
@@ -160,7 +162,7 @@ t('[RUN-2] a task that is lost every time is tried five times in all', () => {
   assert.match(task?.detail ?? '', 'failed after 5 attempts')
 })
 
-t('[RUN-3] a task is done only if it exited 0 and left every output it promised', () => {
+t('[RUN-3] a task is done only if it exited with 0 and produced every declared output', () => {
   for (const end of ends()) {
     const done = verdictOf(end).kind === 'done'
     const well =
@@ -172,7 +174,7 @@ t('[RUN-3] a task is done only if it exited 0 and left every output it promised'
   }
 })
 
-t('[RUN-3] why a task failed, the first reason of several', () => {
+t('[RUN-3] a failed task reports the first failure reason that applies', () => {
   const all: Partial<TaskReport> = { exit_code: 3, missing: ['a'] }
   const reasons: readonly (readonly [Partial<TaskReport>, Verdict])[] = [
     [{ ...all, how: 'cancelled' }, { kind: 'cancelled' }],
@@ -218,7 +220,7 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
   for (const [change, verdict] of reasons) assert.equal(verdictOf(report(change)), verdict)
 })
 
-t('[RUN-4] core and GiB seconds are whole, rounded down for each task', () => {
+t('[RUN-4] core-seconds and GiB-seconds are integers, rounded down for each task', () => {
   const random = seededRandom(1, 'metered')
   const check = (elapsedMs: number, cores: number, memoryMib: number): void => {
     const startedMs = random.int(2 ** 40)
@@ -246,12 +248,12 @@ t('[RUN-4] core and GiB seconds are whole, rounded down for each task', () => {
   check(yearMs, 65_536, 2 ** 32)
 })
 
-t('[RUN-4] a clock that went back meters nothing', () => {
+t('[RUN-4] no usage is metered if the clock moved backward', () => {
   const usage = meteredUsage({ startedMs: 5_000, endedMs: 4_000, cores: 8, memoryMib: 8_192 })
   assert.equal(usage, { core_s: 0, gib_s: 0 })
 })
 
-t('[RUN-4] a host claims what ran to an end, never what it lost or refused', () => {
+t('[RUN-4] a host claims tasks that ran to an end, and never lost or refused tasks', () => {
   for (const state of states) {
     for (const how of ways) {
       for (const started_ms of [0, 1_000]) {
@@ -268,7 +270,7 @@ t('[RUN-4] a host claims what ran to an end, never what it lost or refused', () 
   }
 })
 
-t('[RUN-4] the sum is that of the tasks that ran, in any order', () => {
+t('[RUN-4] total usage is the sum over the tasks that ran, in any order', () => {
   const mixed = [
     report({ task: 1, core_s: 1, gib_s: 10 }),
     report({ task: 2, how: 'lost', core_s: 999 }),

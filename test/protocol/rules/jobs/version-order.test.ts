@@ -1,4 +1,4 @@
-// The order of versions: a total order in which numbers count as numbers.
+// Tests the version order, a total order in which digit sequences compare numerically.
 
 import { compareVersions } from '../../../../protocol/rules/jobs/platform/version-order.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -6,7 +6,7 @@ import { always, fc } from '../../../property.ts'
 
 const t = suite('version order')
 
-t('versions of the world stand in their order', () => {
+t('real-world versions sort in the expected order', () => {
   for (const row of [
     ['2.6.4', '2.6.5', '2.6.32', '2.10', '3.0', '4.18.0-477.el8', '5.4', '5.10.0-23-amd64', '6.1'],
     ['1.0~rc1', '1.0~rc2', '1.0', '1.0.1', '1.1'],
@@ -24,7 +24,7 @@ t('versions of the world stand in their order', () => {
   assert.equal(compareVersions('1.02', '1.2'), 0)
 })
 
-t('it is a total order', () => {
+t('the comparison is a total order', () => {
   const text = fc.stringMatching(/^[0-9a.~-]{0,8}$/)
   always(
     fc.property(text, text, text, (a, b, c) => {

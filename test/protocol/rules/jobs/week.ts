@@ -3,7 +3,7 @@
 import { parseHours, type Span } from '../../../../protocol/rules/jobs/hours.ts'
 import { assert } from '../../../harness.ts'
 
-/** Of the week that began on Monday, 5 January 1970. */
+/** A time in the week that began on Monday, January 5, 1970. */
 export function at(day: number, hour: number, minute = 0): number {
   return Date.UTC(1970, 0, 5 + day, hour, minute)
 }

@@ -1,5 +1,5 @@
-// Single cases of words that cross, and of sums at their bound: each once stopped a sequence, let
-// two books differ or stopped a node.
+// Regression tests for statements that cross in transit and for sums at their limit. Each case once
+// blocked a sequence, made two ledgers diverge, or stopped a daemon.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
@@ -42,7 +42,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('crossing words, one by one')
+const t = suite('crossing statements: regression cases')
 
 function deal(): Deal {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
@@ -55,7 +55,7 @@ function heldOf(at: Deal, amount = 1_000): Sid {
   return hold
 }
 
-/** What costs `amount`, by the tariff of a deal. */
+/** Returns the usage that costs `amount` under the tariff of a deal. */
 function worth(amount: number): { readonly amount: number; readonly core_s: number } {
   return { amount, core_s: Math.ceil((amount * 3_600) / 1_000_000) }
 }
@@ -83,7 +83,7 @@ function offered({ home, host }: Deal, from: TestSite): StatementInput {
   }
 }
 
-t('a final usage of what was accepted before ends the hold, whichever comes first', () => {
+t('a final usage equal to the accepted amount ends the hold, in either order of arrival', () => {
   const at = deal()
   const hold = heldOf(at)
   const part = tell(at.host, at.home, usageInput(at, hold, { amount: 555, core_s: 2 }))
@@ -97,7 +97,7 @@ t('a final usage of what was accepted before ends the hold, whichever comes firs
   }
 })
 
-t('an author remembers a payment that the addressee may have agreed to', () => {
+t('an author retains a payment proposal that the addressee may have agreed to', () => {
   const { home, host } = deal()
   const pay = (): StatementInput => ({
     kind: 'settle',
@@ -136,7 +136,7 @@ t('an author remembers a payment that the addressee may have agreed to', () => {
   assert.refused(trySay(home, pay()), 'too_much')
 })
 
-t('sums that a peer drives to the bound stop no node and differ nowhere', () => {
+t('sums that a peer drives to the limit neither stop a daemon nor make ledgers diverge', () => {
   const at = deal()
   const { home, host } = at
   const hold = heldOf(at)
@@ -153,7 +153,7 @@ t('sums that a peer drives to the bound stop no node and differ nowhere', () => 
   tell(home, host, gift(host))
   assert.equal(exposure(view(host), host.name, home.name), microcreditsMax)
   assert.equal(balanceOf(view(home), home.name, host.name), -microcreditsMax)
-  // Both ways at once, where each may say it by its own log.
+  // Both directions at once, where each site's own log permits the statement.
   const offer = tell(home, host, {
     kind: 'settle',
     to: host.name,
@@ -175,7 +175,7 @@ t('sums that a peer drives to the bound stop no node and differ nowhere', () => 
   assert.equal(stateAt(home, at), stateAt(host, at))
 })
 
-t('what both had ended when they reconciled is not agreed to again', () => {
+t('a proposal about a hold that ended before a reconciliation cannot be agreed to', () => {
   const at = deal()
   const { home, host } = at
   const hold = heldOf(at)
@@ -207,7 +207,7 @@ t('what both had ended when they reconciled is not agreed to again', () => {
   )
 })
 
-t('who has its hold done agrees to nothing more about it, also before a reconciliation', () => {
+t('a site agrees to no proposal about a finished hold, even before a reconciliation', () => {
   const at = deal()
   const { home, host } = at
   const hold = heldOf(at)
@@ -242,7 +242,7 @@ t('who has its hold done agrees to nothing more about it, also before a reconcil
   )
 })
 
-t('an agreement to an offer that many newer ones have replaced changes nothing', () => {
+t('an agreement to an offer that many newer offers have replaced has no effect', () => {
   const at = deal()
   const { home, host } = at
   const first = tell(home, host, offered(at, home))
@@ -259,12 +259,12 @@ t('an agreement to an offer that many newer ones have replaced changes nothing',
   assert.equal(stateAt(home, at), stateAt(host, at))
 })
 
-t('a restored site takes back what it asked of an allocation before it hears who declined', () => {
+t('a restored site recovers its holds on an allocation before it learns of declines', () => {
   const sites = () =>
     federation('home.example', 'one.example', 'two.example') as [TestSite, TestSite, TestSite]
   const all = sites()
   const restored = sites()
-  // Both come to the same bytes, up to the backup.
+  // Both federations produce identical bytes up to the backup.
   const [first, again] = [all, restored].map(([home, one, two]) => {
     const others = [home, one, two]
     const spread = (from: TestSite, input: StatementInput): Sid => {
@@ -328,7 +328,7 @@ t('a restored site takes back what it asked of an allocation before it hears who
   }
 })
 
-t('no contract is agreed to when its home may have forgotten it', () => {
+t('a contract is not agreed to if its home may have purged it', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const tariff = tell(host, home, tariffInput({ task: 0, core: 1, gib: 0 })).sid
   const old = tell(home, host, offerInput(host, tariff)).sid

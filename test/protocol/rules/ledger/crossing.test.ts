@@ -1,6 +1,6 @@
-// Two sites that say everything their own logs let them say, while their words cross: each
-// direction delivers in order, but as late as it likes. Whatever one's own log allows the other's
-// must take, and when all has arrived both have the same books.
+// Tests two sites that issue every statement their own logs permit, while the statements cross in
+// transit. Each direction delivers in order, with arbitrary delay. Each log must accept whatever
+// the other permitted, and both ledgers must match once everything is delivered.
 
 import { compareBytes, type Sid } from '../../../../protocol/base/ids.ts'
 import { microcreditsMax } from '../../../../protocol/base/units.ts'
@@ -33,7 +33,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('crossing words')
+const t = suite('crossing statements')
 
 interface Pair {
   readonly a: TestSite
@@ -41,19 +41,19 @@ interface Pair {
   readonly arbiter: TestSite
   readonly tariffs: ReadonlyMap<string, Sid>
   readonly grants: ReadonlyMap<string, Sid>
-  /** On its way, by author. */
+  /** Statements in transit, by author. */
   readonly queues: ReadonlyMap<string, string[]>
-  /** The clock of each, which may be set back. */
+  /** Each site's clock, which may be set back. */
   readonly clocks: Map<string, number>
   readonly below: (bound: number) => number
-  /** What is said how often. */
+  /** The number of statements issued, by kind. */
   readonly kinds: readonly string[]
-  /** Amounts up to the largest that there are. */
+  /** Amounts up to the maximum. */
   readonly isHuge: boolean
   readonly said: Map<string, number>
 }
 
-/** Evenly spread numbers; the seed replays them. */
+/** Uniformly distributed numbers, reproducible from the seed. */
 function numbersFrom(seed: number): (bound: number) => number {
   let state = seed >>> 0
   return (bound) => {
@@ -157,7 +157,7 @@ function proposalOf(
   ) as [Sid, Proposal] | undefined
 }
 
-/** Mostly small, sometimes all there is. */
+/** Usually small, and sometimes the maximum. */
 function someAmount({ below }: Pair, most: bigint): bigint {
   const kind = below(10)
   if (kind === 0) return most
@@ -399,7 +399,7 @@ const choices: Readonly<Record<string, Choice>> = {
   },
 }
 
-/** Without these nothing goes on; of the others each walk has its own favourites. */
+/** These kinds are needed for progress. Each walk weights the other kinds differently. */
 const common: Readonly<Record<string, number>> = {
   hold: 5,
   held: 5,
@@ -416,7 +416,7 @@ function favourites(below: (bound: number) => number): string[] {
   })
 }
 
-/** Something that `from` may say now; false when what was tried it may not. */
+/** Attempts a random statement from `from`. Returns false if its log does not permit it. */
 function sayOne(pair: Pair, from: TestSite, to: TestSite): boolean {
   const kind = pick(pair, pair.kinds) as string
   const input = choices[kind]?.(pair, from, to)
@@ -474,7 +474,7 @@ function stateOf(pair: Pair, at: TestSite): string {
 function walk(seed: number, steps: number): Pair {
   const pair = begin(seed)
   const { a, b, below, clocks } = pair
-  // Some walks are all talk, some hear at once.
+  // Some walks mostly issue statements, and others deliver them promptly.
   const talk = 2 + below(12)
   for (let step = 0; step < steps; step++) {
     const [from, to] = below(2) === 0 ? [a, b] : [b, a]
@@ -513,7 +513,7 @@ function drain(pair: Pair): void {
   }
 }
 
-t('what one log lets its site say, the other takes; in the end both have the same books', () => {
+t('each log accepts every statement that the other permits, and the ledgers converge', () => {
   always(
     fc.property(fc.nat(), (seed) => void walk(seed, 500)),
     {
@@ -523,7 +523,7 @@ t('what one log lets its site say, the other takes; in the end both have the sam
   )
 })
 
-t('every kind is said', () => {
+t('the random walks issue every kind of statement', () => {
   const said = new Map<string, number>()
   for (let seed = 1; seed <= 6; seed++) {
     for (const [kind, count] of walk(seed, 600).said) said.set(kind, (said.get(kind) ?? 0) + count)

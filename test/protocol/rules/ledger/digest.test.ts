@@ -1,5 +1,5 @@
-// Records of local work: one text each, a salt that nobody chooses, and documents that open a day's
-// digest and nothing else.
+// Tests records of local work: the canonical encoding, the derived salt, and documents that open
+// only the digest of their day.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Hash, JobId } from '../../../../protocol/base/ids.ts'
@@ -75,14 +75,14 @@ function audit(at: TestSite, documents: readonly DigestDocument[]): [number, str
   return [replay.summary()!.opened.size, findings]
 }
 
-t('a record has one text', () => {
+t('a record has one canonical encoding', () => {
   const line = formatDigestRecord(recordOf(3))
   assert.equal(readDigestRecord(line), { ok: true, value: recordOf(3) })
   assert.refused(readDigestRecord(line.replace(',', ', ')), 'malformed')
   assert.refused(readDigestRecord(line.replace('"task":3', '"task":3,"x":1')), 'malformed')
 })
 
-t('the salt follows from the tranche and the task alone', () => {
+t('the salt is derived only from the tranche and the task', () => {
   const salts = [
     ['00', 1],
     ['00', 2],
@@ -94,7 +94,7 @@ t('the salt follows from the tranche and the task alone', () => {
   assert.equal(digestSalt('00'.repeat(16), 1), all[0])
 })
 
-t('any record of a day opens its digest', () => {
+t("any record of a day opens that day's digest", () => {
   const [at] = federation('home.example') as [TestSite]
   const day = dayOf(start)
   const { documents, root: said } = dayOfRecords(5, day)
@@ -104,7 +104,7 @@ t('any record of a day opens its digest', () => {
   assert.equal(audit(at, []), [0, []])
 })
 
-t('a record of another day, count, place or content opens nothing', () => {
+t('a record with a different day, count, position or content does not open the digest', () => {
   const [at] = federation('home.example') as [TestSite]
   const day = dayOf(start)
   const { documents, root: said } = dayOfRecords(5, day)

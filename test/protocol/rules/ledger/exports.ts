@@ -1,5 +1,5 @@
-// Exports of test sites' ledgers, made by the real exporter from tables in memory, and read back
-// into memory so that tests can change them.
+// Exports the in-memory ledgers of test sites with the real exporter, and reads the exports back
+// into memory so that tests can modify them.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
@@ -10,7 +10,7 @@ import type { TestSite } from './sites.ts'
 
 export type Files = Map<string, Uint8Array>
 
-/** The reading half of a store, on a test site's tables. */
+/** The read interface of a store, backed by a test site's tables. */
 export function readingStore(at: TestSite): Pick<Store, 'get' | 'range'> {
   const records = (table: string) => at.tables.get(table) ?? new Map<string, unknown>()
   return {

@@ -1,6 +1,6 @@
-// What follows a final claim: disputes, proposals, gifts, rulings, the clause, and holds on
-// allocations. Each refusal leaves the state untouched (`step` of sites.ts sees to that),
-// and words that cross come to one end.
+// Tests the statements that follow a final claim (disputes, proposals, gifts, rulings and the
+// clause), and holds on allocations. A refusal leaves the state unchanged, which `step` in sites.ts
+// checks, and crossing statements converge.
 
 import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
 import { clauseDue } from '../../../../protocol/rules/ledger/clause.ts'
@@ -30,7 +30,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('the end of holds')
+const t = suite('resolution of holds')
 
 interface Claimed {
   readonly deal: Deal
@@ -39,7 +39,7 @@ interface Claimed {
   readonly usage: Sid
 }
 
-/** A hold of 1,000,000 of which 500,000 are claimed finally; a third site is the arbiter. */
+/** A hold of 1,000,000 with a final claim of 500,000. A third site is the arbiter. */
 function claimed(terms: object = {}): Claimed {
   const [home, host, third] = federation('home.example', 'host.example', 'third.example')
   const deal = dealOf(home!, host!, { arbiter: third!.name, auto_permille: 400, ...terms })
@@ -114,7 +114,7 @@ function ruling(
   return { kind: 'resolve', to, at: start, side: 'ruling', hold, amount: credits(amount), note }
 }
 
-/** State, accepted and asks in both logs, which must be the same. */
+/** Returns `state`, `accepted` and `asks`, which must be equal in both logs. */
 function end({ deal, hold }: Claimed): unknown[] {
   const [here, there] = [deal.home, deal.host].map((at) => {
     const { state, accepted, asks } = view(at).get('ledgerHolds', hold)!
@@ -125,7 +125,7 @@ function end({ deal, hold }: Claimed): unknown[] {
   return here!.slice(0, 3)
 }
 
-t('a dispute accepts what it does not contest', () => {
+t('a dispute accepts the uncontested amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   tell(home, host, disputed(all, 200_000))
@@ -135,7 +135,7 @@ t('a dispute accepts what it does not contest', () => {
   assert.equal(end(all), ['done', 500_000n, 500_000n])
 })
 
-t("a dispute is the home's, about a final usage, for no more than was claimed", () => {
+t('only the home can dispute, only a final usage, and at most the claimed amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(home, disputed(all, 500_001)), 'too_much')
@@ -147,7 +147,7 @@ t("a dispute is the home's, about a final usage, for no more than was claimed", 
   assert.refused(trySay(home, disputed(all, 1)), 'wrong_state')
 })
 
-t('two who agree end a hold at what they agree on', () => {
+t('an agreed proposal ends a hold at the agreed amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(host, resolved(all, home.name, 'offer', 500_001)), 'too_much')
@@ -159,7 +159,7 @@ t('two who agree end a hold at what they agree on', () => {
   assert.refused(trySay(home, agreed(host.name, offer)), 'unknown_reference')
 })
 
-t('there is nothing to resolve before the final usage, after the end, or for others', () => {
+t('a hold cannot be resolved before its final usage, after its end, or by a third site', () => {
   const [home, host, third] = federation('home.example', 'host.example', 'third.example')
   const deal = dealOf(home!, host!, {})
   const hold = tell(home!, host!, holdInput(deal, 1_000_000)).sid
@@ -179,20 +179,20 @@ t('there is nothing to resolve before the final usage, after the end, or for oth
   assert.refused(trySay(payer, resolved(all, payee.name, 'offer', 1)), 'wrong_state')
 })
 
-t('only the host asks for less', () => {
+t('only the host can reduce its claim', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(home, resolved(all, host.name, 'forgive', 1)), 'wrong_state')
   assert.refused(trySay(host, resolved(all, home.name, 'forgive', 500_001)), 'too_much')
   tell(host, home, resolved(all, home.name, 'forgive', 100_000))
   assert.equal(end(all), ['held', 0n, 100_000n])
-  // The home need not accept the whole claim any more.
+  // The home no longer needs to accept the whole claim.
   const accept = { usage: all.usage, amount: 100_000 }
   tell(home, host, acceptInput(all.deal, all.hold, accept))
   assert.equal(end(all), ['done', 100_000n, 100_000n])
 })
 
-t('a ruling counts from the arbiter of the contract alone, for its hold and amount', () => {
+t("a ruling is valid only from the contract's arbiter, and only for its hold and amount", () => {
   const all = claimed()
   const { home, host } = all.deal
   const said = ruling(all, host.name, 250_000)
@@ -210,7 +210,7 @@ t('a ruling counts from the arbiter of the contract alone, for its hold and amou
   assert.refused(trySay(nobody.deal.home, ruling(nobody, host.name, 1)), 'wrong_state')
 })
 
-t("[LEDGER-12] the clause is the host's word, for the agreed part; it moves nothing", () => {
+t('[LEDGER-12] only the host invokes the clause, up to its share; it transfers no credit', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.equal(clauseMax(view(host), view(host).get('ledgerHolds', all.hold)!), 400_000n)
@@ -224,7 +224,7 @@ t("[LEDGER-12] the clause is the host's word, for the agreed part; it moves noth
   assert.refused(trySay(without.deal.host, clause(without, 1)), 'too_much')
 })
 
-t('[CLAUSE-1] by evidence the clause is due only when both times are known', () => {
+t('[CLAUSE-1] evidence shows that the clause is due only if both times are known', () => {
   const due = (existsBySeconds?: number, notBeforeSeconds?: number): boolean =>
     clauseDue({ existsBySeconds, notBeforeSeconds, acceptSeconds: 100 })
   assert.equal([due(), due(1), due(undefined, 1_000)], [false, false, false])
@@ -257,7 +257,7 @@ function granted(): { readonly deal: Deal; readonly grant: Sid } {
   return { deal, grant }
 }
 
-t('[LEDGER-11] a hold on an allocation uses it and not the account', () => {
+t('[LEDGER-11] a hold on an allocation is charged to the allocation, not to the account', () => {
   const { deal, grant } = granted()
   const { home, host } = deal
   const asks = (amount: number, of: Sid = grant): StatementInput =>
@@ -276,10 +276,10 @@ t('[LEDGER-11] a hold on an allocation uses it and not the account', () => {
     const { posted, asked, claimed: open } = account(view(at), host.name, home.name)
     assert.equal([posted, asked, open], [0n, 0n, 0n])
   }
-  assert.ok(trySay(home, asks(445)).ok, 'what was not spent is free again')
+  assert.ok(trySay(home, asks(445)).ok, 'the unspent amount is released')
 })
 
-/** One word of either side after the final usage, by a number from chance. */
+/** Issues one statement of either site after the final usage, selected by a random number. */
 function wordFor(
   all: Claimed,
   offers: readonly Sid[],
@@ -319,7 +319,7 @@ function wordFor(
   }
 }
 
-t('words that cross after the final usage come to the same end in both logs', () => {
+t('statements that cross after the final usage lead to the same state in both logs', () => {
   let done = 0
   const step = fc.record({
     what: fc.integer({ min: 0, max: 11 }),
@@ -337,7 +337,7 @@ t('words that cross after the final usage come to the same end in both logs', ()
       const deliver = (to: TestSite): void => {
         const from = to === home ? host : home
         const note = links.get(from)!.shift()
-        // What one log has taken from its own author the other must take, too.
+        // Each log must accept every statement that its author's log has accepted.
         if (note !== undefined) must(hear(to, from, note))
       }
       for (const { what, amount } of steps) {

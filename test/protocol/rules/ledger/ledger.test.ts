@@ -1,5 +1,5 @@
-// The ledger's rules: the whole walk of a hold, and each refusal with the state untouched (`step`
-// of sites.ts fails a refusal that wrote anything).
+// Tests the ledger rules: the life cycle of a hold, and each refusal. `step` in sites.ts fails if a
+// refusal wrote anything.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
@@ -73,7 +73,7 @@ function heldHold(deal: Deal, amount = 1_000_000): Sid {
   return hold
 }
 
-/** What `from` would have said next, changed, and signed with its own or another key. */
+/** Returns the next statement of `from`, modified, and signed with its own or another key. */
 function forge(
   from: TestSite,
   genuine: Said,
@@ -91,7 +91,7 @@ function counters(at: TestSite, deal: Deal): unknown {
   return { balance: balanceOf(v, host, home), exposure: exposure(v, host, home), ...books }
 }
 
-t('a hold is asked, held, claimed twice and accepted; both logs agree', () => {
+t('both logs agree after a hold is requested, granted, claimed twice and accepted', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   assert.equal(exposure(view(host), host.name, home.name), credits(1_000_000))
@@ -142,7 +142,7 @@ t('a claim is accepted in part, then in full; the rest of the hold is released',
   assert.equal(counters(home, deal), counters(host, deal))
 })
 
-t('a declined and a given-up hold leave nothing behind', () => {
+t('a declined or voided hold leaves no exposure', () => {
   const { home, host, deal } = pair()
   const first = tell(home, host, holdInput(deal, 5)).sid
   assert.equal(view(host).get('ledgerAccounts', 'host.example>home.example')?.asked, credits(5))
@@ -155,14 +155,14 @@ t('a declined and a given-up hold leave nothing behind', () => {
   assert.equal(view(home).get('ledgerHolds', second)?.state, 'void')
 })
 
-t('a charge beyond the hold is cut to the hold', () => {
+t('a charge above the hold is capped at the hold', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal, 1_000)
   const usage = usageInput(deal, hold, { amount: 1_000, core_s: 3_600, final: 1 })
   assert.equal(tell(host, home, usage).statement.kind, 'usage')
 })
 
-t('a site may deal with itself: logged once, no limit needed, nothing owed', () => {
+t("a site's contract with itself is logged once, needs no limit, and creates no debt", () => {
   const [home] = federation('home.example') as [TestSite]
   const tariff = say(home, tariffInput({ task: 0, core: 1_000_000, gib: 0 })).sid
   const contract = say(home, offerInput(home, tariff)).sid
@@ -175,7 +175,7 @@ t('a site may deal with itself: logged once, no limit needed, nothing owed', () 
   assert.equal(balanceOf(view(home), home.name, home.name), credits(0))
 })
 
-t('[LEDGER-1] malformed, unknown and oversized statements are refused', () => {
+t('[LEDGER-1] malformed, unknown and oversized statements are rejected', () => {
   const { home, host } = pair()
   const good = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) }).note
   assert.refused(hear(host, home, 'nonsense'), 'malformed')
@@ -196,7 +196,7 @@ t('[LEDGER-1] malformed, unknown and oversized statements are refused', () => {
   )
 })
 
-t('statements to or from somebody else are misdirected', () => {
+t('a statement to or from a third site is rejected as misdirected', () => {
   const [a, b, c] = three()
   const said = say(a, { kind: 'credit', to: b.name, at: start, limit: credits(1) })
   assert.refused(hear(c, a, said.note), 'misdirected')
@@ -221,7 +221,7 @@ t('statements to or from somebody else are misdirected', () => {
   )
 })
 
-t('[LEDGER-2] only the key of that site, epoch and purpose opens a statement', () => {
+t('[LEDGER-2] a statement verifies only with the key of its site, epoch and purpose', () => {
   const { home, host } = pair()
   const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
   const wrongKey = forge(home, said, {}, keyFor(home.name, 'log'))
@@ -233,13 +233,13 @@ t('[LEDGER-2] only the key of that site, epoch and purpose opens a statement', (
   must(hear(host, home, said.note))
 })
 
-t('[LEDGER-3] another federation is refused', () => {
+t('[LEDGER-3] a statement of another federation is rejected', () => {
   const { home, host } = pair()
   const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
   assert.refused(hear(host, home, forge(home, said, { fed: hashOf('other') })), 'wrong_federation')
 })
 
-t('[LEDGER-4] numbers have no gaps, no forks, and time does not fall', () => {
+t('[LEDGER-4] gaps, forks and decreasing timestamps in a sequence are rejected', () => {
   const { home, host } = pair()
   const said = [1, 2, 3].map((limit) =>
     say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) }),
@@ -276,7 +276,7 @@ t('a clock that was set back does not make the author look dishonest', () => {
   assert.equal(later.statement.at, start + 1_000)
 })
 
-t('public statements of others come in any order, but one for each number', () => {
+t('public statements of other sites may arrive in any order, but only one per number', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const said = [1, 2, 3].map((core) => say(a, tariffInput({ task: 0, core, gib: 0 })))
   const [first, second, third] = said as [Said, Said, Said]
@@ -290,7 +290,7 @@ t('public statements of others come in any order, but one for each number', () =
   must(log(second.note))
 })
 
-t('[LEDGER-5] references resolve to what is in the log and belongs to the pair', () => {
+t('[LEDGER-5] a reference must resolve to a logged statement of the same pair of sites', () => {
   const [a, b, c] = three()
   const deal = agreedDeal(a, b)
   const other = agreedDeal(a, c)
@@ -317,7 +317,7 @@ t('[LEDGER-5] references resolve to what is in the log and belongs to the pair',
   assert.refused(trySay(a, accept), 'unknown_reference')
 })
 
-t('an accept may not go back behind the last accepted usage', () => {
+t('an accept cannot refer to a usage older than the last accepted one', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
@@ -327,7 +327,7 @@ t('an accept may not go back behind the last accepted usage', () => {
   assert.refused(trySay(home, back), 'unknown_reference')
 })
 
-t('an accept crosses a newer usage on its way', () => {
+t('an accept is valid if it crosses a newer usage in transit', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
@@ -339,7 +339,7 @@ t('an accept crosses a newer usage on its way', () => {
   assert.equal(counters(home, deal), counters(host, deal))
 })
 
-t('[LEDGER-6] a contract is agreed once, a hold is answered once and ends once', () => {
+t('[LEDGER-6] a contract is agreed once, and a hold gets one response and ends once', () => {
   const { home, host, deal } = pair()
   const agree = {
     kind: 'contract',
@@ -379,7 +379,7 @@ t('[LEDGER-6] a contract is agreed once, a hold is answered once and ends once',
   }
 })
 
-t('[LEDGER-7] what is cumulative does not fall', () => {
+t('[LEDGER-7] cumulative values cannot decrease', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   tell(host, home, usageInput(deal, hold, { amount: 555, core_s: 2, tasks: 2 }))
@@ -394,7 +394,7 @@ t('[LEDGER-7] what is cumulative does not fall', () => {
   assert.refused(trySay(home, acceptInput(deal, hold, { usage, amount: 799 })), 'fell')
 })
 
-t('nothing goes beyond the terms: factor, tasks, claims, amounts, sums', () => {
+t('the factor, tasks, claims, amounts and sums cannot exceed the terms', () => {
   const { home, host, deal } = pair()
   const dear = offerInput(host, deal.tariff, { factor_permille: 4_001 })
   assert.refused(trySay(home, dear), 'too_much')
@@ -418,7 +418,7 @@ t('nothing goes beyond the terms: factor, tasks, claims, amounts, sums', () => {
   tell(host, home, more)
 })
 
-t('[LEDGER-8] the creditor says held only within its limit; the debtor takes its word', () => {
+t('[LEDGER-8] the creditor enforces its limit on holds, and the debtor does not recheck', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 1_000)
   const first = tell(home, host, holdInput(deal, 600)).sid
@@ -436,7 +436,7 @@ t('[LEDGER-8] the creditor says held only within its limit; the debtor takes its
   assert.equal(exposure(view(home), host.name, home.name), credits(1_001))
 })
 
-t('what the creditor owes makes room under its limit', () => {
+t("the creditor's own debt increases the credit available under its limit", () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const back = agreedDeal(b, a)
   const paid = heldHold(back, 400)
@@ -462,7 +462,7 @@ t('[LEDGER-9] the amount is the tariff applied to the usage', () => {
   must(hear(home, host, said.note))
 })
 
-t('a log opens once, with its federation and its own genesis', () => {
+t('a log is opened once, with its federation and its own genesis', () => {
   const [a] = federation('a.example') as [TestSite]
   const root = rootSigner(a.name, a.root)
   const named = must(
@@ -502,7 +502,7 @@ t('a log opens once, with its federation and its own genesis', () => {
   must(open('a.example', notes))
 })
 
-t('membership is a chain from the founder; until then nobody listens', () => {
+t('a site cannot issue statements until a chain of admissions links it to the founder', () => {
   const [a, b, c] = three()
   const lonely = { ...b, tables: new Map() }
   const fed = view(a).get('ledgerEntries', '000000000000') as string
@@ -532,7 +532,7 @@ t('membership is a chain from the founder; until then nobody listens', () => {
   must(trySay(lonely, credit))
 })
 
-t('nobody is admitted twice under different keys', () => {
+t('a site cannot be admitted twice under different keys', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const policy = { kind: 'policy', to: '*', about: 'admit', at: start } as const
   const other = toHex(keyFor('b.example', 'another root').publicKey)
@@ -545,7 +545,7 @@ t('nobody is admitted twice under different keys', () => {
   assert.refused(trySay(b, { ...policy, admit: a.name, root, genesis: sid }), 'wrong_state')
 })
 
-t('a member admitted by a member vouches for a third', () => {
+t('a member that another member admitted can admit a third site', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const [, c] = federation('a.example', 'c.example') as [TestSite, TestSite]
   const root = toHex(c.root.publicKey)
@@ -564,7 +564,7 @@ t('a member admitted by a member vouches for a third', () => {
   assert.equal(view(a).get('ledgerAdmissions', c.name)?.sponsor, b.name)
 })
 
-t('every entry grows the tree and the checkpoint says so', () => {
+t('every entry extends the tree, and the checkpoint reflects it', () => {
   const { home } = pair()
   const before = checkpointText(view(home)).split('\n')
   say(home, tariffInput({ task: 1, core: 1, gib: 1 }))
@@ -575,7 +575,7 @@ t('every entry grows the tree and the checkpoint says so', () => {
   assert.ok(after[2] !== before[2])
 })
 
-t('a statement reads back as what was said, and its bytes are the leaf', () => {
+t('a statement reads back as issued, and its bytes are the Merkle leaf', () => {
   const { home, host, deal } = pair()
   const { note, statement, sid, index } = tell(home, host, holdInput(deal, 7))
   const parsed = must(parseStatement(note))
@@ -586,7 +586,7 @@ t('a statement reads back as what was said, and its bytes are the leaf', () => {
   assert.equal(view(home).get('ledgerEntries', String(index).padStart(12, '0')), note)
 })
 
-t('a refused receive writes nothing at all', () => {
+t('a received statement that is rejected causes no writes', () => {
   const { home, host, deal } = pair()
   const said = say(home, holdInput(deal, 7))
   const { outcome, writes } = tried(host, (v) =>

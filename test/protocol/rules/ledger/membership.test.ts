@@ -1,4 +1,4 @@
-// The token, the request and the answer of a join, as they travel.
+// Tests the wire formats of the join token, the join request and the join response.
 
 import type { Hash, SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -33,7 +33,7 @@ const answer = {
 
 const t = suite('membership')
 
-t('a token reads back, whatever its length leaves over', () => {
+t('a join token of any length round-trips', () => {
   for (let length = 1; length <= 20; length++) {
     const one = { ...token, name: 'x'.repeat(length) }
     const text = formatJoinToken(one)
@@ -42,7 +42,7 @@ t('a token reads back, whatever its length leaves over', () => {
   }
 })
 
-t('[MEMBER-1] a token that was changed, cut or recoded is refused', () => {
+t('[MEMBER-1] a modified, truncated or re-encoded token is rejected', () => {
   const text = formatJoinToken(token)
   const body = text.slice(joinTokenPrefix.length)
   const said = (changed: string): string =>
@@ -84,7 +84,7 @@ t('[MEMBER-1] a token that was changed, cut or recoded is refused', () => {
   assert.match(long, `at most ${joinTokenBytesMax} characters`)
 })
 
-t('every single changed character is noticed or changes the meaning, never the form', () => {
+t('a token with one changed character is rejected or is another canonical token', () => {
   const text = formatJoinToken(token)
   for (let at = joinTokenPrefix.length; at < text.length; at++) {
     const changed = text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1)
@@ -93,7 +93,7 @@ t('every single changed character is noticed or changes the meaning, never the f
   }
 })
 
-t('[MEMBER-2] requests and answers read back, and are bounded', () => {
+t('[MEMBER-2] join requests and responses round-trip, and are bounded', () => {
   assert.equal(assert.accepted(readJoinRequest(encodeJoinRequest(request))), request)
   assert.equal(assert.accepted(readJoinResponse(encodeJoinResponse(answer))), answer)
   assert.refused(readJoinRequest(`${encodeJoinRequest(request)} `), 'malformed')

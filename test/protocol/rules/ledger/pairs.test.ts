@@ -1,5 +1,5 @@
-// What two sites say of their books as a whole: payments, reconciliations, and the end of a
-// sequence. Each refusal leaves the state untouched (`step` of sites.ts sees to that).
+// Tests statements about the whole account of two sites: payments, reconciliations, and the close
+// of a sequence. A refusal leaves the state unchanged, which `step` in sites.ts checks.
 
 import { toHex, type KeyPair } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
@@ -48,7 +48,7 @@ function pair(): Deal {
   return agreedDeal(home!, host!)
 }
 
-/** A hold of 1,000,000 that was paid with 500,000. */
+/** A hold of 1,000,000 that was settled at 500,000. */
 function paid(deal: Deal): Sid {
   const { home, host } = deal
   const hold = tell(home, host, holdInput(deal, 1_000_000)).sid
@@ -92,7 +92,7 @@ const agree = (to: TestSite, reconcile: Sid, at = start): StatementInput => ({
   reconcile,
 })
 
-t('a payment counts when the other says so, whoever was the payer', () => {
+t('a payment takes effect when the other site agrees, regardless of which site paid', () => {
   const deal = pair()
   const { home, host } = deal
   paid(deal)
@@ -124,7 +124,7 @@ t('a payment counts when the other says so, whoever was the payer', () => {
   assert.equal(owed(), [0n, 0n])
 })
 
-t('sums of payments stay within what a sum can carry', () => {
+t('payment totals cannot exceed the maximum sum', () => {
   const { home, host } = pair()
   const most = 2n ** 63n - 1n
   const gift = (amount: bigint): StatementInput => ({
@@ -141,7 +141,7 @@ t('sums of payments stay within what a sum can carry', () => {
   assert.equal(account(view(home), host.name, home.name).settled, most)
 })
 
-t('of many proposals the addressee forgets the oldest, their author only so many', () => {
+t('at the limit of open proposals the addressee drops the oldest, and the author refuses', () => {
   const { home, host } = pair()
   const sids = Array.from(
     { length: proposalsMax + 1 },
@@ -157,7 +157,7 @@ t('of many proposals the addressee forgets the oldest, their author only so many
   assert.refused(trySay(home, payment(host, 1, 'author')), 'too_much')
 })
 
-t('a reconciliation is agreed where both logs stand the same; what has ended is forgotten', () => {
+t('a reconciliation requires matching logs, and purges the records that have ended', () => {
   const deal = pair()
   const { home, host } = deal
   paid(deal)
@@ -182,7 +182,7 @@ t('a reconciliation is agreed where both logs stand the same; what has ended is 
   assert.refused(trySay(host, agree(home, offered)), 'unknown_reference')
 })
 
-t('who has said or logged more meanwhile does not agree', () => {
+t('a site that has issued or logged more since the offer cannot agree to reconcile', () => {
   const deal = pair()
   const { home, host } = deal
   const offered = tell(home, host, offer(home, host)).sid
@@ -193,7 +193,7 @@ t('who has said or logged more meanwhile does not agree', () => {
   assert.refused(trySay(host, agree(home, again)), 'wrong_state')
 })
 
-t('an old contract without open holds is forgotten; one with an open hold stays', () => {
+t('an old contract is purged unless it has an open hold', () => {
   for (const isUsed of [false, true]) {
     const deal = pair()
     const { home, host } = deal
@@ -210,7 +210,7 @@ t('an old contract without open holds is forgotten; one with an open hold stays'
   }
 })
 
-t('[LEDGER-13] a close fits the sequence that it ends, and the new epoch begins at 1', () => {
+t('[LEDGER-13] a close must match the sequence that it ends; the new epoch starts at 1', () => {
   const deal = pair()
   const { home, host } = deal
   const last = directionOf(view(home), home.name, host.name)
@@ -266,7 +266,8 @@ t('[LEDGER-13] a close fits the sequence that it ends, and the new epoch begins 
   assert.equal(directionOf(view(home), home.name, host.name).n, 1)
   assert.ok(hear(host, home, first.note).ok)
   assert.equal(directionOf(view(host), home.name, host.name).e, 2)
-  // Said again it changes nothing: both may have begun anew, and each closes for the other.
+  // Repeating it has no effect: both sites may have started a new epoch, and each closes for the
+  // other.
   tell(host, home, close())
   assert.equal(directionOf(view(host), home.name, host.name).n, 1)
 })

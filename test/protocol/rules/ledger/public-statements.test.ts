@@ -1,5 +1,5 @@
-// What concerns everybody: the federation's policy, allocations, new keys, evidence, snapshots.
-// Each refusal leaves the state untouched (`step` of sites.ts sees to that).
+// Tests public statements: the federation's policy, allocations, key changes, evidence and
+// snapshots. A refusal leaves the state unchanged, which `step` in sites.ts checks.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import {
@@ -33,7 +33,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('what concerns everybody')
+const t = suite('public statements')
 
 function three(): [TestSite, TestSite, TestSite] {
   return federation('a.example', 'b.example', 'c.example') as [TestSite, TestSite, TestSite]
@@ -52,18 +52,18 @@ const policy = (change: object = {}): StatementInput =>
     ...change,
   }) as StatementInput
 
-t('[LEDGER-10] only the founder sets the policy, and no version twice', () => {
+t('[LEDGER-10] only the founder sets the policy, and each version only once', () => {
   const [a, b] = three()
   assert.refused(trySay(b, policy()), 'wrong_state')
   const first = say(a, policy({ version: 2 }))
   assert.refused(trySay(a, policy({ version: 2, authorities: [b.name] })), 'wrong_state')
   must(step(b, (v) => logPublic(v, b.name, first.note)))
-  // An older one that comes late changes nothing.
+  // An older version that arrives late has no effect.
   say(a, policy({ version: 1, authorities: [b.name] }))
   assert.equal(view(a).get('ledgerPolicy', 'federation')!.authorities, [])
 })
 
-t('[LEDGER-10] a quorum is more than two thirds of witnesses who are named once', () => {
+t('[LEDGER-10] a quorum must exceed two thirds of the witnesses, which must be distinct', () => {
   const [a, b, c] = three()
   const names = [a.name, b.name, c.name]
   for (const [witnesses, quorum] of [
@@ -77,7 +77,7 @@ t('[LEDGER-10] a quorum is more than two thirds of witnesses who are named once'
   assert.ok(trySay(a, policy({ witnesses: names, quorum: 3 })).ok)
 })
 
-t('[LEDGER-11] an allocation is the word of an authority, and ends after it starts', () => {
+t('[LEDGER-11] an allocation must come from an authority, and end after it starts', () => {
   const [a, b, c] = three()
   const grant = (change: object = {}): StatementInput =>
     ({
@@ -100,7 +100,7 @@ t('[LEDGER-11] an allocation is the word of an authority, and ends after it star
   assert.equal([amount, held, spent, authority], [1_000n, 0n, 0n, b.name])
 })
 
-t('[LEDGER-14] who has said that a site lied holds nothing for it until it gives credit', () => {
+t('[LEDGER-14] evidence against a site blocks its holds until the accuser grants credit', () => {
   const [home, host, third] = three()
   const deal = agreedDeal(home, host)
   const accuse = (accused: TestSite): StatementInput => ({
@@ -113,7 +113,7 @@ t('[LEDGER-14] who has said that a site lied holds nothing for it until it gives
     doc: hashOf('doc'),
   })
   assert.refused(trySay(host, accuse(host)), 'wrong_state')
-  // The word of others freezes nothing here.
+  // Evidence from other sites freezes nothing at this site.
   tell(third, host, accuse(home))
   const before = tell(home, host, holdInput(deal, 5)).sid
   tell(host, home, heldInput(deal, before))
@@ -125,7 +125,7 @@ t('[LEDGER-14] who has said that a site lied holds nothing for it until it gives
   assert.ok(trySay(host, heldInput(deal, asked)).ok)
 })
 
-t('[LEDGER-15] a snapshot is of all that stands before it', () => {
+t('[LEDGER-15] a snapshot must cover all preceding entries', () => {
   const [a] = three()
   const { size } = view(a).get('ledgerHead', 'head')!.frontier
   const snapshot = (of: number): StatementInput => ({
@@ -140,7 +140,7 @@ t('[LEDGER-15] a snapshot is of all that stands before it', () => {
   assert.ok(trySay(a, snapshot(size)).ok)
 })
 
-t("new keys are the root key's word; the old one counts as far as they say", () => {
+t('a key change needs the root key, and the old key stays valid up to the stated number', () => {
   const [a, b] = three()
   const fresh = keyFor(a.name, 'statement anew')
   const said = {
@@ -159,7 +159,7 @@ t("new keys are the root key's word; the old one counts as far as they say", () 
   const note = seal(a.root, { last: [{ site: b.name, n: 1 }] })
   must(change(note))
   must(step(b, (v) => logPublic(v, b.name, note)))
-  assert.ok(hear(b, a, old.note).ok, "number 1 was still the old key's")
+  assert.ok(hear(b, a, old.note).ok, 'the old key is still valid for number 1')
   const signer = { site: a.name, epoch: 1, statement: statementSigner(a.name, 1, fresh) }
   const next = must(step(a, (v) => issueStatement(v, signer, { ...credit, limit: credits(2) })))
   assert.ok(hear(b, a, next.note).ok)

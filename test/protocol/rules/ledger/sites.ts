@@ -1,5 +1,5 @@
-// Sites with ledgers for tests: deterministic keys, a federation founded by the first, members
-// admitted by it, and short ways to say things.
+// Creates test sites with ledgers: deterministic keys, a federation that the first site founds and
+// admits the others to, and shorthands for issuing statements.
 
 import {
   keyPairFromSeed,
@@ -84,7 +84,7 @@ export function must<T, R>(outcome: Outcome<T, R>): T {
   )
 }
 
-/** Runs `work` on a draft and keeps its writes, cold ones included, if it was not refused. */
+/** Runs `work` on a draft, and commits its writes, including cold ones, unless it was refused. */
 export function step<T, R>(
   at: TestSite,
   work: (view: View<LedgerTables>) => Outcome<T, R>,
@@ -131,7 +131,7 @@ function newSite(text: string): TestSite {
   }
 }
 
-/** The first name founds; the others are admitted, and everybody logs everybody. */
+/** The first site is the founder. The others are admitted, and each site logs every admission. */
 export function federation(...names: readonly string[]): TestSite[] {
   const sites = names.map(newSite)
   const founder = sites[0] as TestSite
@@ -195,7 +195,7 @@ export function hear(
   return step(at, (v) => receiveStatement(v, at.name, from.name, note))
 }
 
-/** Says it and has the addressee (or everybody named) hear it. */
+/** Issues the statement and delivers it to the addressee, or to all the given sites. */
 export function tell(from: TestSite, to: TestSite, input: StatementInput): Said {
   const said = say(from, input)
   if (input.to === '*') must(step(to, (v) => logPublic(v, to.name, said.note)))
@@ -253,7 +253,9 @@ export interface Deal {
   readonly contract: Sid
 }
 
-/** A tariff of 1 credit a core hour, a limit, and an agreed contract between the two. */
+/**
+ * Sets up a tariff of 1 credit per core-hour, a credit limit, and a contract between the two sites.
+ */
 export function agreedDeal(home: TestSite, host: TestSite, limit = 10_000_000): Deal {
   const tariff = tell(host, home, tariffInput({ task: 0, core: 1_000_000, gib: 0 })).sid
   tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(limit) })
@@ -281,7 +283,7 @@ export function heldInput(deal: Deal, hold: Sid): StatementInput {
   return { kind: 'held', to: deal.home.name, at: start, hold }
 }
 
-/** A usage of the deal's tariff: one microcredit is 3.6 core milliseconds. */
+/** A usage under the deal's tariff: one microcredit buys 3.6 core-milliseconds. */
 export function usageInput(
   deal: Deal,
   hold: Sid,

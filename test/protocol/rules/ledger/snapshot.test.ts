@@ -1,5 +1,5 @@
-// The book as one text: the same for who lived it and who replays it, in memory or spilled to the
-// disk, and nothing but that text is read back.
+// Tests the canonical serialization of the ledger state. It is identical for the live site and for
+// a replay, in memory or spilled to disk, and no other encoding is accepted.
 
 import { openSpill } from '../../../../node/ledger/spilled-records.ts'
 import { applyWrites, draft, type Tables } from '../../../../protocol/base/tables.ts'
@@ -40,7 +40,7 @@ import {
 
 const t = suite('ledger state')
 
-/** A hold from its beginning to its end. */
+/** Runs a hold through its whole life cycle. */
 function paid(deal: Deal, hundredths: number): void {
   const { home, host } = deal
   const amount = hundredths * 10_000
@@ -90,7 +90,7 @@ function snapshot(at: TestSite): string {
   return text
 }
 
-/** Two sites with paid, open and declined holds, reconciled in between. */
+/** Two sites with paid, open and declined holds, and a reconciliation in between. */
 function lived(): { home: TestSite; host: TestSite; deal: Deal } {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host)
@@ -108,7 +108,7 @@ function lived(): { home: TestSite; host: TestSite; deal: Deal } {
   return { home, host, deal }
 }
 
-t('[LEDGER-15] who replays the log comes to the same state, spilled or not', () => {
+t('[LEDGER-15] replaying the log yields the same state, with or without spilling to disk', () => {
   const { home, host } = lived()
   for (const at of [home, host]) {
     snapshot(at)
@@ -119,7 +119,7 @@ t('[LEDGER-15] who replays the log comes to the same state, spilled or not', () 
   }
 })
 
-t('contracts that both have forgotten are in no state', () => {
+t('the state omits contracts that both sites have purged', () => {
   const { home, host, deal } = lived()
   const later = start + 40 * 365 * 86_400_000
   agreedDeal(home, host)
@@ -139,7 +139,7 @@ t('contracts that both have forgotten are in no state', () => {
   }
 })
 
-t('[LEDGER-15] a snapshot of something else is found, one of another size is not taken', () => {
+t('[LEDGER-15] a snapshot with a wrong hash is reported, and a wrong size is rejected', () => {
   const { home } = lived()
   const { size } = openHead(view(home)).frontier
   for (const other of [size - 1, size + 1]) {
@@ -153,7 +153,7 @@ t('[LEDGER-15] a snapshot of something else is found, one of another size is not
   )
 })
 
-t('a replay goes on from the text of a snapshot', () => {
+t('a replay resumes from the serialized state of a snapshot', () => {
   const { home, host, deal } = lived()
   const text = snapshot(home)
   paid(deal, 1)
@@ -172,7 +172,7 @@ t('a replay goes on from the text of a snapshot', () => {
   assert.ok(host)
 })
 
-t('the text is read back as it is, whatever stands in the book', () => {
+t('any ledger state round-trips through its serialization', () => {
   const { home, deal } = lived()
   tell(home, deal.host, {
     kind: 'settle',
@@ -198,7 +198,7 @@ t('the text is read back as it is, whatever stands in the book', () => {
   }
 })
 
-t('no other text is read', () => {
+t('a non-canonical serialization is rejected', () => {
   const { home } = lived()
   const text = ledgerText(view(home))
   const lines = text.slice(0, -1).split('\n')
@@ -228,7 +228,7 @@ t('no other text is read', () => {
     const read = loadLedger(changed)
     assert.ok(!read.ok && why.test(read.refusal.detail), `${name}: ${JSON.stringify(read)}`)
   }
-  // Any changed byte gives another state or no book.
+  // Changing any byte yields a different state or a parse failure.
   const { state } = assert.accepted(loadLedger(text))
   for (let at = 0; at < text.length; at += 7) {
     const changed = `${text.slice(0, at)}${text[at] === '0' ? '1' : '0'}${text.slice(at + 1)}`
@@ -237,6 +237,6 @@ t('no other text is read', () => {
   }
 })
 
-t('the examples of the ledger have a state', () => {
+t('the ledger examples include a snapshot', () => {
   assert.ok(ledgerExamples().some(({ kind }) => kind === 'snapshot'))
 })

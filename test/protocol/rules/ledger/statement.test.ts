@@ -1,4 +1,4 @@
-// The bytes of statements: golden texts, names of signers, and what is refused as no statement.
+// Tests the encoding of statements: golden bytes, signer names, and the rejection of invalid input.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
 import type { FederationId } from '../../../../protocol/base/ids.ts'
@@ -25,7 +25,7 @@ const toOne = { ...place, to: site('b.example') } as const
 const key = 'ab'.repeat(32)
 const sid = hashOf('sid')
 
-/** One of each kind; a contract of each side. */
+/** One statement of each kind, and a contract statement for each side. */
 const examples: readonly Statement[] = [
   { kind: 'federation', at: start, name: 'test', founder: from, root: key, nonce: '0f'.repeat(16) },
   {
@@ -104,7 +104,7 @@ function signerOf(kind: StatementKind) {
     : statementSigner(from, 1, keyFor(from, 'statement'))
 }
 
-t('every kind reads back as it was said', () => {
+t('every kind of statement round-trips', () => {
   for (const said of examples) {
     const parsed = must(sealStatement(said, signerOf(said.kind)))
     assert.equal(parsed.statement, said)
@@ -113,7 +113,7 @@ t('every kind reads back as it was said', () => {
   }
 })
 
-t('the bytes of a usage are these', () => {
+t('a usage statement encodes to the expected bytes', () => {
   const usage = examples.find(({ kind }) => kind === 'usage') as Statement
   const { note, sid: own } = must(sealStatement(usage, signerOf('usage')))
   const lines = note.split('\n')
@@ -128,7 +128,7 @@ t('the bytes of a usage are these', () => {
   assert.equal(own, hashOf(note.slice(0, note.indexOf('\n\n') + 1)))
 })
 
-t('names of keys and logs', () => {
+t('key names and log names have the expected format', () => {
   assert.equal(examples.map(signerNameOf).slice(0, 3), [
     'a.example/gridnode/root',
     'a.example/gridnode/root',
@@ -139,7 +139,7 @@ t('names of keys and logs', () => {
   assert.equal(logOrigin(from, federation, 3), `a.example/gridnode/${short}/e3`)
 })
 
-t('each field is needed, no other is taken, and each has its type', () => {
+t('a statement with a missing, unknown or mistyped field is rejected', () => {
   for (const said of examples) {
     const { kind, ...body } = said
     const signer = signerOf(kind)
@@ -154,7 +154,7 @@ t('each field is needed, no other is taken, and each has its type', () => {
   }
 })
 
-t('other versions, kinds and sizes are refused', () => {
+t('unknown versions, unknown kinds and oversized statements are rejected', () => {
   const { note } = must(sealStatement(examples[4] as Statement, signerOf('credit')))
   assert.refused(parseStatement(note.replace('v1/', 'v2/')), 'malformed')
   assert.refused(parseStatement(note.replace('/credit', '/constructor')), 'unknown_kind')

@@ -1,4 +1,5 @@
-// Prices and caps against a slow second version in exact fractions, and the promise between them.
+// Tests prices and caps against a reference implementation in exact fractions, and that a cap
+// bounds the price.
 
 import { microcreditsMax } from '../../../../protocol/base/units.ts'
 import { capFor, price } from '../../../../protocol/rules/ledger/tariff.ts'
@@ -13,7 +14,7 @@ const rates = fc.record({ task: rate, core_hour: rate, gib_hour: rate })
 const factor = fc.integer({ min: 1, max: 1_000_000 })
 const count = fc.integer({ min: 1, max: 2_000 })
 
-t('a price is one division, rounded down', () => {
+t('a price is computed with one division, rounded down', () => {
   const hourly = { task: credits(5), core_hour: credits(3_600), gib_hour: credits(7) }
   assert.equal(price(hourly, 1_000, { tasks: 2, core_s: 10, gib_s: 0 }), credits(20))
   assert.equal(price(hourly, 1_500, { tasks: 1, core_s: 0, gib_s: 0 }), credits(7))
@@ -45,7 +46,7 @@ t('a cap is rounded up and covers every usage within its resources', () => {
   )
 })
 
-t('a price never falls when usage grows, and never exceeds the exact fraction', () => {
+t('a price never decreases as usage grows, and never exceeds the exact fraction', () => {
   always(
     fc.property(
       rates,
@@ -69,7 +70,7 @@ t('a price never falls when usage grows, and never exceeds the exact fraction', 
   )
 })
 
-t('what no amount could carry is cut to the largest amount', () => {
+t('a result that would overflow is capped at the maximum amount', () => {
   const dear = {
     task: credits(microcreditsMax),
     core_hour: credits(microcreditsMax),

@@ -1,6 +1,5 @@
-// Random walks of three sites that say valid and invalid things to each other over links that
-// delay, repeat and reorder: what must hold at every step, and what must hold once everything has
-// arrived.
+// Random walks in which three sites exchange valid and invalid statements over links that delay,
+// duplicate and reorder. Checks invariants at every step and after everything is delivered.
 
 import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
 import { crossCheck, lookupsFor, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
@@ -34,7 +33,7 @@ const t = suite('ledger walks')
 interface Walk {
   readonly sites: readonly TestSite[]
   readonly deals: readonly Deal[]
-  /** What is on its way, by direction, oldest first. */
+  /** Statements in transit, by direction, oldest first. */
   readonly links: Map<string, string[]>
   refused: number
   said: number
@@ -47,7 +46,10 @@ interface Step {
   readonly amount: number
 }
 
-/** Evenly spread steps (fast-check prefers small and repeated values); the seed replays them. */
+/**
+ * Uniformly distributed steps, reproducible from the seed. fast-check prefers small and repeated
+ * values.
+ */
 function stepsFrom(seed: number): Step[] {
   let state = seed
   const below = (bound: number): number => {
@@ -81,7 +83,7 @@ function holdsAt(at: TestSite, deal: Deal): HoldRecord[] {
     .toSorted((x, y) => x.index - y.index)
 }
 
-/** Something that `deal`'s sites might say, sensible or not. */
+/** Returns a statement, valid or not, that the sites of `deal` might issue. */
 function inputFor(
   { what, pick, amount }: Step,
   deal: Deal,
@@ -179,7 +181,10 @@ function drain(walk: Walk): void {
   }
 }
 
-/** The account of each pair is the sum of its holds; every hold keeps its order of sums. */
+/**
+ * Checks that each pair's account is the sum of its holds, and that each hold's amounts are
+ * ordered.
+ */
 function checkSums(at: TestSite): void {
   const v = view(at)
   const sums = new Map<string, { posted: bigint; asked: bigint; held: bigint; claimed: bigint }>()
@@ -210,7 +215,7 @@ function audit(at: TestSite): LogSummary {
   return summary
 }
 
-t('whatever is said, sums hold, logs agree in the end, and the audit finds nothing', () => {
+t('for any statements, sums stay consistent, logs converge, and the audit is clean', () => {
   always(
     fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))),
     {
@@ -220,7 +225,7 @@ t('whatever is said, sums hold, logs agree in the end, and the audit finds nothi
   )
 })
 
-t('the walks go to the end of holds, and are refused as often as not', () => {
+t('the random walks complete holds, and produce many accepted and rejected statements', () => {
   const counts = [1, 2, 3, 4, 5].map((seed) => walkThrough(stepsFrom(seed)))
   const sum = (what: 'said' | 'refused' | 'done') =>
     counts.reduce((total, count) => total + count[what], 0)

@@ -1,5 +1,5 @@
-// Whom a home asks: each reason that rules a site out, in order, the order of the shortlist, who a
-// call is heard from, and the call by gossip between sites in memory.
+// Tests which sites a home calls: each exclusion reason in order, the order of the shortlist, the
+// authentication of calls, and calls by gossip between in-memory sites.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -153,7 +153,7 @@ const faults: readonly (readonly [string, (of: Case) => void])[] = [
   ],
 ]
 
-t('of several reasons the earliest is shown, in every combination', () => {
+t('the first applicable exclusion reason is reported, for every combination', () => {
   assert.equal(why(goodCase()), undefined)
   for (const subset of everySubset(faults)) {
     const of = goodCase()
@@ -162,7 +162,7 @@ t('of several reasons the earliest is shown, in every combination', () => {
   }
 })
 
-t('[ANNOUNCE-1] a job stays home, leaves home or names its sites', () => {
+t('[ANNOUNCE-1] placement restricts a job to its home, to remote sites or to named sites', () => {
   const allowed: Record<string, boolean> = {
     'anywhere own': true,
     'anywhere other': true,
@@ -184,17 +184,17 @@ t('[ANNOUNCE-1] a job stays home, leaves home or names its sites', () => {
   }
 })
 
-t('[ANNOUNCE-2] a site without a connection is not asked', () => {
+t('[ANNOUNCE-2] a disconnected site is not called', () => {
   assert.equal(why(goodCase({ candidate: candidate({ up: false }) })), 'unreachable')
 })
 
-t('[ANNOUNCE-17] a site whose offer has no core for a task takes no new work', () => {
+t('[ANNOUNCE-17] a site that offers zero cores per task is excluded as draining', () => {
   const offer = { ...goodOffer(), cores_per_task_max: 0 }
   const found = ineligibilityOf(goodJob, undefined, microcredits(100n), candidate({ offer }))
   assert.equal(found, { reason: 'draining', detail: 'the site is not accepting new tasks' })
 })
 
-t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has instead', () => {
+t("[ANNOUNCE-6] an unmet requirement is reported with the site's actual values", () => {
   const requirements = 'sandbox == "bubblewrap" && cores_total > 2'
   const attributes = { ...offerAttributes(goodOffer()), sandbox: 'none', cores_total: 8 }
   const compiled = compileRequirement(requirements)
@@ -211,7 +211,7 @@ t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has i
   })
 })
 
-t('[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] what one task can have there is enough, no less', () => {
+t("[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] a task must be within the site's task limits", () => {
   const cases = [
     ['cores', { cores: 8 }, { cores: 9 }, /9 cores.*at most 8/],
     ['memory', { memory_mib: 8_192 }, { memory_mib: 12_288 }, /12 GiB.*at most 8 GiB/],
@@ -230,7 +230,7 @@ t('[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] what one task can have there is enough
   }
 })
 
-t('[ANNOUNCE-6] the expression is held against the offer; what cannot be known is not met', () => {
+t('[ANNOUNCE-6] a requirement is evaluated against the offer, and unknown means unmet', () => {
   const requires = (requirements: string): string | undefined =>
     why(
       goodCase({
@@ -246,7 +246,7 @@ t('[ANNOUNCE-6] the expression is held against the offer; what cannot be known i
   assert.equal(found, { reason: 'requirements', detail: 'it says no os' })
 })
 
-t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget cover one task to the last microcredit', () => {
+t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget must cover one task, to the microcredit', () => {
   for (let cap = 0n; cap < 4n; cap++) {
     for (let credit = -1n; credit < 4n; credit++) {
       for (let budget = -1n; budget < 4n; budget++) {
@@ -260,13 +260,13 @@ t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget cover one task to the last microc
           )
         const byBudget = cap > budget ? 'budget' : undefined
         assert.equal(of(credit as Microcredits), credit < cap ? 'credit' : byBudget)
-        assert.equal(of(undefined), byBudget, 'nothing is owed at home')
+        assert.equal(of(undefined), byBudget, 'the home site needs no credit')
       }
     }
   }
 })
 
-t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
+t('[ANNOUNCE-11] candidates are totally ordered by free cores, then price, then name', () => {
   const all = [0, 1, 9].flatMap((free) =>
     [0n, 1n, 2n ** 62n].flatMap((cap) =>
       ['a.example', 'b.example', 'b-2.example'].map((name) =>
@@ -286,7 +286,7 @@ t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
       assert.equal(Math.sign(compareCandidates(left, right)), expected, `${mine} and ${theirs}`)
     }
   }
-  // One or nine free cores are the same, so one of them is left out: no two are equal.
+  // One and nine free cores rank equally, so one of them is omitted to avoid ties.
   const offered = all.filter(({ offer }) => offer.cores_free !== 9)
   const sorted = offered.map(keyOf).sort((left, right) => (left < right ? -1 : 1))
   const draw = seededRandom(1, 'candidates')
@@ -295,7 +295,7 @@ t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
   }
 })
 
-t('[ANNOUNCE-10] a call is heard only from the member that signed it', () => {
+t('[ANNOUNCE-10] a call is accepted only from the member that signed it', () => {
   const expected = { federation: fed, from: home.site, verifier: verifierFor(home) }
   const { statement: signer } = home.signer
   const good = sealAnnouncement(goodCall(), signer)
@@ -370,7 +370,7 @@ function submitKeeping(
   carry(world, keep)
 }
 
-t('how a site keeps tasks is in its offer, unless its config says otherwise', () => {
+t('an offer publishes how the site confines tasks, unless its config overrides that', () => {
   const more = {
     abilities: [],
     nodesTotal: 1,
@@ -400,7 +400,7 @@ t('how a site keeps tasks is in its offer, unless its config says otherwise', ()
 
 const unheard = (message: Message): boolean => message.kind === 'announce'
 
-t('[ANNOUNCE-9] no more than the shortlist are asked, the others are told apart', () => {
+t('[ANNOUNCE-9] only shortlisted sites are called, and the others are not_shortlisted', () => {
   const { market } = selfOf(home, fed)
   const [world, first, ...others] = federation(4, [{ market: { ...market, shortlistSites: 2 } }])
   submitJob(world, first!, remote())
@@ -437,7 +437,7 @@ t(
   },
 )
 
-t('[ANNOUNCE-19] budget, credit, transfers and the bound of a round limit the sites called', () => {
+t('[ANNOUNCE-19] budget, credit, transfers and the limit per round bound the sites called', () => {
   const offer = goodOffer({ cores_free: 2 })
   const called = (change: Partial<Candidate>, budget = 1_000_000n): number => {
     const site = candidate({ offer, creditLeft: microcredits(1_000n), ...change })
@@ -468,7 +468,7 @@ t('[ANNOUNCE-20] tasks go to the free slots of further sites at once, and not to
   assert.equal([followUp.round, followUp.entries[silent!.name]?.kind], [2, 'unfit'])
 })
 
-t('[ANNOUNCE-12] a call by gossip may be answered by whom the job does not rule out', () => {
+t('[ANNOUNCE-12] any site that the job does not exclude may respond to a gossiped call', () => {
   const [world, first, second, third] = federation(3)
   forget(first!, [second!, third!])
   submitKeeping(world, first!, remote({ sites: [third!.name] }), unheard)
@@ -483,7 +483,7 @@ t('[ANNOUNCE-12] a call by gossip may be answered by whom the job does not rule 
   assert.equal([hostTranches(second!).length, hostTranches(third!).length], [0, 1])
 })
 
-t("[ANNOUNCE-12] whom the job's expression rules out is not asked by gossip either", () => {
+t("[ANNOUNCE-12] the job's requirement also excludes sites from a gossiped call", () => {
   const [world, first, second, third] = federation(3)
   const job = remote({ requirements: `site == "${second!.name}"` })
   submitKeeping(world, first!, job, unheard)
@@ -495,7 +495,7 @@ t("[ANNOUNCE-12] whom the job's expression rules out is not asked by gossip eith
   assert.equal(view(first!).get('counters', 'answer_unasked'), 1)
 })
 
-t('[ANNOUNCE-12] who was not on the shortlist may answer, and win', () => {
+t('[ANNOUNCE-12] a site that was not shortlisted may bid and win', () => {
   const market = { ...selfOf(home, fed).market, shortlistSites: 1 }
   const [world, first, second, third] = federation(3, [{ market }])
   submitKeeping(world, first!, remote(), unheard)
@@ -511,7 +511,7 @@ t('[ANNOUNCE-12] who was not on the shortlist may answer, and win', () => {
   assert.equal(hostTranches(other).length, 1)
 })
 
-t('[ANNOUNCE-13] a call that nobody answers goes out once by gossip, for one more window', () => {
+t('[ANNOUNCE-13] a call without responses is gossiped once, for one more bid window', () => {
   const [world, first, second] = federation(2)
   submitKeeping(world, first!, remote(), unheard)
   assert.equal(calledBy(first!), [])
@@ -523,14 +523,14 @@ t('[ANNOUNCE-13] a call that nobody answers goes out once by gossip, for one mor
   assert.equal(standings(first!)[second!.name], 'silent')
 })
 
-t('[ANNOUNCE-13] without the offer of another site the call goes out at once', () => {
+t("[ANNOUNCE-13] a call is gossiped immediately if no other site's offer is known", () => {
   const [world, first, second] = federation(2)
   forget(first!, [second!])
   submitKeeping(world, first!, remote(), unheard)
   assert.equal(calledBy(first!).length, 1)
 })
 
-t('[ANNOUNCE-13] one answer is an answer, and a job that stays home asks nobody', () => {
+t('[ANNOUNCE-13] a call is not gossiped if one site responds or the job must stay home', () => {
   const [world, first, second, third] = federation(3)
   const deaf = (message: Message, from: Site): boolean =>
     message.kind === 'answer' && from === third

@@ -1,5 +1,5 @@
-// The ranking and the sharing out, each against a slow and obvious second version over many small
-// cases; what a late bid and a winner that stays silent come to, between sites in memory.
+// Tests bid ranking and task allotment against simple reference implementations over many small
+// cases, and late bids and unresponsive winners between in-memory sites.
 
 import { microcredits } from '../../../../protocol/base/units.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
@@ -49,7 +49,7 @@ function names(ranked: readonly RankedBid[]): string {
   return ranked.map(({ note }) => note).join(' ')
 }
 
-t('[AWARD-1] the rank of the job itself comes before its policy', () => {
+t("[AWARD-1] the job's rank expression takes precedence over its policy", () => {
   const bids = [
     { ...entry('a', { cap: 1 }), rank: 5n },
     { ...entry('b', { cap: 9 }), rank: 7n },
@@ -59,7 +59,7 @@ t('[AWARD-1] the rank of the job itself comes before its policy', () => {
   assert.equal(names(rankBids('cheapest', bids)), 'd b a c')
 })
 
-t('[AWARD-1] each policy has its criterion, then the other, then the name', () => {
+t('[AWARD-1] each policy sorts by its own criterion, then by the other, then by name', () => {
   const bids = [
     entry('d', { cap: 2, seconds: 20 }),
     entry('c', { cap: 3, seconds: 10 }),
@@ -75,7 +75,7 @@ t('[AWARD-1] each policy has its criterion, then the other, then the name', () =
   assert.equal(names(rankBids('balanced', even)), 'x y')
 })
 
-/** The best of those left, again and again: no earlier criterion says otherwise. */
+/** Ranks by repeatedly selecting the best remaining bid. Earlier criteria take precedence. */
 function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   const criteria = ({ taskCap, completionSeconds: seconds }: RankedBid): bigint[] => {
     const time = BigInt(seconds)
@@ -92,13 +92,13 @@ function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   const ranked: RankedBid[] = []
   while (left.length > 0) {
     const best = left.findIndex((one) => left.every((other) => other === one || better(one, other)))
-    assert.ok(best >= 0, 'one is better than all others')
+    assert.ok(best >= 0, 'one bid is better than all others')
     ranked.push(...left.splice(best, 1))
   }
   return ranked
 }
 
-t('[AWARD-1] it is a total order whatever order bids came in, as a slow ranking has it', () => {
+t('[AWARD-1] the ranking is total, independent of bid order, and matches the reference', () => {
   const draw = seededRandom(1, 'ranking')
   for (let round = 0; round < 600; round++) {
     const count = draw.between(1, 6)
@@ -109,7 +109,7 @@ t('[AWARD-1] it is a total order whatever order bids came in, as a slow ranking 
       const mixed = shuffled(bids, draw.int)
       const before = names(mixed)
       assert.equal(names(rankBids(policy, mixed)), names(slowRank(policy, bids)))
-      assert.equal(names(mixed), before, 'the input is untouched')
+      assert.equal(names(mixed), before, 'the input is not modified')
     }
   }
 })
@@ -125,7 +125,7 @@ t('[AWARD-1] large prices and times are compared exactly', () => {
   for (const policy of policies) assert.equal(names(rankBids(policy, bids)), 'b a')
 })
 
-t('[AWARD-1] completion is the wait without a free slot, and the walltime at the speed', () => {
+t('[AWARD-1] completion time is the queue wait, if any, plus the speed-scaled walltime', () => {
   const draw = seededRandom(2, 'completion')
   const cases = [
     [1, 1],
@@ -143,7 +143,7 @@ t('[AWARD-1] completion is the wait without a free slot, and the walltime at the
   }
 })
 
-t('[AWARD-3] free slots everywhere come before queue slots anywhere', () => {
+t('[AWARD-3] the free slots of all sites are filled before any queue slot', () => {
   const ranked = [
     entry('a', { cap: 1, slots: 1, queue: 5 }),
     entry('b', { cap: 2, slots: 2, queue: 5 }),
@@ -173,7 +173,10 @@ t('[AWARD-3] queues are filled in waves, unless the price or the rank decides', 
   assert.equal(given([{ ...a, rank: 1n }, b], 9), [6, 3])
 })
 
-/** One task after the other: to the best with a free slot, else to the best with a queue slot. */
+/**
+ * Allots one task at a time: to the best bid with a free slot, or else to the best with a queue
+ * slot.
+ */
 function slowAllot(ranked: readonly RankedBid[], tasks: number, budget: number): number[] {
   const given = ranked.map(() => 0)
   let spent = 0
@@ -203,14 +206,14 @@ function drawBids(draw: Random): RankedBid[] {
   )
 }
 
-t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no less either', () => {
+t('[AWARD-3] each host gets as many tasks as its bid, its credit and the budget allow', () => {
   const draw = seededRandom(3, 'allotting')
   for (let round = 0; round < 3_000; round++) {
     const ranked = rankBids(draw.pick(policies), drawBids(draw))
     const [tasks, budget] = [draw.int(12), draw.int(16)]
     const allotments = allot(ranked, tasks, microcredits(BigInt(budget)), 'cheapest')
     const byHost = new Map(allotments.map((one) => [one.host, one.tasks]))
-    assert.equal(byHost.size, allotments.length, 'one allotment a host')
+    assert.equal(byHost.size, allotments.length, 'one allotment per host')
     const given = ranked.map(({ bid }) => byHost.get(bid.host) ?? 0)
     assert.equal(given, slowAllot(ranked, tasks, budget))
     let spent = 0
@@ -222,7 +225,7 @@ t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no les
     assert.ok(given.reduce((sum, count) => sum + count, 0) <= tasks)
     assert.ok(
       allotments.every((one) => one.tasks > 0),
-      'nobody is given nothing',
+      'no allotment is empty',
     )
   }
 })
@@ -235,7 +238,7 @@ function entriesOf(site: Site): Record<string, string> {
 const remote = (): ReturnType<typeof jobWith> =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
 
-t('[AWARD-2] a late bid is kept as late, never ranked, and its site is told', () => {
+t('[AWARD-2] a late bid is recorded as late and not ranked, and its site is notified', () => {
   const [world, home, slow, quick] = federation(3)
   const answers: Message[] = []
   const keep = (message: Message, from: Site): boolean => {
@@ -249,13 +252,17 @@ t('[AWARD-2] a late bid is kept as late, never ranked, and its site is told', ()
   assert.equal(answers.length, 1)
   const before = { [home!.name]: 'unfit', [slow!.name]: 'silent', [quick!.name]: 'bid' }
   assert.equal(entriesOf(home!), before)
-  assert.equal([...view(slow!).entries('openBids')].length, 1, 'it keeps what it bid free')
+  assert.equal(
+    [...view(slow!).entries('openBids')].length,
+    1,
+    'the site reserves capacity for its bid',
+  )
   tell(world, slow!, home!, answers[0]!)
   const told = home!.out.filter(({ to }) => to === slow!.name).map(({ message }) => message.kind)
   assert.equal(told, ['auction_closed'])
   carry(world)
   assert.equal(entriesOf(home!), { ...before, [slow!.name]: 'late' })
-  assert.equal([...view(slow!).entries('openBids')].length, 0, 'it is free again')
+  assert.equal([...view(slow!).entries('openBids')].length, 0, 'the reservation is released')
   assert.equal([hostTranches(slow!).length, hostTranches(quick!).length], [0, 1])
 })
 
@@ -269,7 +276,7 @@ function submitJobKeeping(
   carry(world, keep)
 }
 
-t('[AWARD-4] the tasks of a winner that stays silent go to the next best of the auction', () => {
+t('[AWARD-4] the tasks of an unresponsive winner go to the next best bid', () => {
   const [world, home, first, second] = federation(3)
   const keep = (message: Message, from: Site): boolean =>
     from === first && message.kind !== 'answer'

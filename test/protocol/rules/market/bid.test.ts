@@ -1,5 +1,5 @@
-// How a host answers a call: each reason to refuse, in order, the room that it offers against a
-// slow count, and which answers a home takes in.
+// Tests how a host responds to a call: each refusal reason in order, the offered capacity against a
+// reference count, and which responses a home accepts.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -108,7 +108,7 @@ function reasonFor(change: Partial<Announcement>, at: Partial<HostState> = {}): 
   return considered.ok ? 'room' : considered.refusal.reason
 }
 
-t('of several reasons the earliest is the answer, in every combination', () => {
+t('a refusal states the first applicable reason, for every combination', () => {
   assert.equal(reasonFor({}), 'room')
   for (const subset of everySubset(faults)) {
     const { call, host: at } = spoilt(subset)
@@ -118,7 +118,7 @@ t('of several reasons the earliest is the answer, in every combination', () => {
   }
 })
 
-t('[BID-2] [BID-3] [BID-4] what one task can have is enough, and no more', () => {
+t('[BID-2] [BID-3] [BID-4] a task at the per-task limits fits, and a larger one does not', () => {
   assert.equal(reasonFor({ cores: 8 }), 'room')
   assert.equal(reasonFor({ cores: 9 }), 'cores')
   assert.equal(reasonFor({ memory_mib: 4_096 }), 'room')
@@ -127,7 +127,7 @@ t('[BID-2] [BID-3] [BID-4] what one task can have is enough, and no more', () =>
   assert.equal(reasonFor({ walltime_seconds: 3_601 }), 'walltime')
 })
 
-t('[BID-5] the home can owe one more task, or hears what it lacks; no slot beyond that', () => {
+t("[BID-5] the home's credit limits the slots, and a refusal states the shortfall", () => {
   const poor = considerAnnouncement(goodCall(), standing({ tasksAffordable: 0 }))
   assert.equal(detailOf(poor, 'credit'), 'one task may cost 5, 4 are left')
   for (const tasksAffordable of [1, 2]) {
@@ -138,31 +138,31 @@ t('[BID-5] the home can owe one more task, or hears what it lacks; no slot beyon
   }
 })
 
-t('[BID-6] a site that drains takes nothing new', () => {
+t('[BID-6] a draining site refuses new calls', () => {
   assert.equal(reasonFor({}, { draining: true }), 'draining')
 })
 
-t('[BID-7] a thousand bids are open at most, and 250 to one home', () => {
+t('[BID-7] a host has at most 1,000 open bids, and at most 250 per home', () => {
   assert.equal([limits.bidsOpenPerHost, limits.bidsOpenPerHome], [1_000, 250])
   assert.equal(reasonFor({}, { bidsOpen: 999, bidsOpenToHome: 249 }), 'room')
   assert.equal(reasonFor({}, { bidsOpen: 1_000, bidsOpenToHome: 0 }), 'too_many_bids')
   assert.equal(reasonFor({}, { bidsOpen: 250, bidsOpenToHome: 250 }), 'too_many_bids')
 })
 
-t('[BID-8] the inputs fit with something to spare: a script and its output need room too', () => {
+t('[BID-8] the spool needs more free space than the inputs, for the script and output', () => {
   for (const inputs_bytes of [0, 1, 500]) {
     assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes + 1 }), 'room')
     assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes }), 'spool')
   }
 })
 
-t('[BID-9] neither a free slot nor room in the queue; one of them is enough', () => {
+t('[BID-9] a host refuses unless it has a free slot or a queue slot', () => {
   const none = { coresFree: 1, queueCores: 0 }
   const busy = considerAnnouncement(goodCall(), standing(none))
   assert.match(detailOf(busy, 'busy'), /1 of 16 cores are free.*within 1m30s/)
   assert.equal(reasonFor({}, { ...none, coresFree: 2 }), 'room')
   assert.equal(reasonFor({}, { ...none, queueCores: 2 }), 'room')
-  // One wider than the queue waits alone.
+  // A task that is wider than the queue may wait only if no other task does.
   assert.equal(reasonFor({ tasks: 2 }, { ...none, queueCores: 1 }), 'room')
   // One task of any job may queue behind 16 times the site's cores.
   for (const tasks of [1, 2]) {
@@ -185,7 +185,7 @@ t('[BID-9] neither a free slot nor room in the queue; one of them is enough', ()
   assert.equal(reasonFor({}, { coresFree: 4, coresReserved: 3, queueCores: 0 }), 'busy')
 })
 
-t('[BID-12] a task that puts off none of those that wait has a slot among them', () => {
+t('[BID-12] a task that delays no pending task gets a backfill slot', () => {
   const crowded = { coresFree: 4, coresReserved: 12, secondsUntilStart: 0 }
   const room = (at: Partial<HostState>, call: Partial<Announcement> = {}): readonly number[] => {
     const { slots, queueSlots } = assert.accepted(
@@ -195,16 +195,16 @@ t('[BID-12] a task that puts off none of those that wait has a slot among them',
   }
   assert.equal(room({}), [1, 0])
   assert.equal(room({ secondsUntilStart: 1 }), [0, 1])
-  // Whether graphics processors are free then the queue does not say.
+  // The queue does not show whether GPUs will be free at that time.
   const needs = needing({ gpus: 1 })
   assert.equal(room({ gpusTotal: 1, gpusLeft: 0 }, { needs }), [0, 1])
 })
 
-/** One task after the other takes what is free, then what may wait. */
+/** Assigns one task at a time, first to free slots and then to queue slots. */
 function slowRoom(call: Announcement, at: HostState): readonly [number, number] {
   let cores = at.coresFree - at.coresReserved
   let memory = at.memoryMibFree - at.memoryMibReserved
-  // Reserved beyond what is free: that much of the queue is taken already.
+  // Cores reserved beyond the free ones already occupy part of the queue.
   let queue = cores < 0 ? at.queueCores + cores : at.queueCores
   let [slots, queued] = [0, 0]
   while (slots + queued < call.tasks && slots + queued < at.tasksAffordable) {
@@ -223,7 +223,7 @@ function slowRoom(call: Announcement, at: HostState): readonly [number, number] 
   return [slots, queued]
 }
 
-t('the room is what a slow count finds, over every small standing', () => {
+t('the offered capacity matches a reference count for every small host state', () => {
   const upTo = (last: number, first = 0): number[] =>
     Array.from({ length: last - first + 1 }, (_, at) => first + at)
   const axes: readonly (readonly [string, readonly number[]])[] = [
@@ -268,7 +268,7 @@ const refusal: BidResponse = {
   detail: 'no',
 }
 
-t('[BID-10] an answer counts only from the site that signed it', () => {
+t('[BID-10] a response is accepted only from the site that signed it', () => {
   const { statement: signer } = host.signer
   const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
   for (const good of [goodBid(), refusal]) {
@@ -300,7 +300,7 @@ t('[BID-10] an answer counts only from the site that signed it', () => {
   }
 })
 
-t('every reason to refuse is one that a home can read', () => {
+t('a home can decode every refusal reason', () => {
   const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
   for (const reason of ['scheduler_unknown', ...faults.map(([name]) => name)] as const) {
     const { note } = seal('refusal', { ...members(refusal), reason }, host.signer.statement)
@@ -316,11 +316,11 @@ function announce(world: World, from: Site, to: Site, change: Partial<Announceme
   tell(world, from, to, { kind: 'announce', note })
 }
 
-t('[BID-1] a scheduler that does not answer is the first reason, and nothing is reserved', () => {
+t('[BID-1] an unresponsive scheduler is the first refusal reason, and nothing is reserved', () => {
   const [world, asker, asked] = federation(2, [{}, { draining: true }])
   const answer = (): BidResponse => {
     const said = asked!.out.pop()?.message
-    if (said?.kind !== 'answer') return assert.fail('expected an answer')
+    if (said?.kind !== 'answer') return assert.fail('expected a response')
     return must(
       readBidResponse(said.note, {
         federation: asker!.self.federation,
@@ -342,7 +342,7 @@ t('[BID-1] a scheduler that does not answer is the first reason, and nothing is 
   }
 })
 
-t('[BID-10] a bid of an auction that never asked, or with terms not its own, is no bid', () => {
+t("[BID-10] a bid that is unsolicited or does not match the auction's terms is ignored", () => {
   const [world, first, second, third] = federation(3)
   const heard: { from: Site; message: Message }[] = []
   const keep = (message: Message, from: Site): boolean =>
@@ -351,7 +351,7 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   dispatch(world, first!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, keep)
   const [good] = heard.map(({ message }) => message)
-  if (good?.kind !== 'answer') return assert.fail('expected an answer')
+  if (good?.kind !== 'answer') return assert.fail('expected a response')
   const read = must(
     readBidResponse(good.note, {
       federation: first!.self.federation,
@@ -377,7 +377,7 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   assert.equal(counted('answer_without_tariff'), 3)
   tell(world, third!, first!, good)
   assert.equal(counted('answer_malformed'), 1)
-  assert.equal([...view(first!).entries('auctions')], before, 'the auction is untouched')
+  assert.equal([...view(first!).entries('auctions')], before, 'the auction is unchanged')
   tell(world, second!, first!, good)
   pass(world, 1_000)
   assert.equal([hostTranches(second!).length, hostTranches(third!).length], [1, 0])

@@ -1,5 +1,6 @@
-// What a host agrees to, what a tranche's document has to be, and how many tasks are committed
-// when: enumerated over small rooms, and run to the end with slots that come free one by one.
+// Tests the terms that a host agrees to, the validation of a tranche's document, and how many tasks
+// are committed when. Small capacities are enumerated, and run to completion as slots become free
+// one at a time.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
@@ -82,7 +83,7 @@ const openBid: OpenBid = {
   expiresEpochMs: now + 1,
 }
 
-t('terms are those of the bid and of the job', () => {
+t('contract terms are derived from the bid and the job', () => {
   assert.equal(terms, {
     side: 'offer',
     job: sha256Hex('job'),
@@ -104,7 +105,7 @@ t('terms are those of the bid and of the job', () => {
   assert.equal(disagreement(terms, openBid, now), undefined)
 })
 
-/** Changes that part the terms from the bid. */
+/** Changes that make the terms differ from the bid. */
 const otherTerms: readonly Partial<ContractOffer>[] = [
   { tariff: sha256Hex('other') },
   { factor_permille: 1_199 },
@@ -117,14 +118,14 @@ const otherTerms: readonly Partial<ContractOffer>[] = [
   { walltime_s: 601 },
 ]
 
-t('[CONTRACT-1] a host agrees only to the very terms of its bid', () => {
+t('[CONTRACT-1] a host agrees only to the exact terms of its bid', () => {
   for (const change of otherTerms) {
     const why = disagreement({ ...terms, ...change }, openBid, now)
     assert.equal(why, 'the terms do not match the bid', JSON.stringify(change))
   }
 })
 
-t('[CONTRACT-1] what the home decides is no reason to disagree', () => {
+t('[CONTRACT-1] a host accepts any value for the terms that the home sets', () => {
   const free: readonly Partial<ContractOffer>[] = [
     { job: sha256Hex('another') },
     { lease_s: 1 },
@@ -136,7 +137,7 @@ t('[CONTRACT-1] what the home decides is no reason to disagree', () => {
   }
 })
 
-t('[CONTRACT-1] only while the bid is valid', () => {
+t('[CONTRACT-1] a host agrees only while its bid is valid', () => {
   const expires = openBid.expiresEpochMs
   assert.equal(disagreement(terms, openBid, expires - 1), undefined)
   for (const at of [expires, expires + 1]) {
@@ -144,7 +145,7 @@ t('[CONTRACT-1] only while the bid is valid', () => {
   }
 })
 
-t('[CONTRACT-1] of several reasons the first in order is given', () => {
+t('[CONTRACT-1] if several refusal reasons apply, the first in order is reported', () => {
   const reasons = ['no matching open bid', 'the bid has expired', 'the terms do not match the bid']
   for (const absent of ['not', 'unknown', 'other note']) {
     for (const expired of [false, true]) {
@@ -165,7 +166,7 @@ t('[CONTRACT-1] of several reasons the first in order is given', () => {
 
 const salt = 'ab'.repeat(16)
 
-t("[CONTRACT-2] a tranche's document is what its hold committed to", () => {
+t("[CONTRACT-2] a tranche's document must match the commitment in its hold", () => {
   for (const text of ['0', '1-16,20', '999999999', '1-1000', '0-499,501-1000']) {
     const document = { salt, tasks: text }
     const tasks = parseRanges(text, { last: 999_999_999 })!
@@ -179,12 +180,16 @@ t("[CONTRACT-2] a tranche's document is what its hold committed to", () => {
     for (const other of others) assert.equal(trancheTasks(other, committed), undefined)
     for (const off of [-1, 1]) {
       const wrong = { ...committed, tasks: committed.tasks + off }
-      assert.equal(trancheTasks(document, wrong), undefined, 'as many tasks as the hold says')
+      assert.equal(
+        trancheTasks(document, wrong),
+        undefined,
+        'the number of tasks must match the hold',
+      )
     }
   }
 })
 
-t('[CONTRACT-2] what is committed to is canonical ranges of at most a thousand tasks', () => {
+t('[CONTRACT-2] committed tasks must be canonical ranges of at most 1,000 tasks', () => {
   const wrong: readonly (readonly [string, number])[] = [
     ['2,1', 2],
     ['1,2', 2],
@@ -203,11 +208,15 @@ t('[CONTRACT-2] what is committed to is canonical ranges of at most a thousand t
   assert.equal(limits.tasksPerTranche, 1_000)
 })
 
-t('[CONTRACT-2] a commitment is of the whole document, and its salt hides it', () => {
+t('[CONTRACT-2] a commitment covers the whole document, and its salt hides the content', () => {
   const document = assert.accepted(shaped(trancheDocumentShape, { salt, tasks: '0' }))
   const text = `gridnode/v1/tranche\n{"salt":"${salt}","tasks":"0"}`
   assert.equal(trancheCommitment(document), sha256Hex(text))
-  assert.equal(trancheCommitment({ tasks: '0', salt }), sha256Hex(text), 'in one order of keys')
+  assert.equal(
+    trancheCommitment({ tasks: '0', salt }),
+    sha256Hex(text),
+    'the order of the keys is canonical',
+  )
   for (const change of [{ salt: 'ab' }, { salt: 'AB'.repeat(16) }, { tasks: 0 }, { more: 1 }]) {
     assert.refused(shaped(trancheDocumentShape, { ...document, ...change }), 'malformed')
   }
@@ -218,7 +227,7 @@ function homeLease(home: Site): number {
   return tranche ? leaseUntil(view(home), tranche) : 0
 }
 
-t("[CONTRACT-3] the host's lease never outlives the home's, whatever is lost or late", () => {
+t("[CONTRACT-3] the host's lease never outlives the home's, despite loss or delay", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed, 'leases')
@@ -239,10 +248,10 @@ t("[CONTRACT-3] the host's lease never outlives the home's, whatever is lost or 
     }
     if (homeLease(home!) > first) renewed++
   }
-  assert.ok(renewed > 0, 'reports renew it')
+  assert.ok(renewed > 0, 'reports renew the lease')
 })
 
-t('[CONTRACT-4] under a live lease a host claims what ran', () => {
+t('[CONTRACT-4] a host claims the tasks that ran while its lease is valid', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   runAll(world, host!, 1_000, () => true)
@@ -252,7 +261,7 @@ t('[CONTRACT-4] under a live lease a host claims what ran', () => {
   )
 })
 
-t('[CONTRACT-4] once its lease is over a host claims nothing by itself', () => {
+t('[CONTRACT-4] a host makes no automatic claim after its lease has expired', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(world, 120_000, () => true)
@@ -262,10 +271,10 @@ t('[CONTRACT-4] once its lease is over a host claims nothing by itself', () => {
     ['lapsed'],
   )
   assert.ok(hostTranches(host!)[0]!.phase !== 'claimed', 'no claim')
-  assert.ok(hostTranches(host!)[0]!.phase !== 'settled', 'nor is it over')
+  assert.ok(hostTranches(host!)[0]!.phase !== 'settled', 'the tranche is not settled')
 })
 
-t('[CONTRACT-4] what lapsed with nothing to claim is voided once both have heard of it', () => {
+t('[CONTRACT-4] a lapsed tranche without usage is voided once both sites know of the lapse', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const [{ id } = { id: '' }] = homeTranches(home!)
@@ -284,14 +293,14 @@ t('[CONTRACT-4] what lapsed with nothing to claim is voided once both have heard
   assert.equal(account(view(home!), host!.name, home!.name).posted, 0n)
 })
 
-/** Every small room. */
+/** Yields every small capacity. */
 function* rooms(most: number): Iterable<ContractCapacity> {
   for (let slots = 0; slots <= most; slots++) {
     for (let queueSlots = 0; queueSlots <= most; queueSlots++) yield { slots, queueSlots }
   }
 }
 
-t('[CONTRACT-5] what was bid and half of it, rounded up', () => {
+t('[CONTRACT-5] the limit of committed tasks is 1.5 times the slots bid, rounded up', () => {
   for (const room of rooms(40)) {
     const bidden = room.slots + room.queueSlots
     let half = 0
@@ -300,7 +309,7 @@ t('[CONTRACT-5] what was bid and half of it, rounded up', () => {
   }
 })
 
-t('[CONTRACT-5] tasks are committed within what waits and what a contract may have', () => {
+t("[CONTRACT-5] committed tasks exceed neither the backlog nor the contract's limit", () => {
   for (const room of rooms(6)) {
     const slots = room.slots + room.queueSlots
     const most = tasksCommittedMax(room)
@@ -322,7 +331,7 @@ t('[CONTRACT-5] tasks are committed within what waits and what a contract may ha
   }
 })
 
-t('a hold is for no more than a tranche can have, and more of them take the rest', () => {
+t('a hold covers at most one full tranche, and further holds cover the rest', () => {
   const room = { slots: 3_000, queueSlots: 0 }
   const taken: number[] = []
   for (let outstanding = 0, waiting = 100_000; ;) {
@@ -332,31 +341,39 @@ t('a hold is for no more than a tranche can have, and more of them take the rest
     outstanding += count
     waiting -= count
   }
-  // What is missing to 4,500 is less than a quarter of the slots.
+  // The remainder up to 4,500 is less than a quarter of the slots.
   assert.equal(taken, [1_000, 1_000, 1_000, 1_000])
 })
 
-t('of brief tasks there is a stub to the end', () => {
+t('short tasks are committed beyond the slots even if the backlog is small', () => {
   const room = { slots: 12, queueSlots: 4 }
   const some = { waiting: 5, outstanding: 16, room, slotsElsewhere: 0 }
   assert.equal(tasksToCommit(some), 0)
   assert.equal(tasksToCommit({ ...some, brief: true }), 5)
   assert.equal(tasksToCommit({ ...some, brief: true, outstanding: 20 }), 4)
-  assert.equal(tasksToCommit({ ...some, brief: true, outstanding: 21 }), 0, 'not one by one')
+  assert.equal(
+    tasksToCommit({ ...some, brief: true, outstanding: 21 }),
+    0,
+    'tasks are not committed one at a time',
+  )
   assert.equal(tasksToCommit({ ...some, brief: true, outstanding: 23, waiting: 1 }), 1)
 })
 
-t('[CONTRACT-7] a place has as many brief tasks as take ten seconds', () => {
+t('[CONTRACT-7] a slot takes as many short tasks as can run in ten seconds', () => {
   const each = (ms: number): number => tasksPerSlot({ tasks: 4, ms: 4 * ms }, 8)
   assert.equal(tasksPerSlot({ tasks: 0, ms: 0 }, 8), 1)
   assert.equal([0, 1, 1_250, 1_300, 3_000, 5_001, 3_600_000].map(each), [8, 8, 8, 7, 3, 1, 1])
   const room = { slots: 12, queueSlots: 4 }
   const some = { waiting: 1_000, outstanding: 0, room, slotsElsewhere: 0 }
   assert.equal(tasksToCommit({ ...some, perPlace: 3 }), 72)
-  assert.equal(tasksToCommit({ ...some, perPlace: 3, outstanding: 61 }), 0, 'not one by one')
+  assert.equal(
+    tasksToCommit({ ...some, perPlace: 3, outstanding: 61 }),
+    0,
+    'tasks are not committed one at a time',
+  )
 })
 
-t('with plenty of work the stub is topped up a quarter of the slots at a time', () => {
+t('with a large backlog, tasks are replenished a quarter of the slots at a time', () => {
   const room = { slots: 12, queueSlots: 4 }
   const common = { waiting: 1_000, room, slotsElsewhere: 0 }
   const counts = [16, 20, 21, 22, 24].map((outstanding) =>
@@ -365,7 +382,7 @@ t('with plenty of work the stub is topped up a quarter of the slots at a time', 
   assert.equal(counts, [8, 4, 0, 0, 0])
 })
 
-t('tasks over several hosts all find their slot, one end at a time', () => {
+t('all tasks get a slot across several hosts as tasks finish one at a time', () => {
   for (const room of rooms(4)) {
     for (const other of [
       { slots: 1, queueSlots: 0 },
@@ -376,7 +393,9 @@ t('tasks over several hosts all find their slot, one end at a time', () => {
   }
 })
 
-/** Commits, ends one task, and so on; while work waits nobody has an open slot. */
+/**
+ * Alternates between committing tasks and ending one. No slot may be idle while tasks are pending.
+ */
 function walk(hosts: readonly ContractCapacity[], total: number): void {
   const slots = hosts.map((room) => room.slots + room.queueSlots)
   const outstanding = hosts.map(() => 0)
@@ -394,7 +413,7 @@ function walk(hosts: readonly ContractCapacity[], total: number): void {
     }
     const [first, second] = turn % 2 === 0 ? [0, 1] : [1, 0]
     const who = outstanding[first]! > 0 ? first : second
-    assert.ok(outstanding[who]! > 0, 'something is under way until all have ended')
+    assert.ok(outstanding[who]! > 0, 'a task is in progress until all have ended')
     outstanding[who]! -= 1
     ended++
   }

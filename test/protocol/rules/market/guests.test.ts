@@ -1,5 +1,5 @@
-// When tasks of other sites may run at a site: the manual's example by hand, then drawn walltimes
-// at drawn moments.
+// Tests when tasks of other sites may run at a site: the manual's example, then random walltimes at
+// random times.
 
 import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import {
@@ -11,18 +11,18 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('hours for guests')
+const t = suite('guest hours')
 
 const hours = ['mon-fri 18:00-08:00', 'sat-sun'].flatMap((text) =>
   assert.accepted(parseHours(text)),
 )
 const rules: GuestRules = { hours, offsetMinutes: 60, cores: 0 }
-/** In the week that began on Monday, 5 January 1970, by the clock of the site. */
+/** A time in the week that began on Monday, January 5, 1970, in the site's local time. */
 const at = (day: number, hour: number, minute = 0): number =>
   Date.UTC(1970, 0, 5 + day, hour - 1, minute)
 const hour = 3_600
 
-t('[GUEST-1] a task is taken when its whole walltime ends in time, and else told when', () => {
+t('[GUEST-1] a task must end within guest hours, and a refusal states those hours', () => {
   const why = (day: number, time: number, walltime: number): string | undefined =>
     guestBlocker(rules, walltime, at(day, time))
   assert.equal(why(1, 4, 3 * hour), undefined)
@@ -33,7 +33,7 @@ t('[GUEST-1] a task is taken when its whole walltime ends in time, and else told
   assert.equal(guestBlocker({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
 })
 
-t('[GUEST-1] no drawn task that starts when it may runs when guests may not', () => {
+t('[GUEST-1] a random task that starts at a permitted time never runs outside guest hours', () => {
   always(
     fc.property(
       fc.nat(7 * 24 * 60 - 1),
@@ -46,7 +46,11 @@ t('[GUEST-1] no drawn task that starts when it may runs when guests may not', ()
         for (const start of [now, startBy]) {
           for (let passed = 0; passed <= walltime; passed += 900) {
             const moment = start + Math.min(passed, walltime) * 1_000
-            assert.equal(guestSpan(rules, moment).fromEpochMs, moment, 'guests may be here')
+            assert.equal(
+              guestSpan(rules, moment).fromEpochMs,
+              moment,
+              'the time is within guest hours',
+            )
           }
         }
       },

@@ -1,5 +1,5 @@
-// One sign of life for all that a host runs for a home: it costs the same however much runs, renews
-// nothing on which the two sites differ, and no lease of a host outlives that of its home.
+// Tests the single heartbeat for all tranches that a host runs for a home. Its cost is constant, it
+// renews nothing on which the two sites differ, and no lease of a host outlives that of its home.
 
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { leaseUntil } from '../../../../protocol/machine/home/leases.ts'
@@ -25,7 +25,7 @@ import {
 
 const t = suite('pulse')
 
-/** Jobs of one core each that run at the second site for the first. */
+/** Single-core jobs of the first site that run at the second site. */
 function working(jobs: number): [World, Site, Site] {
   const [world, home, host] = federation(2) as [World, Site, Site]
   for (let at = 0; at < jobs; at++) {
@@ -49,7 +49,7 @@ function working(jobs: number): [World, Site, Site] {
   return [world, home, host]
 }
 
-/** What passes between the two sites about tranches, by kind. */
+/** The messages about tranches between the two sites, by kind. */
 function saidIn(world: World, milliseconds: number): { readonly [kind: string]: number } {
   const said: { [kind: string]: number } = {}
   const kinds = ['reports', 'acks', 'pulse', 'pulse_heard']
@@ -60,13 +60,13 @@ function saidIn(world: World, milliseconds: number): { readonly [kind: string]: 
   return said
 }
 
-/** Until when the host may go on with it without a word. */
+/** Returns until when the host may run the tranche without contact. */
 function hostLease(host: Site, { home, directive, leaseUntilEpochMs }: HostTranche): number {
   const together = view(host).get('pulsesAnswered', home)?.leaseUntilEpochMs ?? 0
   return directive === 'go' ? Math.max(together, leaseUntilEpochMs) : 0
 }
 
-t('[PULSE-1] the hash is of each tranche, the word on it and what was taken, in any order', () => {
+t('[PULSE-1] the digest covers each tranche, its directive and its tasks, in any order', () => {
   const one: Leased = { id: 'a'.repeat(16) as TrancheId, directive: 'go', taken: [] }
   const two: Leased = { id: 'b'.repeat(16) as TrancheId, directive: 'go', taken: [[1, 3]] }
   assert.equal(leasedDigest([one, two]), leasedDigest([two, one]))
@@ -80,7 +80,7 @@ t('[PULSE-1] the hash is of each tranche, the word on it and what was taken, in 
   assert.equal(new Set([[one, two], ...others].map(leasedDigest)).size, 6)
 })
 
-t('[PULSE-1] what an hour costs does not depend on how much runs', () => {
+t('[PULSE-1] the number of messages per hour is independent of the running work', () => {
   const costs = [1, 6].map((jobs) => {
     const [world, home] = working(jobs)
     const said = saidIn(world, 3_600_000)
@@ -92,11 +92,11 @@ t('[PULSE-1] what an hour costs does not depend on how much runs', () => {
   })
   assert.equal(costs[0], costs[1])
   assert.equal(Object.keys(costs[0]!).sort(), ['pulse', 'pulse_heard'])
-  // Four in a lease of 60 s.
+  // Four pulses per lease of 60 s.
   assert.ok(Math.abs(costs[0]!['pulse']! - 240) <= 15, `${costs[0]!['pulse']} pulses`)
 })
 
-t("[PULSE-1] the host's lease never outlives the home's, whatever is lost or late", () => {
+t("[PULSE-1] the host's lease never outlives the home's, despite loss or delay", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed, 'pulses')
@@ -119,10 +119,10 @@ t("[PULSE-1] the host's lease never outlives the home's, whatever is lost or lat
       }
     }
   }
-  assert.ok(renewed > 0, 'pulses renew it')
+  assert.ok(renewed > 0, 'pulses renew the lease')
 })
 
-t('[PULSE-2] a word that was lost is said again after the next pulse', () => {
+t('[PULSE-2] a lost message is sent again after the next pulse', () => {
   const [world, home, host] = working(2)
   const [{ job } = { job: '' }] = homeTranches(home)
   dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: job as never })
@@ -135,7 +135,7 @@ t('[PULSE-2] a word that was lost is said again after the next pulse', () => {
   assert.equal(hostTranches(host).filter(({ directive }) => directive === 'go').length, 1)
 })
 
-t('[PULSE-2] nothing is renewed for a host that has lost a tranche', () => {
+t('[PULSE-2] no lease is renewed for a host that has lost a tranche', () => {
   const [world, home, host] = working(2)
   const [lost, kept] = hostTranches(host)
   commit(host, [{ table: 'hostTranches', key: lost!.id, value: undefined }])
@@ -145,10 +145,10 @@ t('[PULSE-2] nothing is renewed for a host that has lost a tranche', () => {
   assert.ok(lives.some(({ id }) => id === kept!.id))
 })
 
-t('[PULSE-3] a tranche that stands still lapses, whatever its host says', () => {
+t("[PULSE-3] a tranche without progress lapses despite its host's pulses", () => {
   const [world, home] = working(2)
   const [still, moving] = homeTranches(home)
-  // As if nothing had happened to it for a year.
+  // Simulates a year without progress.
   const value = { ...still!, movedEpochMs: 1 }
   commit(home, [{ table: 'homeTranches', key: still!.id, value }])
   pass(world, 120_000)

@@ -1,5 +1,5 @@
-// Shares of waiting tasks: compared with giving out one task after the other to the slot that would
-// have done it first.
+// Tests each host's share of the pending tasks, against assigning one task at a time to the slot
+// that would finish it first.
 
 import { lanesOf, sharesOf, type Lanes } from '../../../../protocol/rules/market/late-binding.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -7,7 +7,7 @@ import { always, fc } from '../../../property.ts'
 
 const t = suite('late binding')
 
-/** One task after the other where it ends first; when the last of them ends. */
+/** Assigns each task to the slot that finishes it first, and returns when the last task ends. */
 function lastEnd(waiting: number, hosts: readonly Lanes[]): number {
   const slots = hosts.flatMap(({ taskMs, freeMs }) => freeMs.map((free) => ({ taskMs, free })))
   let last = 0
@@ -24,7 +24,7 @@ const lanes = fc.record({
   freeMs: fc.array(fc.integer({ min: 0, max: 100 }), { minLength: 1, maxLength: 5 }),
 })
 
-t('AWARD-5: what would end by the time at which all could have ended, for each host', () => {
+t("AWARD-5: a host's share is the tasks it can finish by the earliest overall end", () => {
   always(
     fc.property(
       fc.integer({ min: 1, max: 40 }),
@@ -43,13 +43,13 @@ t('AWARD-5: what would end by the time at which all could have ended, for each h
           by(end).map((count) => Math.min(waiting, count)),
         )
         const before = by(end - 1).reduce((sum, count) => sum + count, 0)
-        assert.ok(before < waiting, 'a moment earlier it would not be all')
+        assert.ok(before < waiting, 'not all tasks could finish earlier')
       },
     ),
   )
 })
 
-t('a slow host gets nothing that a fast one ends before it', () => {
+t('a slow host gets no task that a fast host would finish sooner', () => {
   const fast = { taskMs: 600, freeMs: Array<number>(64).fill(0) }
   const slow = { taskMs: 800, freeMs: Array<number>(36).fill(0) }
   assert.equal(sharesOf(44, [fast, slow]), [44, 0])
@@ -57,21 +57,21 @@ t('a slow host gets nothing that a fast one ends before it', () => {
   assert.equal(sharesOf(1_500, [fast, slow]), [1_088, 432])
 })
 
-t('without hosts or tasks there are no shares, and no number is too large', () => {
+t('there are no shares without hosts or tasks, and large numbers do not overflow', () => {
   assert.equal(sharesOf(5, []), [])
   assert.equal(sharesOf(0, [{ taskMs: 1, freeMs: [0] }]), [0])
   const far = { taskMs: Number.MAX_SAFE_INTEGER, freeMs: [Number.MAX_SAFE_INTEGER] }
   assert.equal(sharesOf(100_000, [far, { taskMs: 1_000, freeMs: [0] }]), [0, 100_000])
 })
 
-t('a slot is free when what runs and what waits there is done', () => {
+t('a slot becomes free when its running and queued tasks have finished', () => {
   const taskMs = 100
   assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 0, taskMs }).freeMs, [0, 70])
   assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 3, taskMs }).freeMs, [200, 170])
   assert.equal(lanesOf({ slots: 0, ranMs: [], queued: 1, taskMs }).freeMs, [100])
 })
 
-t('more may run than was promised; what is overdue is no slot more', () => {
+t('running tasks beyond the bid add slots, but overdue tasks do not', () => {
   const taskMs = 100
   const three = lanesOf({ slots: 1, ranMs: [10, 20, 30], queued: 0, taskMs })
   assert.equal(three.freeMs, [70, 80, 90])

@@ -1,5 +1,5 @@
-// Offers, calls and bids that nothing is wrong with, for the tests of the market's rules, and every
-// combination of a list of faults: with two of them the earlier one is to be the reason.
+// Provides valid offers, calls and bids for the tests of the market rules, and every combination of
+// a list of faults. If two faults are present, the earlier one must be the refusal reason.
 
 import type { Value } from '../../../../protocol/base/encoding.ts'
 import {
@@ -100,12 +100,12 @@ export function goodBid(change: Partial<Bid> = {}): Bid {
   }
 }
 
-/** The members of a document as they are signed, for a test to break. */
+/** Returns the members of a document as they are signed, for a test to corrupt. */
 export function members(document: object): Record<string, Value> {
   return unshape(document) as Record<string, Value>
 }
 
-/** It is refused for this reason; gives what is said of it. */
+/** Asserts a refusal with this reason, and returns its detail. */
 export function detailOf<R extends { readonly reason: string; readonly detail: string }>(
   outcome: Outcome<unknown, R>,
   reason: R['reason'],
@@ -114,14 +114,14 @@ export function detailOf<R extends { readonly reason: string; readonly detail: s
   return outcome.ok ? '' : outcome.refusal.detail
 }
 
-/** All of them but the empty one, each in the order of `list`. */
+/** Returns all non-empty subsets, each in the order of `list`. */
 export function everySubset<T>(list: readonly T[]): T[][] {
   const subsets: T[][] = [[]]
   for (const entry of list) subsets.push(...subsets.map((subset) => [...subset, entry]))
   return subsets.slice(1)
 }
 
-/** Puts `list` in another order, by numbers below the one that `below` gets. */
+/** Shuffles `list`. `below` returns a random number less than its argument. */
 export function shuffled<T>(list: readonly T[], below: (bound: number) => number): T[] {
   const left = [...list]
   return list.map(() => left.splice(below(left.length), 1)[0] as T)

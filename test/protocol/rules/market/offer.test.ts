@@ -1,4 +1,4 @@
-// What the directory takes in: each reason to refuse an offer, in order, and what is kept of one.
+// Tests which offers the directory accepts: each refusal reason in order, and what is stored.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -48,7 +48,7 @@ function context(change: Partial<OfferContext> = {}): OfferContext {
   }
 }
 
-t('a good offer is kept as it is, for its validity from when it was received', () => {
+t('a valid offer is stored unchanged, and its validity counts from its receipt', () => {
   const attributes = [
     { kind: 'text', name: 'os', value: 'linux' },
     { kind: 'number', name: 'gpus', value: 2 },
@@ -63,7 +63,7 @@ t('a good offer is kept as it is, for its validity from when it was received', (
   })
 })
 
-t('[OFFER-1] only the one encoding of an offer is one', () => {
+t('[OFFER-1] only the canonical encoding of an offer is accepted', () => {
   const good = members(goodOffer())
   const json = sealOffer(goodOffer(), signer).split('\n')[1] as string
   const noteOf = (body: string, kind = 'offer') =>
@@ -86,7 +86,7 @@ t('[OFFER-1] only the one encoding of an offer is one', () => {
     seal('offer', [good], signer).note,
   ]
   for (const note of broken) assert.refused(considerOffer(note, context()), 'malformed')
-  // What a later version says more is passed over.
+  // Fields that a later version adds are ignored.
   const later = { ...good, more: 1, abilities: ['gpus', 'telepathy'] }
   const { offer } = assert.accepted(considerOffer(seal('offer', later, signer).note, context()))
   assert.equal([offer.abilities, 'more' in offer], [['gpus'], false])
@@ -96,7 +96,7 @@ t('[OFFER-1] only the one encoding of an offer is one', () => {
   }
 })
 
-t('[OFFER-1] each field has its bounds', () => {
+t('[OFFER-1] each field is checked against its bounds', () => {
   const good = members(goodOffer())
   const attribute = { kind: 'number', name: 'gpus', value: 1 }
   const cases: readonly (readonly [string, readonly unknown[], readonly unknown[]])[] = [
@@ -181,7 +181,7 @@ const faults: readonly (readonly [string, (of: Case) => void])[] = [
   ],
 ]
 
-t('of several faults the earliest is the reason, in every combination', () => {
+t('the first applicable refusal reason is reported, for every combination of faults', () => {
   for (const subset of everySubset(faults)) {
     const of: Case = { body: members(goodOffer()), signer, context: context() }
     for (const [, spoil] of subset) spoil(of)
@@ -192,7 +192,7 @@ t('of several faults the earliest is the reason, in every combination', () => {
   }
 })
 
-t('[PRICE-6] what a site asks is by its list, and at older sites by the plain prices', () => {
+t("[PRICE-6] a site's price comes from its price list, or for older sites from its rates", () => {
   const row = { ...flatRow, name: 'default', factor_permille_max: 2_000 }
   const prices = {
     offset_minutes: 0,
@@ -223,7 +223,7 @@ t('[PRICE-6] what a site asks is by its list, and at older sites by the plain pr
     price_gpu_hour: 35_000_000,
   })
   const own = priceAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
-  assert.equal(own['price_core_hour'], 0, 'nobody pays at home')
+  assert.equal(own['price_core_hour'], 0, 'the home site charges nothing')
 })
 
 const flatRow = {
@@ -233,12 +233,12 @@ const flatRow = {
   gpu_hour: microcredits(20_000_000n),
 }
 
-t('[OFFER-2] an offer of another federation says whose it is', () => {
+t('[OFFER-2] an offer of another federation is rejected, and the federation is named', () => {
   const note = sealOffer(goodOffer({ fed: otherFed }), signer)
   assert.match(detailOf(considerOffer(note, context()), 'wrong_federation'), otherFed)
 })
 
-t('[OFFER-3] only a higher sequence replaces what is known', () => {
+t('[OFFER-3] only an offer with a higher sequence number replaces the stored one', () => {
   const known = () => kept(goodOffer({ sequence: 7 }))
   for (const [sequence, taken] of [
     [1, false],
@@ -252,18 +252,18 @@ t('[OFFER-3] only a higher sequence replaces what is known', () => {
   }
 })
 
-t('[OFFER-3] what is known of one site does not stand in for another', () => {
+t('[OFFER-3] the stored offer of one site does not affect the offers of another', () => {
   const known: OfferContext['known'] = (site) =>
     site === home.site ? kept(goodOffer()) : undefined
   assert.accepted(considerOffer(sealOffer(goodOffer(), signer), context({ known })))
 })
 
-t('[OFFER-4] who is no member has no say', () => {
+t('[OFFER-4] an offer from a non-member is rejected', () => {
   const note = sealOffer(goodOffer({ site: stranger.site }), stranger.signer.statement)
   assert.match(detailOf(considerOffer(note, context()), 'wrong_author'), stranger.site)
 })
 
-t('[OFFER-5] another key, another name and other words are no signature', () => {
+t('[OFFER-5] a wrong key, a wrong signer name or altered content fails verification', () => {
   const good = sealOffer(goodOffer(), signer)
   const notes = [
     sealOffer(goodOffer(), home.signer.statement),
@@ -275,19 +275,19 @@ t('[OFFER-5] another key, another name and other words are no signature', () => 
   for (const note of notes) assert.refused(considerOffer(note, context()), 'bad_signature')
 })
 
-t('[OFFER-6] ten minutes are left for clocks that differ', () => {
+t('[OFFER-6] ten minutes of clock skew are tolerated', () => {
   assert.equal(offerClockSkewMsMax, 600_000)
   const lastMs = nowMs + 600_000 + 600_000
   const note = sealOffer(goodOffer({ at: nowMs, valid_seconds: 600 }), signer)
   const last = assert.accepted(considerOffer(note, context({ nowEpochMs: lastMs })))
   assert.equal(last.expiresEpochMs, lastMs + 600_000)
   assert.refused(considerOffer(note, context({ nowEpochMs: lastMs + 1 })), 'expired')
-  // An author that is ahead is believed for its validity, and no longer.
+  // An offer from a site whose clock is ahead is still valid only for its validity period.
   const ahead = sealOffer(goodOffer({ at: nowMs + 10 ** 9, valid_seconds: 1 }), signer)
   assert.equal(assert.accepted(considerOffer(ahead, context())).expiresEpochMs, nowMs + 1_000)
 })
 
-t('requirements see the numbers and the attributes; an attribute replaces no number', () => {
+t('requirements see built-in values and attributes, and an attribute overrides no built-in', () => {
   const attributes = offerAttributes(
     goodOffer({
       rate_task: microcredits(9n),

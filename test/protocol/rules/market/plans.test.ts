@@ -1,4 +1,4 @@
-// Plans for a whole job against a slow search through every way to split its tasks.
+// Tests plans for a whole job against an exhaustive search of the ways to split its tasks.
 
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
@@ -54,7 +54,7 @@ function texts(plans: readonly Plan[]): string[] {
   )
 }
 
-t('[QUOTE-2] the cheapest sites of a set get as many tasks as they can end in its time', () => {
+t("[QUOTE-2] the cheapest sites of a set get as many tasks as fit in the plan's time", () => {
   const bids = [
     bidOf('b', { cap: 20, runs: 60, slots: 4 }),
     bidOf('c', { cap: 12, runs: 80, slots: 3 }),
@@ -78,12 +78,12 @@ t('[QUOTE-2] the cheapest sites of a set get as many tasks as they can end in it
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8, deadlineSeconds: 119 }))), [])
 })
 
-t('[QUOTE-2] a site without a free slot begins after its wait', () => {
+t('[QUOTE-2] a site without a free slot starts after its queue wait', () => {
   const bids = [bidOf('a', { slots: 0, queue: 2, wait: 7 }), bidOf('b', { affordable: 2 })]
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 3 }))), ['a2 b1: 0-17 for 3', 'a3: 7-27 for 3'])
 })
 
-t('[QUOTE-2] a site takes no more tasks than end while guests may be there', () => {
+t('[QUOTE-2] a site gets only as many tasks as can finish within its guest hours', () => {
   const closing = { ...bidOf('a', { slots: 2 }), untilSeconds: 29 }
   assert.equal(tasksAtMost(closing), 4)
   assert.equal(texts(plansFor([closing], wishOf({ tasks: 5 }))), [])
@@ -91,7 +91,7 @@ t('[QUOTE-2] a site takes no more tasks than end while guests may be there', () 
   assert.equal(texts(both), ['a4 b2: 0-20 for 8', 'b6: 0-60 for 12'])
 })
 
-t('[QUOTE-3] a plan goes when another is no worse in anything', () => {
+t('[QUOTE-3] a plan is dropped if another is at least as good in every criterion', () => {
   const plan = (cost: number, doneSeconds: number, ...names: string[]): Plan => ({
     shares: names.map((name) => ({ host: siteNamed(`${name}.example`), tasks: 1 })),
     startSeconds: 0,
@@ -104,10 +104,10 @@ t('[QUOTE-3] a plan goes when another is no worse in anything', () => {
   assert.ok(!isDominated(plan(5, 9, 'a'), plan(5, 9, 'b')), 'equal')
   assert.ok(!isDominated(plan(5, 9, 'a'), plan(4, 10, 'b')), 'cheaper and later')
   const plans = [plan(1, 9, 'a'), plan(1, 9, 'b'), plan(2, 9, 'c'), plan(2, 3, 'd')]
-  assert.equal(undominated(plans), [plans[0]!, plans[3]!], 'of equal ones the first')
+  assert.equal(undominated(plans), [plans[0]!, plans[3]!], 'the first of equal plans is kept')
 })
 
-t('the policy takes one of them, and the rank of the job itself comes first', () => {
+t("the policy selects a plan, and the job's rank expression takes precedence", () => {
   const bids = [
     bidOf('a', { cap: 1, runs: 100 }),
     bidOf('b', { cap: 4, runs: 20 }),
@@ -124,7 +124,7 @@ t('the policy takes one of them, and the rank of the job itself comes first', ()
   assert.equal(bestPlan('cheapest', []), undefined)
 })
 
-t('[QUOTE-6] in whatever order sites take tasks, all get placed and cost no more', () => {
+t('[QUOTE-6] in any order of sites, all tasks are placed within the quoted cost', () => {
   const site = fc.record({ cap: fc.integer({ min: 0, max: 5 }), planned: fc.nat({ max: 4 }) })
   const order = fc.array(fc.nat({ max: 2 }), { maxLength: 40 })
   always(
@@ -156,7 +156,7 @@ interface Found {
   readonly sites: number
 }
 
-/** Every way to share out so many tasks. */
+/** Every way to distribute this many tasks. */
 function splits(tasks: number, sites: number): number[][] {
   if (sites === 0) return tasks === 0 ? [[]] : []
   return Array.from({ length: tasks + 1 }, (_, first) =>
@@ -164,7 +164,7 @@ function splits(tasks: number, sites: number): number[][] {
   ).flat()
 }
 
-/** How long the tasks take, each on the slot that is free first. */
+/** The total duration if each task runs on the first free slot. */
 function secondsOf({ runs, slots, queue, wait }: Terms, tasks: number, limit: number): number {
   const lanes = Array<number>(Math.min(slots || queue, limit)).fill(slots > 0 ? 0 : wait)
   if (tasks > 0 && lanes.length === 0) return Infinity
@@ -175,7 +175,7 @@ function secondsOf({ runs, slots, queue, wait }: Terms, tasks: number, limit: nu
   return tasks === 0 ? 0 : Math.max(...lanes)
 }
 
-/** How many tasks each site may run at once: the fastest come first. */
+/** The number of concurrent tasks of each site. The fastest sites are filled first. */
 function limitsOf(sites: readonly Terms[], isIn: readonly boolean[], atOnce = 0): number[] {
   const given = sites.map(() => 0)
   for (let left = atOnce || Infinity; left > 0; left--) {
@@ -189,7 +189,7 @@ function limitsOf(sites: readonly Terms[], isIn: readonly boolean[], atOnce = 0)
   return given
 }
 
-/** For each set of sites the soonest split, and the cheapest one in time; then the best of all. */
+/** Finds the fastest and the cheapest timely split for each set of sites, then the best overall. */
 function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
   const found: Found[] = []
   for (let set = 1; set < 2 ** sites.length; set++) {
@@ -235,7 +235,7 @@ function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
     .filter((one, at, all) => at === 0 || JSON.stringify(one) !== JSON.stringify(all[at - 1]))
 }
 
-t('[QUOTE-2] [QUOTE-3] the plans are those of a search through all splits', () => {
+t('[QUOTE-2] [QUOTE-3] the plans match an exhaustive search of all splits', () => {
   const small = (min: number, max: number): fc.Arbitrary<number> => fc.integer({ min, max })
   const site = fc.record({
     cap: small(0, 5),

@@ -1,4 +1,4 @@
-// What a bid asks, against the most that its owner lets it ask.
+// Tests the prices of a bid against the price limits that the job's owner has set.
 
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { bidPricesOf, tooExpensive } from '../../../../protocol/rules/market/price-limits.ts'
@@ -21,7 +21,7 @@ const [plain, withGpu] = [
   { cores: 4, gpus: 1 },
 ]
 
-t('[AWARD-7] rate times factor counts, and the graphics processors apart from the cores', () => {
+t("[AWARD-7] a bid's price is rate times factor, and GPUs are priced apart from cores", () => {
   assert.equal(bidPricesOf(ratesFor(row, plain), 1_500, row, plain), {
     task: cr(0.15),
     core_hour: cr(4.5),
@@ -35,11 +35,11 @@ t('[AWARD-7] rate times factor counts, and the graphics processors apart from th
     gib_hour: 0n,
     gpu_hour: cr(20),
   })
-  // Of a site without a list nobody knows which part is whose.
+  // Without a price list, the price cannot be split between cores and GPUs.
   assert.equal(bidPricesOf(ratesFor(row, withGpu), 1_000, undefined, withGpu).core_hour, cr(8))
 })
 
-t('[AWARD-7] the first price above its ceiling is named; one at it is not above', () => {
+t('[AWARD-7] the first price above its limit is reported, and a price at the limit passes', () => {
   const asked = bidPricesOf(ratesFor(row, withGpu), 1_000, row, withGpu)
   assert.equal(tooExpensive({}, asked), undefined)
   assert.equal(tooExpensive({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)

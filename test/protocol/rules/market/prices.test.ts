@@ -1,6 +1,6 @@
-// Which row of a price list counts for a task, until when, and what its graphics processors add to
-// a contract's core-hour: the examples of the manual by hand, then drawn lists against a second
-// version that looks at every minute of a week.
+// Tests which row of a price list applies to a task, until when, and what its GPUs add to a
+// contract's core-hour rate. Covers the manual's examples, then random lists against a reference
+// implementation that checks every minute of a week.
 
 import { shaped, unshape } from '../../../../protocol/base/shape.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -25,7 +25,7 @@ import { siteNamed } from './notes.ts'
 const t = suite('price lists')
 const credits = (count: number): PriceRow['task'] => microcredits(BigInt(count * 1_000_000))
 const hourMs = 3_600_000
-/** In the week that began on Monday, 5 January 1970. */
+/** A time in the week that began on Monday, January 5, 1970. */
 const at = (day: number, hour: number, minute = 0): number =>
   Date.UTC(1970, 0, 5 + day, hour, minute)
 
@@ -54,15 +54,15 @@ const prices: PriceList = {
   ],
 }
 
-t('the first row counts that matches home, hour, processors and size', () => {
+t("the first row that matches the task's home, hour, GPUs and size applies", () => {
   const name = (day: number, hour: number, task: Partial<PricedTask> = {}): string =>
     rowFor(prices, { ...smallTask, ...task }, at(day, hour)).name
   assert.equal(name(2, 12), 'default')
   assert.equal(name(2, 18), 'default')
-  assert.equal(name(2, 19), 'night', 'it is eight there')
+  assert.equal(name(2, 19), 'night', 'it is 20:00 in local time')
   assert.equal(name(2, 6), 'default')
   assert.equal(name(2, 12, { home: partner }), 'partners')
-  assert.equal(name(2, 22, { home: partner }), 'night', 'it stands before')
+  assert.equal(name(2, 22, { home: partner }), 'night', 'the earlier row takes precedence')
   assert.equal(name(2, 12, { memoryMib: 262_144 }), 'large')
   assert.equal(name(2, 12, { memoryMib: 262_143 }), 'default')
   const row = (change: Partial<PriceRow>, task: Partial<PricedTask>): string =>
@@ -79,10 +79,14 @@ t('the first row counts that matches home, hour, processors and size', () => {
   assert.equal(row({ memory_mib_max: 8 }, { memoryMib: 9 }), 'default')
   assert.equal(row({ walltime_seconds_max: 60 }, { walltimeSeconds: 60 }), 'one')
   assert.equal(row({ walltime_seconds_max: 60 }, { walltimeSeconds: 61 }), 'default')
-  assert.equal(row({ hours: ['full moon'] }, {}), 'default', 'hours of a later version')
+  assert.equal(
+    row({ hours: ['full moon'] }, {}),
+    'default',
+    'hours in the format of a later version',
+  )
 })
 
-t('graphics processors are paid for by the core-hour, to the microcredit', () => {
+t('GPUs are charged through the core-hour rate, to the microcredit', () => {
   assert.equal(ratesFor(byDefault, { cores: 4, gpus: 1 }).core_hour, credits(8))
   assert.equal(ratesFor(byDefault, { cores: 4, gpus: 0 }).core_hour, credits(3))
   always(
@@ -98,7 +102,10 @@ t('graphics processors are paid for by the core-hour, to the microcredit', () =>
         const paid = price(rates, 1_000, { tasks: 1, core_s: cores * seconds, gib_s: 0 })
         const due = (BigInt(seconds) * (core * BigInt(cores) + gpu * BigInt(gpus))) / 3_600n
         const most = due + 1n + BigInt(cores * seconds) / 3_600n
-        assert.ok(paid >= due && paid <= most, 'less than a microcredit a core-hour more')
+        assert.ok(
+          paid >= due && paid <= most,
+          'the excess is less than one microcredit per core-hour',
+        )
         const apart = coresAndGpus(rates.core_hour, row, { cores, gpus })
         assert.equal([apart.core_hour, apart.gpu_hour], [core, gpu])
       },
@@ -108,16 +115,16 @@ t('graphics processors are paid for by the core-hour, to the microcredit', () =>
   assert.equal(ratesFor(dear, { cores: 1, gpus: 9 }).core_hour, (1n << 63n) - 1n)
 })
 
-t('what a bid asks beyond its row is for the graphics processors', () => {
+t("the part of a bid's rate above its row is attributed to GPUs", () => {
   const apart = (coreHour: number): number[] =>
     Object.values(coresAndGpus(credits(coreHour), byDefault, { cores: 4, gpus: 2 }))
       .slice(0, 2)
       .map((value) => Number(value) / 1e6)
   assert.equal(apart(10), [3, 14])
-  assert.equal(apart(2), [2, 0], 'a site that has no price for them')
+  assert.equal(apart(2), [2, 0], 'a site without a GPU price')
 })
 
-t('a price ends when the list gives other rates for the same task', () => {
+t('a price ends when the list gives different rates for the same task', () => {
   const ends = (from: number, task: Partial<PricedTask> = {}): number | undefined =>
     priceEnds(prices, { ...smallTask, ...task }, from)
   assert.equal(ends(at(2, 12)), at(2, 19))
@@ -125,7 +132,11 @@ t('a price ends when the list gives other rates for the same task', () => {
   assert.equal(ends(at(2, 23, 30)), at(3, 6))
   const same = { ...byDefault, name: 'same', hours: ['mon 12:00-13:00'] }
   const list = { offset_minutes: 0, rows: [same, byDefault] }
-  assert.equal(priceEnds(list, smallTask, at(0, 0)), undefined, 'another name is no other price')
+  assert.equal(
+    priceEnds(list, smallTask, at(0, 0)),
+    undefined,
+    'a row with another name and the same rates is the same price',
+  )
   assert.equal(priceEnds({ ...list, rows: [byDefault] }, smallTask, at(0, 0)), undefined)
 })
 
@@ -148,7 +159,7 @@ const drawnList = fc.record({
   rows: fc.array(drawnRow, { maxLength: 4 }).map((rows) => [...rows, byDefault]),
 })
 
-/** Whether a week that is written out minute by minute has the moment. */
+/** Checks the time against a week that is expanded minute by minute. */
 function isIn(hours: readonly string[] | undefined, nowMs: number, offset: number): boolean {
   if (!hours) return true
   const minute = Math.floor((nowMs - Date.UTC(1970, 0, 5)) / 60_000) + offset
@@ -164,7 +175,7 @@ function isIn(hours: readonly string[] | undefined, nowMs: number, offset: numbe
   })
 }
 
-t('drawn lists: as when each quarter of an hour is looked at', () => {
+t('random price lists match a reference that checks every quarter of an hour', () => {
   always(
     fc.property(drawnList, fc.nat(7 * 96 - 1), (list, quarter) => {
       const slow = (now: number): PriceRow =>
@@ -182,14 +193,14 @@ t('drawn lists: as when each quarter of an hour is looked at', () => {
   )
 })
 
-t('a list is read back as it was written', () => {
+t('a price list round-trips', () => {
   const read = shaped(priceListShape, unshape(prices))
   assert.equal(read.ok && read.value, prices)
   assert.ok(!shaped(priceListShape, unshape({ ...prices, rows: [] })).ok)
   assert.ok(!shaped(priceListShape, unshape({ ...prices, rows: Array(18).fill(byDefault) })).ok)
 })
 
-t('the factor rises with the load to the most of a row', () => {
+t("the factor rises with the load up to the row's maximum", () => {
   const factor = (most: number, coresFree: number): number =>
     loadFactorOf(most, { coresTotal: 8, coresFree })
   const factors = [8, 4, 0, -3, 12].map((free) => factor(2_000, free))

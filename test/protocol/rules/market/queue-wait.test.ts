@@ -1,11 +1,11 @@
-// The wait that a host states for a queue slot: small queues by hand, then many drawn ones against
-// a second version that looks at every second.
+// Tests the wait that a host states for a queue slot: small examples, then many random queues
+// against a reference implementation that checks every second.
 
 import { secondsUntilStart, type HostQueue } from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'
 import { seededRandom } from '../../../sim/random.ts'
 
-const t = suite('the wait in a queue')
+const t = suite('queue wait')
 
 interface Task {
   readonly cores: number
@@ -31,7 +31,7 @@ function waitOf(
   return secondsUntilStart(queue, { cores, memoryMib: 1, walltimeSeconds: seconds })
 }
 
-t('[BID-11] what fits starts at once, what does not waits for as much as it needs', () => {
+t('[BID-11] a task that fits starts immediately, and others wait for enough resources', () => {
   const running = [
     { cores: 2, seconds: 10 },
     { cores: 2, seconds: 30 },
@@ -41,13 +41,13 @@ t('[BID-11] what fits starts at once, what does not waits for as much as it need
   assert.equal(waitOf(1, { running, waiting: [] }, { cores: 4, seconds: 99 }), 30)
 })
 
-t('[BID-11] a short one slips in before a wide one that waits, a long one does not', () => {
+t('[BID-11] a short task is backfilled before a pending wide task, and a long one is not', () => {
   const state = { running: [{ cores: 3, seconds: 50 }], waiting: [{ cores: 4, seconds: 20 }] }
   assert.equal(waitOf(1, state, { cores: 1, seconds: 50 }), 0)
   assert.equal(waitOf(1, state, { cores: 1, seconds: 51 }), 70)
 })
 
-t('what never comes free as far as we know counts as late, and never breaks a bound', () => {
+t('resources with no known release time give a long but bounded wait', () => {
   const queue: HostQueue = {
     free: { cores: -3, memoryMib: 0 },
     running: [{ cores: 2, memoryMib: 5, secondsLeft: 40 }],
@@ -63,7 +63,7 @@ t('what never comes free as far as we know counts as late, and never breaks a bo
   )
 })
 
-/** Every second has its free cores; each task takes the first stretch that has enough. */
+/** Tracks the free cores of every second. Each task takes the first interval that has enough. */
 function slowWait(
   free: number,
   { running, waiting }: { running: readonly Task[]; waiting: readonly Task[] },
@@ -84,7 +84,7 @@ function slowWait(
   return begin(task)
 }
 
-t('[BID-11] as a second version that looks at every second has it', () => {
+t('[BID-11] the wait matches a reference implementation that checks every second', () => {
   for (let seed = 0; seed < 300; seed++) {
     const random = seededRandom(seed, 'queue')
     const draw = (most: number): Task[] =>

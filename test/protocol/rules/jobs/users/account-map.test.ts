@@ -1,4 +1,4 @@
-// Which account runs whose job: rules as they are written, in their order, and the pool.
+// Tests the mapping of job owners to accounts: rule syntax, rule order, and the account pool.
 
 import type { SiteName } from '../../../../../protocol/base/ids.ts'
 import {
@@ -37,13 +37,13 @@ function account(from: AccountRules, whose: Owner): string {
   return outcome.ok ? outcome.value : outcome.refusal.detail
 }
 
-t('an account may have the domain of a directory service', () => {
+t('an account name may include the domain of a directory service', () => {
   const map = rules(['* ada * = lovelace@uni.example', '* * * = {user}@uni.example'])
   assert.equal(account(map, owner('ada')), 'lovelace@uni.example')
   assert.equal(account(map, owner('bob')), 'bob@uni.example')
 })
 
-t('[ACCOUNT-1] the first rule that matches counts', () => {
+t('[ACCOUNT-1] the first matching rule applies', () => {
   const map = rules([
     'a.example ada * = ada_at_a',
     '* eve * = none',
@@ -66,19 +66,19 @@ t('[ACCOUNT-3] a user cannot obtain a pool account by having its name', () => {
   assert.equal(account(map, owner('g1')), 'g1 is not a valid account name at this site')
 })
 
-t('[ACCOUNT-2] the home says who may go where', () => {
+t("[ACCOUNT-2] the home's export rules decide which users may use which sites", () => {
   const map = rules([], { exported: ['ada * = b.example', 'eve * = none', '* physics = *'] })
   const who = (user: string, project = ''): { user: string; project: string } => ({ user, project })
   assert.ok(mayExport(map, who('ada'), b))
   assert.ok(!mayExport(map, who('ada'), a))
   assert.ok(!mayExport(map, who('eve', 'physics'), b))
-  assert.ok(!mayExport(map, who('eve', 'PHYSICS'), b), 'nobody gets round it by capitals')
+  assert.ok(!mayExport(map, who('eve', 'PHYSICS'), b), 'changing the case does not bypass the rule')
   assert.ok(mayExport(map, who('bob', 'physics'), a))
   assert.ok(!mayExport(map, who('bob'), a))
   assert.ok(mayExport(undefined, who('bob'), a))
 })
 
-t('what is no rule is refused with what was expected', () => {
+t('an invalid rule is rejected with the expected format', () => {
   for (const [line, expected] of [
     ['', 'expected HOME USER PROJECT = ACCOUNT'],
     ['* * = x', 'expected HOME USER PROJECT'],
