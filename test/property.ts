@@ -1,6 +1,7 @@
-// The one door to fast-check: a property is tried with the cases of a fixed seed, the same in every
-// run. GRIDNODE_SEED=N tries others (test/seed.ts). With GRIDNODE_PROPERTY_SECONDS=S each property
-// goes on for so long, with one seed after the other, and the one that fails is named.
+// The only entry point to fast-check. A property is tested with the cases of a fixed seed, which
+// are the same in every run. GRIDNODE_SEED=N selects other cases (test/seed.ts). With
+// GRIDNODE_PROPERTY_SECONDS=S, each property runs for S seconds with successive seeds, and a
+// failing seed is reported.
 
 import fc from 'fast-check'
 import { commandWith, seed } from './seed.ts'
@@ -9,7 +10,7 @@ export { fc }
 
 const secondsMore = Number(process.env['GRIDNODE_PROPERTY_SECONDS'] ?? 0)
 
-/** Fails with the smallest case that breaks the property; tries 100 where `numRuns` is left out. */
+/** Fails with the smallest case that violates the property. `numRuns` defaults to 100. */
 export function always<Values>(
   property: fc.IRawProperty<Values, false>,
   options: Pick<fc.Parameters<Values>, 'numRuns' | 'endOnFailure'> = {},

@@ -67,12 +67,12 @@ for (const [name, script] of Object.entries(activations)) {
   })
 }
 
-t('the active conda environment', async () => {
+t('a job uses the active conda environment', async () => {
   const work = job('active', 'python fit.py >result')
   assert.equal(await compare(campus, work, `conda activate science; ${submit}`), fitted)
 })
 
-t('an editable package, also after a change', async () => {
+t('a job imports an editable package, including after a change', async () => {
   const work = job('editable', `${activate}\npython -c 'import tool; print(tool.value)' >result`)
   for (const value of [2, 3]) {
     campus.site('slurm').user('ada').write('src/tool/tool/__init__.py', `value = ${value}\n`)
@@ -80,13 +80,13 @@ t('an editable package, also after a change', async () => {
   }
 })
 
-t('a venv that was created with the Python of a module', async () => {
+t('a job uses a venv that was created with the Python of a module', async () => {
   const print = `python -c 'import pip, ssl, sys; print(pip.__file__, sys.version)' >result`
   const work = job('venv', `module load python/3.11\nsource ~/venvs/module/bin/activate\n${print}`)
   assert.match(await compare(campus, work, submit), /^\/home\/ada\/venvs\/module\/.* 3\.11\./)
 })
 
-t('a package with compiled code in the R user library', async () => {
+t('a job loads a package with compiled code from the R user library', async () => {
   const { name, files } = job('r', 'Rscript convert.R')
   const convert = 'library(jsonlite)\nwrite_json(fromJSON("[1, 2]") * 2, "result")\n'
   const work = { name, files: { ...files, 'convert.R': convert } }

@@ -14,7 +14,10 @@ import { driverSuite } from '../suites/driver.ts'
 
 const coresTotal = 4
 
-/** The suite lets a task end through a file in its directory, of which this task has only a copy. */
+/**
+ * The suite ends a task through a file in its directory, but this task has only a copy of that
+ * directory.
+ */
 class ReleasingDriver extends FederationDriver {
   override submit(submission: Submission, signal: AbortSignal) {
     const go = `[ -e ${submission.tasks[0]?.directory}/go ]`
@@ -82,5 +85,5 @@ async function openRig(ctx: Context): Promise<DriverRig> {
 
 // These tests need signals, or the files of a task while it runs.
 const except =
-  /directory inaccessible|only to the addressed array task|save its data when the task is canceled/
+  /directory inaccessible|only to the addressed array task|save its data when the task is cancelled/
 driverSuite('federation driver', openRig, { outages: true, except })

@@ -1,5 +1,5 @@
-// Types the section "Kubernetes" of docs/OPERATING.md word for word, on a machine next to a real
-// cluster. The daemon does not run as root. Then breaks the setup, and reads what health reports.
+// Runs the section "Kubernetes" of docs/OPERATING.md verbatim, on a machine next to a real cluster.
+// The daemon does not run as root. The test then breaks the setup, and checks what health reports.
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, rmSync, symlinkSync } from 'node:fs'

@@ -1,5 +1,6 @@
-// Whole jobs in a federation of three real schedulers: Slurm, Grid Engine and Kubernetes. The user
-// is at the Slurm site. GRIDNODE_TEST_TRANSCRIPT names a file for the transcript of the first test.
+// Runs complete jobs in a federation of three real schedulers: Slurm, Grid Engine and Kubernetes.
+// The user is at the Slurm site. GRIDNODE_TEST_TRANSCRIPT names a file for the transcript of the
+// first test.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -36,7 +37,7 @@ const [slurmSite, gridEngineSite, podSite] = ['slurm.example', 'sge.example', 'k
 let federation: Federation
 let cluster: KubernetesCluster
 let registry: Registry
-/** The daemon reaches this one, but the node does not. */
+/** The daemon can reach this registry, but the node cannot. */
 let hiddenRegistry: Registry
 let folder = ''
 
@@ -217,7 +218,7 @@ async function fetchThrough(
   return text
 }
 
-t('[IMAGE-6] what a pod cannot run is declined, and why says so', async (ctx) => {
+t('[IMAGE-6] a job that a pod cannot run is declined, and `why` gives the reason', async (ctx) => {
   const file = join(folder, 'image.sqfs')
   runProgram(ctx, 'mksquashfs', [busyboxRoot(ctx), file, '-quiet'])
   const declined = async (...options: string[]): Promise<string> => {

@@ -1,4 +1,5 @@
-// As many files as a job may have are dropped into a real Chromium, and all of them reach the job.
+// Drops the maximum number of files for a job into a real Chromium, and checks that all of them
+// reach the job.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +45,7 @@ t(`${files} files make the tree that the command line makes`, async (ctx) => {
   tell('listed')
   await page.click('.submit-actions .primary')
   const job = await page.innerText('h1 .id')
-  tell('handed in')
+  tell('submitted')
   const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'], {
     user: 'ada',
     folder,

@@ -1,4 +1,5 @@
-// A real LibreOffice reads a report: no cell is a formula, numbers are numbers, texts come back.
+// Opens a report in a real LibreOffice: no cell is a formula, numbers are numeric, and text is
+// preserved.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -7,7 +8,7 @@ import { csvText } from '../../protocol/accounting/csv.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { assert, suite, type Context } from '../harness.ts'
 
-const t = suite('in LibreOffice')
+const t = suite('reports in LibreOffice')
 
 const formulas = [
   '=1+1',
@@ -32,7 +33,9 @@ interface Cell {
 
 const entities = { lt: '<', gt: '>', quot: '"', apos: "'", amp: '&' }
 
-/** As a person opens it who lets formulas be calculated. `language`: 1033 English, 1031 German. */
+/**
+ * Opens the CSV with formula evaluation enabled. `language` is 1033 for English or 1031 for German.
+ */
 function opened(ctx: Context, csv: string, between = ',', language = 1_033): Cell[][] {
   const folder = ctx.tmp()
   writeFileSync(join(folder, 'report.csv'), csv)
@@ -70,7 +73,7 @@ function opened(ctx: Context, csv: string, between = ',', language = 1_033): Cel
   )
 }
 
-t('a formula that is not guarded is calculated, so the check can fail', (ctx) => {
+t('an unescaped formula is evaluated, which shows that the check can fail', (ctx) => {
   assert.equal(opened(ctx, 'a\r\n"=1+1"\r\n')[0]![0]!.isFormula, true)
 })
 
@@ -106,7 +109,7 @@ for (const hasCommas of [false, true]) {
   })
 }
 
-t('what is owed stays a negative number', (ctx) => {
+t('a debt is read as a negative number', (ctx) => {
   const [[cell]] = opened(ctx, csvText(['owed'], [[{ decimal: '-88.60' }]])) as [[Cell]]
   assert.equal([cell.type, cell.value], ['float', -88.6])
 })

@@ -1,5 +1,5 @@
-// The unit of docs/deploy and the steps of docs/OPERATING.md under a real systemd, which is the
-// first process of a virtual machine: a kernel that runs as a process (User Mode Linux).
+// Tests the unit of docs/deploy and the steps of docs/OPERATING.md under a real systemd, which is
+// the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ import { slurmMissing } from '../real/slurm-cluster.ts'
 
 const t = suite('under systemd')
 
-/** Each line that begins with SEEN is something that has to hold. */
+/** Each line that begins with SEEN is an observation that the test asserts. */
 const trial = `#!/bin/sh
 exec >/dev/console 2>&1
 export HOME=/srv/gridnode GRIDNODE_DIR=/srv/gridnode NODE_COMPILE_CACHE=/srv/cache
@@ -62,7 +62,7 @@ systemctl stop gridnode && [ "$(systemctl show --value -p Result gridnode)" = su
 end
 `
 
-t('a site starts, is watched, and keeps its tasks over restarts', async (ctx) => {
+t('a site starts, is supervised, and keeps its tasks across restarts', async (ctx) => {
   if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
   const folder = ctx.tmp()
   chmodSync(folder, 0o755)
@@ -73,7 +73,7 @@ t('a site starts, is watched, and keeps its tasks over restarts', async (ctx) =>
     trial,
     'batch.conf': read('docs/deploy/systemd/batch.conf'),
     'setuid.conf': read('docs/deploy/systemd/setuid.conf'),
-    // No unit of this machine is started there.
+    // No unit of this machine is started in the virtual machine.
     'units/sysinit.target': '[Unit]\n',
     'units/basic.target': '[Unit]\n',
     'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
@@ -161,7 +161,7 @@ manual.before(async (ctx) => {
   }
 })
 
-manual('the first steps end in a site that uses job accounts', () => setUp(site, member))
+manual('the first steps produce a site that uses job accounts', () => setUp(site, member))
 manual('a backup restores a lost site, and its balance', () => loseAndRestore(site, member))
-manual('after an upgrade, private files are out of reach', () => upgradeAndProbe(site, member))
+manual('after an upgrade, private files are inaccessible', () => upgradeAndProbe(site, member))
 manual('all other commands and config examples work', () => followTheRest(site))

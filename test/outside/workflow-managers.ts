@@ -45,7 +45,7 @@ rule total:
     shell: "echo adding; sleep {params.pause}; awk '{{ sum += $1 }} END {{ print sum }}' {input} >{output}"
 `
 
-t('Snakemake: links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun', async (ctx) => {
+t('Snakemake works with links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun', async (ctx) => {
   programPath(ctx, 'snakemake')
   const script = `store=$SCRATCH/\${PWD##*/}; mkdir -p data $store/{raw,results}; ln -s $store/results .
     for n in $(seq ${steps}); do echo $n >$store/raw/$n.txt; ln -s $store/raw/$n.txt data/; done

@@ -264,7 +264,7 @@ export async function idsComeAgain(ctx: Context, drill: Drill): Promise<void> {
   assert.ok(areAnew(), `ids: ${ids.join()}`)
   const last = await submit(() => waitingOf(drill, 'exit 9'))
   await all(driver, last.tag, 'running')
-  // The earlier jobs with these ids have ended, so canceling them must not affect the new job.
+  // The earlier jobs with these ids have ended, so cancelling them must not affect the new job.
   for (const one of ran.slice(0, -1)) await driver.cancel(one.tag, 'all', never)
   letGo(last)
   const [ended] = await allEnded(driver, last.tag)

@@ -166,7 +166,7 @@ async function queued(states = 'pending,running,completing'): Promise<string[]> 
   return lines.split('\n').filter(Boolean).toSorted()
 }
 
-/** The driver may already have canceled a job whose task another job has started. */
+/** The driver may already have cancelled a job whose task another job has started. */
 async function startNow(slurmJobs: readonly string[]): Promise<void> {
   for (const id of slurmJobs) {
     try {

@@ -23,7 +23,7 @@ export async function servicesOf(admin: Via): Promise<Services> {
   return node
 }
 
-/** Submits a job. A job that is to be finished is canceled immediately. */
+/** Submits a job. A job that is to be finished is cancelled immediately. */
 export function addJob(
   { loop }: Services,
   { user, key, signer }: Identity,

@@ -145,7 +145,7 @@ t('[RENT-9] after a crash at any point, both machines run or neither does', () =
   }
 })
 
-t('[RENT-12] after a crash at any point, a canceled rental does not start', () => {
+t('[RENT-12] after a crash at any point, a cancelled rental does not start', () => {
   const [whole, points] = crashingAt(-1, { cancels: true })
   assert.equal(whole, 'cancelled, 0 started')
   for (let at = 0; at < points; at += stride) {

@@ -26,7 +26,7 @@ export function arrayTests(test: Register): void {
     }
   })
 
-  test('a task that is canceled before its start never starts, even after it is forgotten', async (rig, driver) => {
+  test('a task that is cancelled before its start never starts, even after it is forgotten', async (rig, driver) => {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]
     const neverBegan: [Submission, number][] = []
@@ -34,7 +34,7 @@ export function arrayTests(test: Register): void {
       const busy = make(rig, 'echo begun', { taskIndexes: before })
       const next = make(rig, 'echo begun', { taskIndexes: after })
       for (const one of [busy, next]) assert.accepted(await driver.submit(one, never))
-      // Supervisors continue with the next tasks while those are being canceled.
+      // Supervisors continue with the next tasks while those are being cancelled.
       await clock.sleep(5 + (round % 12))
       await driver.cancel(next.tag, 'all', never)
       const seen = await statuses(driver, next)

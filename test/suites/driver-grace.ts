@@ -57,7 +57,7 @@ export function graceTests(test: Register): void {
     }
   }
 
-  test("a script's child process has time to save its data when the task is canceled", async (rig, driver) => {
+  test("a script's child process has time to save its data when the task is cancelled", async (rig, driver) => {
     // Grid Engine sends SIGKILL to a deleted job immediately.
     if (driver.kind === 'fake' || driver.kind === 'grid-engine') return
     const submission = prepared(rig, driver)

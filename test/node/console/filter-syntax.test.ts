@@ -1,4 +1,4 @@
-// What the search for jobs understands, and what menus make of it.
+// Tests the syntax of the job filter, and how menus edit it.
 
 import {
   parseFilter,
@@ -8,11 +8,11 @@ import {
 import { jobStates } from '../../../protocol/api/job-states.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('words for jobs')
+const t = suite('job filter syntax')
 
 const asked = (text: string): object => parseFilter(text).params
 
-t('words with a field are parameters, and the rest is part of a name', () => {
+t('field:value terms become parameters, and other terms match part of the name', () => {
   assert.equal(asked('state:failed site:birch -name:test*'), {
     state: 'failed',
     site: 'birch',
@@ -33,7 +33,7 @@ t('words with a field are parameters, and the rest is part of a name', () => {
   assert.equal(states, jobStates)
 })
 
-t('a state that there is not is no question to the site', () => {
+t('an unknown state is reported as an error and omitted from the request', () => {
   assert.equal(parseFilter('state:broken x'), {
     params: { like: 'x' },
     error: `state: expected ${states.join(', ')}`,
@@ -41,7 +41,7 @@ t('a state that there is not is no question to the site', () => {
   assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
 })
 
-t('a menu changes its own word alone', () => {
+t('a menu changes only its own filter term', () => {
   assert.equal(
     [
       withFilterValue('x state:failed -state:done', 'state', 'held'),

@@ -1,12 +1,12 @@
-// How the console words what the node says.
+// Tests how the console formats the daemon's messages.
 
 import { clockText, message, noteText, sentence } from '../../../node/console/page/shared/format.ts'
 import { counts } from '../../cli/fixtures.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('words of the console')
+const t = suite('message formatting in the console')
 
-t('large numbers of tasks are grouped, and moments told by the own clock', () => {
+t('task counts get thousands separators, and times are shown in local time', () => {
   const tasks = counts({ total: 100_000, done: 61_204, waiting: 38_757, running: 36, failed: 3 })
   assert.equal(
     noteText({ note: '36 running, 38757 waiting for a slot', tasks }),
@@ -22,7 +22,7 @@ t('large numbers of tasks are grouped, and moments told by the own clock', () =>
   )
 })
 
-t('a message names the page instead of a command, and keeps the case of a name', () => {
+t('a message refers to a page instead of a command, and preserves the case of names', () => {
   assert.equal(
     [
       "there is proof that it misbehaved; run 'gridnode evidence'",

@@ -1,4 +1,4 @@
-// What the page of the console signs, and which orders it offers.
+// Tests what the console signs, and which job actions it offers.
 
 import type { webcrypto } from 'node:crypto'
 import { alter } from '../../../cli/commands/alter.ts'
@@ -23,9 +23,9 @@ import { changeShape, signalNames } from '../../../protocol/rules/jobs/request.t
 import { unstartedTask, verdictOf } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('orders of the console')
+const t = suite('job actions in the console')
 
-t('a browser signs the notes that the command line signs', async () => {
+t('a browser signs the same notes as the command line', async () => {
   const pair = (await crypto.subtle.generateKey('Ed25519', false, [
     'sign',
     'verify',
@@ -43,7 +43,7 @@ t('a browser signs the notes that the command line signs', async () => {
   assert.ok(verifySealed(sealed.value, verifier))
 })
 
-t('a job is offered the orders that fit it', () => {
+t("offers only the actions that apply to the job's state", () => {
   const none = {
     total: 4,
     waiting: 0,
@@ -83,7 +83,7 @@ t('a job is offered the orders that fit it', () => {
   assert.equal(actionsFor({ ...job('waiting', { waiting: 4 }), isOthers: true }), [])
 })
 
-t('says what a move of several jobs means before it is ordered', () => {
+t('describes the effects of moving several jobs before the user confirms', () => {
   const job = (running: number, queued: number, waiting: number, site: string): JobSummary =>
     ({ tasks: { running, queued, waiting }, sites: [site] }) as unknown as JobSummary
   assert.equal(
@@ -99,7 +99,7 @@ t('says what a move of several jobs means before it is ordered', () => {
   )
 })
 
-t('a browser can change what the command line can change, and send its signals', async () => {
+t('the console supports the same changes and signals as the command line', async () => {
   assert.equal(signals.toSorted(), signalNames.toSorted())
   const options = Object.keys(alter.options ?? {}).filter(
     (name) => !(name in controlOptions) && !(name in filterOptions),
@@ -129,7 +129,7 @@ t('a browser can change what the command line can change, and send its signals',
   })
 })
 
-t('each page names the command that shows the same', () => {
+t('each page shows the equivalent command', () => {
   const list = (kind: string, words: string, user = 'ada'): string | undefined =>
     listCommand({ kind, asked: parseFilter(words).params, user })
   assert.equal(
@@ -191,7 +191,7 @@ t('each page names the command that shows the same', () => {
   )
 })
 
-t('what a link says stays one word of the command that is copied', () => {
+t('a value from a link is quoted as one shell word in the copied command', () => {
   const text = "x';echo $(id)|sh\u0003"
   const word = "'x'\\'';echo $(id)|sh‹0003›'"
   const own = { period: text, by: text, scope: text, only: { user: text } }
@@ -211,7 +211,7 @@ t('what a link says stays one word of the command that is copied', () => {
   )
 })
 
-t('says how much memory would have done, where that is clearly less', () => {
+t('suggests a smaller memory request if the peak is well below the request', () => {
   assert.equal(
     memoryText(1_200 * 2 ** 20, 4_096),
     'peak memory 1.2 GiB of 4 GiB: 1.5 GiB would be enough',
@@ -219,7 +219,7 @@ t('says how much memory would have done, where that is clearly less', () => {
   assert.equal(memoryText(1_200 * 2 ** 20, 1_536), 'peak memory 1.2 GiB of 1.5 GiB')
 })
 
-t('what was killed for its memory is handed in again with as much as it takes', () => {
+t('tasks that ran out of memory are resubmitted with enough memory', () => {
   const verdict = verdictOf({ ...unstartedTask, task: 13, how: 'memory' })
   assert.ok(verdict.kind === 'failed')
   const { reason, detail } = verdict

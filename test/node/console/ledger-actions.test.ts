@@ -1,5 +1,5 @@
-// What an administrator can say on the ledger in the console: each button asks for what the command
-// of the same name asks.
+// Tests the administrator's ledger actions in the console: each button sends the same request as
+// the command of the same name.
 
 import { draftShape } from '../../../node/api/endpoints/operator-schema.ts'
 import {
@@ -19,7 +19,7 @@ import type { LedgerEntryRow, OpenRow } from '../../../protocol/api/ledger.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('words on the ledger, in the console')
+const t = suite('ledger actions in the console')
 
 const id = '0eb3fcf7fa7a1234'
 const claim: OpenRow = {
@@ -38,7 +38,7 @@ const claim: OpenRow = {
   todo: [`accept ${id}`],
 }
 
-/** With what the fields offer, and words where they offer nothing. */
+/** Returns the request with each field's default, or with the text "words" if a field has none. */
 function asks(order: LedgerAction | undefined): unknown {
   assert.ok(order)
   const typed = Object.fromEntries(
@@ -55,10 +55,10 @@ function asks(order: LedgerAction | undefined): unknown {
   return body
 }
 
-t('each command that the node names has a button, which asks for the same', () => {
+t('each command that the daemon suggests has a button that sends the same request', () => {
   const of = (todo: string, row = claim): unknown => asks(ledgerActionFor(row, todo))
   assert.equal(of(`accept ${id}`), { verb: 'accept', hold: id, amount: '400000' })
-  // Contested is what was not reported.
+  // The contested amount is the part that was not reported.
   assert.equal(of(`dispute ${id} --contest AMOUNT --reason TEXT`), {
     verb: 'dispute',
     hold: id,
@@ -87,7 +87,7 @@ const pair = {
   claimedByUs: '0',
 }
 
-t('an account is settled by whom owes, and a debt can be forgiven', () => {
+t('the debtor is the payer of a settlement, and a debt can be forgiven', () => {
   assert.equal(accountActions(pair).map(asks), [
     { verb: 'settle', site: 'birch', payer: 'us', amount: '88600000', reference: 'words' },
     { verb: 'credit', site: 'birch', limit: '5000000' },
@@ -108,8 +108,8 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
   )
 })
 
-t('says what waits for this site, and how much of a limit is used', () => {
-  // Holds count against what the other one of their creditor may owe.
+t("shows the items that await this site's action, and the used share of a credit limit", () => {
+  // Credit holds count against the debtor's credit limit.
   assert.equal(
     [pair, { ...pair, heldByUs: '0', heldByThem: '2000000' }].map((one) =>
       [usedOfOurs(one), usedOfTheirs(one)].map(limitText),

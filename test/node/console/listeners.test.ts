@@ -1,7 +1,7 @@
-// The ways to the web console that are not the bridge of `gridnode open`: a web server that has two
-// sites under two paths, and ssh. What a job writes arrives while it runs, so nothing on the way
-// holds answers back. All of it in Firefox, by the keyboard alone: a job is handed in, watched at
-// another site, its results are saved, and another one is cancelled.
+// Tests access to the web console without the bridge of `gridnode open`: through a web server that
+// serves two sites under two paths, and through ssh. A job's output must arrive while it runs,
+// which shows that no intermediary buffers responses. The test uses Firefox with only the keyboard:
+// it submits a job, watches it run at another site, saves its results, and cancels another job.
 // full suite only
 // takes 20 s
 
@@ -20,9 +20,9 @@ import { openFirefox, type Firefox } from './rig/firefox.ts'
 import { openAccount, openSshServer, type Account } from './rig/ssh-server.ts'
 import { answers, openWebServer } from './rig/web-server.ts'
 
-const t = suite('doors of the console')
+const t = suite('console listeners')
 
-/** What `gridnode open` says in a session of ssh. */
+/** Returns what `gridnode open` prints in an ssh session. */
 async function openByShell(
   site: Site,
   folder: string,
@@ -43,7 +43,7 @@ async function openByShell(
   return JSON.parse(ran.out)
 }
 
-/** Runs the command that was printed, with this test's sshd in the place of the machine. */
+/** Runs the printed command, with this test's sshd as the remote host. */
 async function forwardBy(
   ctx: Context,
   { forward }: { readonly forward: string },
@@ -65,7 +65,7 @@ const shown = async (firefox: Firefox, text: string): Promise<void> =>
     { what: text },
   ))
 
-/** Goes by Tab to what has this name, up to a comma. */
+/** Presses Tab until the control with this name has the focus. Names are compared up to a comma. */
 async function tabTo(firefox: Firefox, name: string): Promise<void> {
   const matches = (one: string): boolean =>
     `${one.trim().replaceAll(/\s+/g, ' ')},`.startsWith(`${name},`)
@@ -89,7 +89,7 @@ async function choose(firefox: Firefox, name: string): Promise<void> {
   await firefox.press('Enter')
 }
 
-/** Brings a script, and a file that goes along. */
+/** Submits a script with one input file. */
 async function handIn(firefox: Firefox, script: string, file: string): Promise<void> {
   await choose(firefox, 'Submit job')
   await shown(firefox, 'Drop a script')
@@ -100,7 +100,10 @@ async function handIn(firefox: Firefox, script: string, file: string): Promise<v
   await choose(firefox, 'Submit 1 job')
 }
 
-/** From a job's page to a saved result. Its second line waits for a file of its name. */
+/**
+ * Follows a job from its page to a saved result. The job prints its second line once a file with
+ * its name exists.
+ */
 async function watch(firefox: Firefox, folder: string, name: string): Promise<void> {
   await shown(firefox, 'Placement')
   await choose(firefox, 'Log')
@@ -110,7 +113,7 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
   const goneMs = performance.now()
   writeFileSync(join(folder, name), '')
   await eventually(async () => (await log()) === 'first line\nsecond line\n', {
-    what: 'it goes on',
+    what: 'the second line of the log',
   })
   process.stdout.write(`${name}: a line took ${Math.round(performance.now() - goneMs)} ms\n`)
   await choose(firefox, 'Results')
@@ -123,82 +126,85 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
   })
 }
 
-t('nginx with two sites, and ssh: page, log-in, live log and results', async (ctx) => {
-  const account = openAccount(ctx)
-  // The nodes, and all that is theirs, belong to that account.
-  const own = `for at; do :; done; chmod 711 "$at/.."; chown -R ${account.name}: "$at"; exec "$@"`
-  const within = account.within.length > 0 ? ['sh', '-c', own, 'sh', ...account.within] : []
-  const [folder, firefox] = [ctx.tmp(), await openFirefox(ctx)]
-  chmodSync(folder, 0o755)
-  const {
-    sites: [alder, birch],
-  } = await openFederation(ctx, {
-    sites: [{ name: 'alder.example' }, { name: 'birch.example' }],
-    within,
-    set: { 'console.socket_mode': '"0660"' },
-  })
-  const modeOf = (socket: string): number => statSync(join(alder!.directory, socket)).mode & 0o777
-  assert.equal([modeOf('console.sock'), modeOf('node.sock')], [0o660, 0o600])
-  const brought = join(folder, 'gr\u00f6\u00dfe.bin')
-  writeFileSync(brought, 'a\0b')
-  const scriptOf = (name: string, site: Site): string =>
-    [
-      '#!/bin/sh',
-      `#GRID --name ${name} --out '*.txt' --sites ${site.name} --budget 5000`,
-      'echo first line',
-      // Not for ever, if the test has failed and its folder is gone.
-      `while [ -d '${folder}' ] && [ ! -e '${join(folder, name)}' ]; do sleep 0.1; done`,
-      'echo second line',
-      `cat *.bin > 'gr\u00f6\u00dfe ${name}.txt'`,
-      '',
-    ].join('\n')
-  const as = { user: 'ada', folder }
-  const submit = async (...words: readonly string[]): Promise<string> => {
-    const ran = await gridnodeAs(alder!, ['submit', '--quiet', ...words], as)
-    assert.equal(ran.code, 0, ran.err)
-    return ran.out.trim()
-  }
-  const scripts = [join(folder, 'one.sh'), join(folder, 'other.sh')] as const
-  writeFileSync(scripts[0], scriptOf('by-ssh', alder!))
-  writeFileSync(scripts[1], scriptOf('by-nginx', birch!))
-  await submit('--in', brought, scripts[0])
-  const held = await submit('--hold', '--name', 'held', '--', 'true')
-  const address = await openWebServer(ctx, {
-    '/grid/alder/': join(alder!.directory, 'console.sock'),
-    '/grid/birch/': join(birch!.directory, 'console.sock'),
-  })
-  const socketPath = join(alder!.directory, 'console.sock')
-  const asked = request({ socketPath, headers: { host: 'grid.example' } }).end()
-  const [answer] = (await once(asked, 'response')) as [IncomingMessage]
-  answer.resume()
-  assert.equal(answer.statusCode, 421, "a name that is not the site's")
+t(
+  'the page, login, live log and results work through nginx with two sites, and ssh',
+  async (ctx) => {
+    const account = openAccount(ctx)
+    // That account owns the daemons and all their files.
+    const own = `for at; do :; done; chmod 711 "$at/.."; chown -R ${account.name}: "$at"; exec "$@"`
+    const within = account.within.length > 0 ? ['sh', '-c', own, 'sh', ...account.within] : []
+    const [folder, firefox] = [ctx.tmp(), await openFirefox(ctx)]
+    chmodSync(folder, 0o755)
+    const {
+      sites: [alder, birch],
+    } = await openFederation(ctx, {
+      sites: [{ name: 'alder.example' }, { name: 'birch.example' }],
+      within,
+      set: { 'console.socket_mode': '"0660"' },
+    })
+    const modeOf = (socket: string): number => statSync(join(alder!.directory, socket)).mode & 0o777
+    assert.equal([modeOf('console.sock'), modeOf('node.sock')], [0o660, 0o600])
+    const brought = join(folder, 'gr\u00f6\u00dfe.bin')
+    writeFileSync(brought, 'a\0b')
+    const scriptOf = (name: string, site: Site): string =>
+      [
+        '#!/bin/sh',
+        `#GRID --name ${name} --out '*.txt' --sites ${site.name} --budget 5000`,
+        'echo first line',
+        // The loop also ends if the test has failed and its directory has been removed.
+        `while [ -d '${folder}' ] && [ ! -e '${join(folder, name)}' ]; do sleep 0.1; done`,
+        'echo second line',
+        `cat *.bin > 'gr\u00f6\u00dfe ${name}.txt'`,
+        '',
+      ].join('\n')
+    const as = { user: 'ada', folder }
+    const submit = async (...words: readonly string[]): Promise<string> => {
+      const ran = await gridnodeAs(alder!, ['submit', '--quiet', ...words], as)
+      assert.equal(ran.code, 0, ran.err)
+      return ran.out.trim()
+    }
+    const scripts = [join(folder, 'one.sh'), join(folder, 'other.sh')] as const
+    writeFileSync(scripts[0], scriptOf('by-ssh', alder!))
+    writeFileSync(scripts[1], scriptOf('by-nginx', birch!))
+    await submit('--in', brought, scripts[0])
+    const held = await submit('--hold', '--name', 'held', '--', 'true')
+    const address = await openWebServer(ctx, {
+      '/grid/alder/': join(alder!.directory, 'console.sock'),
+      '/grid/birch/': join(birch!.directory, 'console.sock'),
+    })
+    const socketPath = join(alder!.directory, 'console.sock')
+    const asked = request({ socketPath, headers: { host: 'grid.example' } }).end()
+    const [answer] = (await once(asked, 'response')) as [IncomingMessage]
+    answer.resume()
+    assert.equal(answer.statusCode, 421, "a host name other than the site's is rejected")
 
-  const codeAt = async (site: Site): Promise<string> =>
-    (await openByShell(site, folder, account)).link.replace(/^[^#]*/, '')
+    const codeAt = async (site: Site): Promise<string> =>
+      (await openByShell(site, folder, account)).link.replace(/^[^#]*/, '')
 
-  await firefox.open(`${address}/grid/alder/${await codeAt(alder!)}`)
-  await shown(firefox, 'by-ssh')
-  await handIn(firefox, scripts[1], brought)
-  await watch(firefox, folder, 'by-nginx')
-  await firefox.open(`${address}/grid/birch/${await codeAt(birch!)}`)
-  await shown(firefox, 'Run your first job')
-  await firefox.open(`${address}/grid/alder/#/jobs`)
-  await shown(firefox, 'by-nginx')
-  await tabTo(firefox, 'select held')
-  await firefox.press('Space')
-  await choose(firefox, 'Cancel\u2026')
-  await choose(firefox, 'Cancel 1 task')
-  await eventually(
-    async () => (await alder!.client.get<JobDetail>(`/v1/jobs/${held}`)).state === 'cancelled',
-    { what: 'the order has arrived' },
-  )
-  await firefox.open(`${address}/grid/alder/#/verify`)
-  await shown(firefox, '18 of 18 signature self-tests')
+    await firefox.open(`${address}/grid/alder/${await codeAt(alder!)}`)
+    await shown(firefox, 'by-ssh')
+    await handIn(firefox, scripts[1], brought)
+    await watch(firefox, folder, 'by-nginx')
+    await firefox.open(`${address}/grid/birch/${await codeAt(birch!)}`)
+    await shown(firefox, 'Run your first job')
+    await firefox.open(`${address}/grid/alder/#/jobs`)
+    await shown(firefox, 'by-nginx')
+    await tabTo(firefox, 'select held')
+    await firefox.press('Space')
+    await choose(firefox, 'Cancel\u2026')
+    await choose(firefox, 'Cancel 1 task')
+    await eventually(
+      async () => (await alder!.client.get<JobDetail>(`/v1/jobs/${held}`)).state === 'cancelled',
+      { what: 'the order has arrived' },
+    )
+    await firefox.open(`${address}/grid/alder/#/verify`)
+    await shown(firefox, '18 of 18 signature self-tests')
 
-  const printed = await openByShell(alder!, folder, account)
-  await forwardBy(ctx, printed, await openSshServer(ctx, account))
-  await firefox.open(printed.link)
-  await shown(firefox, 'by-ssh')
-  await choose(firefox, 'by-ssh')
-  await watch(firefox, folder, 'by-ssh')
-})
+    const printed = await openByShell(alder!, folder, account)
+    await forwardBy(ctx, printed, await openSshServer(ctx, account))
+    await firefox.open(printed.link)
+    await shown(firefox, 'by-ssh')
+    await choose(firefox, 'by-ssh')
+    await watch(firefox, folder, 'by-ssh')
+  },
+)

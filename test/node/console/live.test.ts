@@ -1,11 +1,11 @@
-// What goes on in a page by itself: questions only while it is seen.
+// Tests the automatic refresh of pages, which send requests only while they are visible.
 
 import { ageMaxMs, restMs, whileVisible } from '../../../node/console/page/shared/while-visible.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('live pages')
 
-t('a page asks again at once for what shows a job that has changed', () => {
+t('a page immediately refreshes the data that shows a changed job', () => {
   const now = { own: ['3db7aa'], others: ['41bbcc'] }
   const ages = (jobs: typeof now | undefined, ...paths: readonly string[]): readonly number[] =>
     paths.map((path) => ageMaxMs(path, jobs) / 1_000)
@@ -24,16 +24,24 @@ t('a page asks again at once for what shows a job that has changed', () => {
     ages({ ...now, own: [] }, 'v1/view/jobs?limit=50', 'v1/view/jobs?whose=all'),
     [30, 0],
   )
-  assert.equal(ages(undefined, 'v1/jobs/77c0aa', 'v1/view/jobs'), [0, 0], 'any may have changed')
-  assert.equal(ages(now, 'v1/view/money', 'v1/offers'), [10, 10], 'what is made of many jobs')
-  assert.equal(ageMaxMs('v1/view/trade', now, 300_000), 300_000, 'long answers wait for their time')
+  assert.equal(
+    ages(undefined, 'v1/jobs/77c0aa', 'v1/view/jobs'),
+    [0, 0],
+    'any job may have changed',
+  )
+  assert.equal(ages(now, 'v1/view/money', 'v1/offers'), [10, 10], 'views that aggregate many jobs')
+  assert.equal(
+    ageMaxMs('v1/view/trade', now, 300_000),
+    300_000,
+    'large responses keep their own refresh interval',
+  )
 })
 
-t('questions for changes rest longer while jobs go on changing', () => {
+t('polls for changes pause longer while jobs keep changing', () => {
   assert.equal([restMs(5), restMs(20_000)], [2_000, 1_000])
 })
 
-t('a hidden page gives its connection back, and asks again once it is seen', async () => {
+t('a hidden page releases its connection, and polls again when it becomes visible', async () => {
   const page = Object.assign(new EventTarget(), {
     visibilityState: 'hidden' as 'hidden' | 'visible',
   })

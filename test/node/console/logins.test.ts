@@ -1,4 +1,4 @@
-// How a browser is logged in, and what a socket for browsers lets through.
+// Tests browser logins, and which requests the console's socket accepts.
 
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
@@ -24,13 +24,13 @@ import { sessionText } from '../../../protocol/rules/jobs/users/session-text.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
-const t = suite('logging in')
+const t = suite('browser logins')
 const site = 'a.example' as SiteName
 const ada = keyPairFromSeed(randomBytes(32))
 const browser = keyPairFromSeed(randomBytes(32))
 const code = 'K7M2-QX4T-9WPD-3RAH'
 
-/** A site that knows ada's key, and keeps each key that it is told of. */
+/** Returns a site that has ada's key and stores every key that is registered with it. */
 function open(now = clock.now) {
   const removals: ((user: string) => void)[] = []
   const keys = new Map<string, object>()
@@ -86,7 +86,7 @@ function login(change: object = {}): string {
 
 let moment = 0
 function session(change: object = {}) {
-  // Each signature is of another moment.
+  // Each signature has a different timestamp.
   const asked = {
     key: toHex(browser.publicKey),
     at: clock.now() + moment++,
@@ -101,9 +101,9 @@ function session(change: object = {}) {
 const reasonOf = (answer: { ok: boolean; refusal?: { reason: string } }): string =>
   answer.refusal?.reason ?? 'ok'
 
-t('by a link once, then by the key of the browser [NAME-6]', async () => {
+t('a browser logs in once with a link, and then with its key [NAME-6]', async () => {
   const { logins, keys } = open()
-  assert.equal(reasonOf(await logins.open(session())), 'no_login', 'before the link is made')
+  assert.equal(reasonOf(await logins.open(session())), 'no_login', 'before the link is created')
   assert.equal(reasonOf(await logins.begin(login(), false)), 'ok')
   const first = await logins.open(session())
   assert.ok(first.ok)
@@ -113,14 +113,18 @@ t('by a link once, then by the key of the browser [NAME-6]', async () => {
   assert.match(twice.ok ? '' : twice.refusal.detail, /this link was already used at .* by Firefox/)
   const again = session({ code: '' })
   assert.equal(reasonOf(await logins.open(again)), 'ok')
-  assert.equal(reasonOf(await logins.open(again)), 'no_login', 'a signature is good once')
+  assert.equal(reasonOf(await logins.open(again)), 'no_login', 'a signature is valid only once')
 
   keys.set(toHex(browser.publicKey), { user: 'ada', state: 'removed', untilEpochMs: Infinity })
-  assert.equal(logins.viewerOf(first.value.session), undefined, 'it ends with its key')
+  assert.equal(
+    logins.viewerOf(first.value.session),
+    undefined,
+    'the session ends when its key is removed',
+  )
   assert.equal(reasonOf(await logins.open(session({ code: '' }))), 'no_login')
 })
 
-t('a link works for five minutes, and a browser over http for twelve hours', async () => {
+t('a link expires after five minutes, and a login over HTTP after twelve hours', async () => {
   let nowMs = clock.now()
   const { logins } = open(() => nowMs)
   const later = (minutes: number): { readonly at: number } => ({ at: (nowMs += minutes * 60_000) })
@@ -130,11 +134,11 @@ t('a link works for five minutes, and a browser over http for twelve hours', asy
   const opened = await logins.open(session(later(4.9)))
   assert.ok(opened.ok && logins.viewerOf(opened.value.session))
   assert.ok((await logins.open(session({ ...later(11 * 60), code: '' }))).ok)
-  assert.equal(logins.viewerOf(opened.value.session), undefined, 'a session is for minutes')
+  assert.equal(logins.viewerOf(opened.value.session), undefined, 'a session lasts only minutes')
   assert.refused(await logins.open(session({ ...later(61), code: '' })), 'no_login')
 })
 
-t('[NAME-6] a code from sign-on ends when its user is removed', async () => {
+t('[NAME-6] a sign-on code becomes invalid when its user is removed', async () => {
   const { logins, remove } = open()
   const grant = (user: string) => assert.accepted(logins.grant({ user, role: 'user', account: -1 }))
   const [removed, kept] = [grant('cy'), grant('ada')]
@@ -143,7 +147,7 @@ t('[NAME-6] a code from sign-on ends when its user is removed', async () => {
   assert.accepted(await logins.open(session(kept)))
 })
 
-t('a link that a browser of another person has tried is still good', async () => {
+t("a link remains valid after another user's browser has tried it", async () => {
   const { logins, keys } = open()
   assert.ok((await logins.begin(login(), false)).ok)
   keys.set(toHex(browser.publicKey), { user: 'bob' })
@@ -152,7 +156,7 @@ t('a link that a browser of another person has tried is still good', async () =>
   assert.ok((await logins.open(session())).ok)
 })
 
-t('an administrator stays logged in by what a person does, not by what the page asks', async () => {
+t("user activity extends an administrator's login, but background requests do not", async () => {
   const [beganMs, minuteMs] = [clock.now(), 60_000]
   let minutes = 0
   const { logins } = open(() => beganMs + minutes * minuteMs)
@@ -165,11 +169,11 @@ t('an administrator stays logged in by what a person does, not by what the page 
   assert.equal(reasonOf(await logins.open(session())), 'ok')
   minutes = 50
   const used = await again()
-  assert.ok(logins.viewerOf(used, 20 * 60), 'something was done at 30')
+  assert.ok(logins.viewerOf(used, 20 * 60), 'the user was active at minute 30')
   for (minutes = 60; minutes <= 90; minutes += 10) assert.ok(logins.viewerOf(await again()))
   minutes = 91
   assert.match(await again(), /session ended after an hour of inactivity/)
-  assert.equal(logins.viewerOf(used, 0), undefined, 'an open session ends, too')
+  assert.equal(logins.viewerOf(used, 0), undefined, 'an open session also ends')
 })
 
 t("a restart does not revive an idle administrator's login", async () => {
@@ -188,7 +192,7 @@ t("a restart does not revive an idle administrator's login", async () => {
   assert.equal([...keys.keys()], ['user'])
 })
 
-t('not by a note of another site, time, key or role', async () => {
+t('rejects a login note with the wrong site, time, key or role', async () => {
   const { logins } = open()
   for (const [change, reason] of [
     [{ site: 'b.example' }, 'malformed'],
@@ -202,17 +206,17 @@ t('not by a note of another site, time, key or role', async () => {
   assert.equal(reasonOf(await logins.open(changed)), 'bad_signature')
 })
 
-t('an auditor is let in by the administrator for so long, and is not that person', async () => {
+t('an auditor gets access for a limited time, and cannot act as the administrator', async () => {
   const { logins, keys } = open()
   const begun = await logins.begin(login({ audit_s: 30 * 86_400 }), true)
-  assert.equal(begun.ok && begun.value.auditSeconds, 12 * 3_600, 'no longer over http')
+  assert.equal(begun.ok && begun.value.auditSeconds, 12 * 3_600, 'the maximum duration over HTTP')
   const opened = await logins.open(session())
   assert.equal(opened.ok && [opened.value.isAuditor, opened.value.isAdmin], [true, false])
   const [key] = [...keys.keys()]
   const view = viewOf(new Map([['keys', keys]]))
   assert.equal(isKeyOf(view, key!, 'ada'), false)
   assert.equal(speaksFor(view, key!, toHex(ada.publicKey)), false)
-  assert.equal(speaksFor(view, key!, key!), false, 'it owns no jobs')
+  assert.equal(speaksFor(view, key!, key!), false, 'an auditor owns no jobs')
 })
 
 const viewer = { user: 'ada', browser: '', key: '', isAdmin: false, others: 'none' as const }
@@ -222,7 +226,7 @@ const none: Pick<Logins, 'viewerOf' | 'useTicket'> = {
 }
 const gate = gateOf(none, () => undefined, openPages(), 'https://grid.example/a/')
 
-t('auditors change nothing and see no jobs, and each denial has its reason code', () => {
+t('auditors cannot make changes or see jobs, and each denial has a reason code', () => {
   const auditor = { via: 'browser', viewer: { ...viewer, isAuditor: true } } as const
   for (const { method, path, access } of endpoints) {
     const route = `${method} ${path}`
@@ -239,7 +243,7 @@ t('auditors change nothing and see no jobs, and each denial has its reason code'
   }
 })
 
-t("another name than the site's is refused, and so is what is no part of the page", () => {
+t("rejects a host name other than the site's, and paths outside the console", () => {
   const ask = (host: string, url = '/'): string | number => {
     const request = {
       method: 'GET',
@@ -271,7 +275,7 @@ t("another name than the site's is refused, and so is what is no part of the pag
   }
 })
 
-t('the browser is tried with the signatures of the vectors', () => {
+t("the browser's self-test uses the signatures of the test vectors", () => {
   const read = (path: string): unknown =>
     JSON.parse(readFileSync(join(import.meta.dirname, '../../vectors', path), 'utf8'))
   const { vectors } = read('base/ed25519.json') as {

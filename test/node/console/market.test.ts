@@ -1,5 +1,5 @@
-// Prices and load of several sites: which are shown, where their lines and names are, and the same
-// as a table and as a file.
+// Tests the price and load charts of several sites: the selection of sites, the layout of lines and
+// labels, and the same data as a table and as a CSV file.
 
 import {
   chartShape,
@@ -38,7 +38,7 @@ const ownPoint = (epochMs: number, callsWon: number, callsLost: number): OwnPoin
   tasksLost: 0,
 })
 
-t('this site and the largest others are shown, unless the address names some', () => {
+t('shows this site and the largest other sites, unless the URL selects sites', () => {
   const offers = Array.from({ length: 9 }, (_, at) => ({
     site: `s${at}`,
     own: at === 2,
@@ -52,7 +52,7 @@ t('this site and the largest others are shown, unless the address names some', (
   assert.equal(shown(`sites=${'x,'.repeat(9)}`), 'x x x x x x')
 })
 
-t('an hour or a day is a row, with the mean of each site', () => {
+t('the table has one row per hour or day, with the mean of each site', () => {
   const sites = [
     { site: 'a', points: [point(0, 0, '1'), point(hour / 2, 500, '3'), point(hour, 9, '5')] },
     { site: 'b', points: [point(hour, 7, '7')] },
@@ -94,7 +94,7 @@ t('a chart ends with the current offer, and its axis fits the data', () => {
   )
 })
 
-t('the file has a row for each point, and the calls of this site', () => {
+t("the CSV file has a row for each sample, with this site's won and lost calls", () => {
   const sites = [
     { site: 'a', points: [point(0, 250, '1500000')] },
     { site: '=b', points: [point(0, 0, '2000000')] },
@@ -107,7 +107,7 @@ t('the file has a row for each point, and the calls of this site', () => {
   ])
 })
 
-t('calls are counted of ten, and where none was decided there is nothing', () => {
+t('calls won are scaled to ten, and periods without a decided call are omitted', () => {
   assert.equal(
     wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0), ownPoint(30, 2, 0)], 10),
     [
@@ -117,7 +117,7 @@ t('calls are counted of ten, and where none was decided there is nothing', () =>
   )
 })
 
-t('names at the ends of lines do not lie on one another, and stay within the picture', () => {
+t('line labels do not overlap, and stay inside the chart', () => {
   const bounds = { least: 10, most: 160 }
   assert.equal(spreadLabels([50, 50, 20], bounds), [50, 67, 20])
   assert.equal(spreadLabels([160, 160, 159], bounds), [143, 160, 126])
@@ -129,7 +129,7 @@ t('names at the ends of lines do not lie on one another, and stay within the pic
   ])
 })
 
-t('a chart has a scale that one can read, gaps where nothing is known, and whole days', () => {
+t('a chart has a rounded scale, gaps for missing data, and ticks at whole days', () => {
   assert.equal([0, 0.3, 1, 36, 72, 100, 101].map(roundUp), [1, 0.4, 1, 40, 80, 100, 200])
   const points = [0, 1, 5].map((at) => ({ epochMs: 19_000 * day + at * hour, value: at }))
   for (const isNarrow of [false, true]) {
@@ -152,7 +152,7 @@ t('a chart has a scale that one can read, gaps where nothing is known, and whole
     assert.ok(
       moments.length >= 2 &&
         moments.every(({ epochMs, x }) => (epochMs + hour) % day === 0 && x >= left && x <= right),
-      'midnights of the reader',
+      'ticks are at local midnight',
     )
   }
 })

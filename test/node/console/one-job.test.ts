@@ -1,5 +1,5 @@
-// What the console says of one job: what it keeps and finds of the output, why tasks are where they
-// are, and how it has ended.
+// Tests the console's view of one job: the buffering and search of its output, the explanation of
+// its placement, and its end notification.
 
 import { stepsFrom } from '../../../node/console/page/jobs/failed-steps.ts'
 import { finderOf, foundMax } from '../../../node/console/page/jobs/log/log-find.ts'
@@ -24,7 +24,7 @@ const t = suite('a job in the console')
 const textOf = ({ blocks }: LogText): string => blocks.map(({ text }) => text).join('')
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text)
 
-t('output that comes in any pieces is shown whole, and by whole lines', () => {
+t('output in chunks of any size is shown completely, in whole lines', () => {
   const text = Array.from({ length: 9_000 }, (_, line) => `${line} \u00fc \u{1f600}\n`).join('')
   const all = bytesOf(text)
   const sizes = [1, 39_999, 7, 8_191, 32_768, 300]
@@ -44,22 +44,22 @@ t('output that comes in any pieces is shown whole, and by whole lines', () => {
   assert.ok(log.blocks.length > 3 && log.blocks.every((block) => block.text.endsWith('\n')))
 })
 
-t('a terminal would show the same: no colours, and the last state of a line', () => {
+t('log text omits color sequences, and shows the last state of an overwritten line', () => {
   const shown = (text: string): string => textOf(withNewer(noText, 0, bytesOf(text)))
   assert.equal(shown('\u001b[31mred\u001b[0m\r\n10 %\r50 %\r'), 'red\n50 %')
   assert.equal(shown('a\u0007\u202eb\n'), 'a‹0007›‹202E›b\n')
-  // The rest of a mark comes later.
+  // The rest of the escape sequence arrives later.
   const half = withNewer(noText, 0, bytesOf('\u001b[3'))
   assert.equal(textOf(withNewer(half, 3, bytesOf('1mred'))), 'red')
 })
 
-t('of a long output the page keeps 5 MB, and either end comes back', () => {
+t('the page buffers 5 MB of a long output, and can reload either end', () => {
   const line = `${'x'.repeat(99)}\n`
   const piece = bytesOf(line.repeat(2_500))
   const size = 40 * piece.length
   const from = 24 * piece.length + 50
   let log = withNewer(noText, from, piece.subarray(50))
-  assert.equal(startOf(log) % 100, 0, 'it begins with a whole line')
+  assert.equal(startOf(log) % 100, 0, 'the buffer starts with a whole line')
   for (let at = 25 * piece.length; at < size; at += piece.length) log = withNewer(log, at, piece)
   assert.ok(endOf(log) === size && endOf(log) - startOf(log) <= bufferBytesMax)
   while (startOf(log) > 0) {
@@ -69,13 +69,13 @@ t('of a long output the page keeps 5 MB, and either end comes back', () => {
     assert.ok(startOf(log) < to && endOf(log) - startOf(log) <= bufferBytesMax)
   }
   const end = endOf(log)
-  assert.ok(end < size, 'the newest text made room')
+  assert.ok(end < size, 'the newest text was evicted')
   log = withNewer(log, end, piece)
   assert.equal(endOf(log), end + piece.length)
   assert.ok(textOf(log) === line.repeat((endOf(log) - startOf(log)) / 100))
 })
 
-t('finds words as they stand there, in capitals or not', () => {
+t('the log search is literal and case-insensitive', () => {
   const { blocks } = withNewer(noText, 0, bytesOf('Error (1)\nno error\n'))
   assert.equal(finderOf('error')(blocks), [
     { from: 0, start: 0 },
@@ -87,7 +87,7 @@ t('finds words as they stand there, in capitals or not', () => {
   assert.equal(finderOf('A')(many.blocks).length, foundMax)
 })
 
-t('leads from one failed task to the next', () => {
+t('links each task to the previous and the next failed task', () => {
   const rows = [3, 7, 9].map((task) => ({ task, state: task === 7 ? 'done' : 'failed' }))
   const job = { taskRows: rows, tasks: { failed: 2 } } as unknown as JobDetail
   assert.equal(
@@ -102,7 +102,7 @@ t('leads from one failed task to the next', () => {
   assert.equal(stepsFrom(many, 3).label, 'failed 1 of the first 2')
 })
 
-t('says in a line how a job has ended', () => {
+t("the end notification summarizes a job's outcome in one line", () => {
   const job = {
     job: '3f2a91c0b7d4',
     name: 'sweep',
@@ -120,7 +120,7 @@ t('says in a line how a job has ended', () => {
   })
 })
 
-t('says why the best site got its tasks, and who got the others', () => {
+t('explains why the best site was awarded its tasks, and which sites got the rest', () => {
   const bid = (site: string, rank: number, rest: Partial<WhyRow>): WhyRow => ({
     site,
     verdict: 'bid',
@@ -161,7 +161,7 @@ t('says why the best site got its tasks, and who got the others', () => {
       'both bids were equal, at most 3.00 cr per task. cedar was awarded the other 4, ' +
       'at most 3.00 cr per task. 4 more tasks followed when slots became free.',
   )
-  assert.equal(policyRows(round), [], 'every policy comes to the same')
+  assert.equal(policyRows(round), [], 'all policies give the same result')
   const otherPolicies = [
     {
       policy: 'soonest',

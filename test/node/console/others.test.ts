@@ -1,4 +1,4 @@
-// What a browser gets of jobs that its user has not handed in.
+// Tests what a browser can see of jobs that other users submitted.
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
@@ -11,7 +11,7 @@ import { assert, suite } from '../../harness.ts'
 import { federation, submitJob, view } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('jobs of others')
+const t = suite('jobs of other users')
 
 const contents = [
   'GET /v1/view/jobs/:id/log',
@@ -21,7 +21,7 @@ const contents = [
   'GET /v1/jobs/:id/results/all',
 ]
 
-t('all but script, output and results, unless the site says otherwise', async () => {
+t('the script, output and results are hidden unless the site allows access to them', async () => {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ name: 'align' }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
@@ -57,13 +57,13 @@ t('all but script, output and results, unless the site says otherwise', async ()
   assert.equal(await seen(eve('all')), ['to read', 1])
   assert.equal(await seen(eve('none', true)), ['to control', 1])
   const readable = (await ask('GET /v1/jobs/:id', eve('all'))) as JobDetail
-  assert.equal(readable.allowance, undefined, 'what the owner may spend is not for others')
+  assert.equal(readable.allowance, undefined, "the owner's allowance is hidden from other users")
   const {
     rows: [row],
   } = (await ask('GET /v1/view/jobs', eve('all'), 'whose=all')) as JobsPage
-  assert.equal(row?.isOthers, true, 'the list offers no orders for it')
+  assert.equal(row?.isOthers, true, 'the list offers no actions for the job')
   const { rows } = (await ask('GET /v1/view/jobs', eve('all'))) as JobsPage
-  assert.equal(rows.length, 0, 'at first everybody sees their own')
+  assert.equal(rows.length, 0, 'by default, users see only their own jobs')
 
   const task = view(home!).get('homeTasks', taskKey(id as JobId, 0))!
   const failed = { ...task, state: 'failed', reason: 'exit_code', detail: 'exit code 3' }
@@ -73,7 +73,7 @@ t('all but script, output and results, unless the site says otherwise', async ()
   assert.equal(
     [await failures(eve('all')), await failures(eve('summary'))],
     [1, undefined],
-    'the ends of logs are only for those who may read the logs',
+    'log tails require permission to read the logs',
   )
 
   const ofJobs = endpoints

@@ -1,10 +1,10 @@
-// Every page of the console with something on it, in light and dark, on a wide screen and on a
-// phone. None has a fault that axe finds, scrolls sideways or cuts a text. To look at them:
+// Renders every page of the console with content, in light and dark mode, on a wide screen and on a
+// phone. No page may have an axe violation, scroll horizontally or clip text. To save the
+// screenshots:
 //
 //     GRIDNODE_PICTURES=DIR node_modules/.bin/node test/node/console/pictures.test.ts
 //
-// GRIDNODE_PICTURES_OF=jobs,queue takes those alone.
-//
+// GRIDNODE_PICTURES_OF=jobs,queue selects only those pages.
 // full suite only
 // takes 140 s
 
@@ -25,7 +25,7 @@ import { faultsOf, openConsole } from './rig/open-console.ts'
 import { giveTrouble } from './rig/troubled-site.ts'
 import { writeAnalysis } from './tasks/analysis.ts'
 
-const t = suite('pictures of the console')
+const t = suite('screenshots of the console')
 const folder = process.env['GRIDNODE_PICTURES']
 const wanted = process.env['GRIDNODE_PICTURES_OF']?.split(',')
 
@@ -35,7 +35,7 @@ const looks = [
   { name: 'dark', colorScheme: 'dark', width: 1_280, height: 900 },
   { name: 'light-phone', colorScheme: 'light', width: 360, height: 740 },
 ] as const
-/** These two meet each colour and each width. */
+/** The first two cover both color schemes and both widths. */
 const looksTaken = folder === undefined ? looks.slice(0, 2) : looks
 
 const template = `#!/bin/sh
@@ -45,7 +45,7 @@ blastp -db "$DB"
 `
 const project = '\n[project.physics]\npeople = ["ada"]\ngets = "500 cr a month"\n'
 
-/** What is pressed on a page before its picture is taken, and what comes of that. */
+/** The control to press on a page before its screenshot, and what then appears. */
 const presses: Readonly<Record<string, { readonly press: string; readonly comes: string }>> = {
   'accept-claim': { press: 'role=button[name=/^Accept/]', comes: 'text=You will accept' },
   'dispute-claim': { press: 'text=Dispute\u2026', comes: 'text=reason, recorded in both ledgers' },
@@ -60,13 +60,13 @@ const presses: Readonly<Record<string, { readonly press: string; readonly comes:
   exact: { press: 'text=exact values', comes: 'text=0.000000' },
 }
 
-/** In local time. An offer that starts this late remains valid while its pictures are taken. */
+/** In local time. An offer that starts this late remains valid during its screenshots. */
 const inThreeHours = (): string =>
   fullDate(Date.now() + 3 * 3_600_000)
     .slice(0, 16)
     .replace(' ', 'T')
 
-/** Texts that do not fit into their boxes and cannot be scrolled. */
+/** Finds text that overflows its box and cannot be scrolled. */
 const cutTexts = `[...document.querySelectorAll('body *')].filter((one) => {
   const { overflowX, clipPath } = getComputedStyle(one)
   // Words for screen readers alone have a box of a pixel, of which nothing is seen.
@@ -74,7 +74,7 @@ const cutTexts = `[...document.querySelectorAll('body *')].filter((one) => {
     && one.clientWidth > 0 && one.scrollWidth > one.clientWidth + 1
 }).map((one) => one.outerHTML.slice(0, 120))`
 
-/** The parts of a page come one after the other. A question for changes is always open. */
+/** The parts of a page load in sequence, and a long poll for changes is always pending. */
 const atRest = `new Promise((resolve) => {
   let last = setTimeout(resolve, 400)
   new MutationObserver(() => {
@@ -102,7 +102,7 @@ async function takePictures(page: Page, name: string): Promise<readonly string[]
     const found = [...(await faultsOf(page)), ...cut.map((text) => `cut: ${text}`)]
     faults.push(...found.map((fault) => `${name}, ${look}: ${fault}`))
     if (folder === undefined) continue
-    // What is fixed to the bottom of the window would hide a part of the page.
+    // An element that is fixed to the bottom of the window would hide part of the page.
     const whole = await page.evaluate<number>('document.documentElement.scrollHeight')
     await page.setViewportSize({ width, height: whole })
     await page.screenshot({ path: join(folder, `${name}.${look}.png`) })
@@ -111,7 +111,7 @@ async function takePictures(page: Page, name: string): Promise<readonly string[]
 }
 
 t(
-  'each page is whole and legible in each of its forms',
+  'every page is complete and legible in each color scheme and width',
   async (ctx) => {
     const browser = await openChromium(ctx)
     if (folder !== undefined) mkdirSync(folder, { recursive: true })

@@ -93,7 +93,7 @@ t('shell and batch scripts from Windows go into the editor', async () => {
   assert.equal(chosen[0]!.dropped.files.length, 3)
 })
 
-t('a walltime may be written in words', () => {
+t('a walltime may have spelled-out units, such as "2 hours"', () => {
   const seconds = ['2 hours', '2 Days', '1 hour 30 minutes', '45 mins', '1 month'].map(
     (walltime) => draftOf('true\n', { walltime }).job?.document['walltime_seconds'],
   )

@@ -1,11 +1,11 @@
-// Where the search of the console leads.
+// Tests where the console's search box navigates.
 
 import { searchTarget } from '../../../node/console/page/shared/search-target.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('going to a place by its name')
+const t = suite('navigation by search')
 
-t('pages, ids of jobs, sites, and else names of jobs', () => {
+t('a search matches pages, job ids and sites, and otherwise job names', () => {
   const pages = ['jobs', 'submit', 'sites', 'money']
   const to = (typed: string): string => searchTarget(typed, pages).path
   assert.equal(['Money', 'site', '3db7', 'birch.example', 'sweep'].map(to), [
@@ -17,7 +17,11 @@ t('pages, ids of jobs, sites, and else names of jobs', () => {
   ])
   assert.equal(searchTarget('usage', pages, [['Usage', 'money']]).path, 'money', 'by title')
   assert.equal(searchTarget('Sweep', pages).like, 'Sweep')
-  assert.equal(searchTarget('site', ['site', 'sites']).path, 'site', 'an administrator has both')
+  assert.equal(
+    searchTarget('site', ['site', 'sites']).path,
+    'site',
+    'an administrator has both pages',
+  )
   assert.equal(
     searchTarget('birch', ['sites', 'ledger']).path,
     'sites/birch',

@@ -1,5 +1,5 @@
-// The pages for an administrator: what a drain and a reload mean, who the members are, and what
-// there was today.
+// Tests the administrator's pages: the effects of a drain and a reload, the list of members, and
+// today's summary.
 
 import { clockText } from '../../../node/console/page/shared/format.ts'
 import { adminLogCsv, queueCsv } from '../../../node/console/page/sites/csv-exports.ts'
@@ -23,7 +23,7 @@ import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { pointsText } from '../../../protocol/api/scheduling-text.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('pages of a site')
+const t = suite('site pages')
 
 t('the list shows the record of a site, and its own page explains the score', () => {
   const counts = { tasks: 12, finished: 117, lost: 0 }
@@ -85,7 +85,7 @@ t('a route is shown only while there is a link', () => {
   )
 })
 
-t('a drain says in numbers what it means', () => {
+t('a drain is described with the numbers of affected tasks', () => {
   const lastEndEpochMs = 1_790_000_000_000
   const none = { site: 'a', running: 0, queued: 0, waiting: 0 }
   assert.equal(
@@ -104,7 +104,7 @@ t('a drain says in numbers what it means', () => {
   assert.equal(describeDrain(none)[0], 'No tasks are running here.')
 })
 
-t('a reload names what counts now, and what counts later', () => {
+t('a reload lists the keys that take effect now and those that need a restart', () => {
   assert.equal(describeReload({ live: [], restart: [] }), 'The configuration is unchanged.')
   assert.equal(
     describeReload({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
@@ -112,7 +112,7 @@ t('a reload names what counts now, and what counts later', () => {
   )
 })
 
-t('a site that has guests later is not drained', () => {
+t('a site that accepts guests only from a later time is not shown as drained', () => {
   const row = { own: false, up: true, coresPerTaskMax: 0 } as OfferRow
   const from = 1_790_000_000_000
   assert.equal(
@@ -123,7 +123,7 @@ t('a site that has guests later is not drained', () => {
   )
 })
 
-t('the members page says who runs another version', () => {
+t('the members page lists the sites that run another version', () => {
   assert.equal(
     [{ gridnode_version: '0.3.0' }, {}].map((attributes) => versionOf({ attributes })),
     ['0.3.0', 'before 0.2.0'],
@@ -144,7 +144,7 @@ t('the members page says who runs another version', () => {
   assert.equal(describeMembers(undefined, [old, old]), 'This site and 2 others are members.')
 })
 
-t('today is counted from midnight, UTC, and says so', () => {
+t("today's summary starts at midnight UTC, and states that", () => {
   const today = {
     fromEpochMs: Date.now() - (Date.now() % 86_400_000),
     earned: '41200000',
@@ -168,7 +168,7 @@ t('today is counted from midnight, UTC, and says so', () => {
   assert.equal([0, 0.31, 12.2].map(secondsText), ['0.1\u00a0s', '0.3\u00a0s', '13\u00a0s'])
 })
 
-t('the queue says when a job goes, and what its points are made of', () => {
+t('the queue shows when a job starts, and the components of its priority points', () => {
   const opensEpochMs = 1_790_000_000_000
   const row = { job: 'a', name: '', user: 'ada', tasks: 1, note: 'no site can run it', queue: 'q' }
   assert.equal([row, { ...row, opensEpochMs }].map(describeStart), [
@@ -212,7 +212,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
   assert.equal(describeStart({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
 })
 
-t('acts and the queue are files, too', () => {
+t('the admin log and the queue can be exported as CSV', () => {
   assert.equal(
     adminLogCsv([
       { epochMs: 0, who: 'ada', what: 'drain', entry: 7 },

@@ -1,4 +1,4 @@
-// Tables of the console in the order that their reader asks for, and as files.
+// Tests the sorting and CSV export of the console's tables.
 
 import { adminLogPage, adminLogSorts } from '../../../node/api/admin-log.ts'
 import { millionths } from '../../../node/console/page/shared/format.ts'
@@ -23,7 +23,7 @@ const sites = (by: string): string =>
     .map(({ site }) => site)
     .join()
 
-t('names go by their numbers, sums by their size, and what is not known stands last', () => {
+t('sorts names in natural order, amounts numerically, and unknown values last', () => {
   assert.equal(sites('site'), '=n1,N2,n9,n10')
   assert.equal(sites('-site'), 'n10,n9,N2,=n1')
   assert.equal(sites('owes_credits'), 'n9,n10,N2,=n1')
@@ -31,14 +31,14 @@ t('names go by their numbers, sums by their size, and what is not known stands l
   for (const by of ['', '-', 'nothing']) assert.equal(sites(by), 'n10,=n1,n9,N2', by)
 })
 
-t('the file has exact sums, and no formula', () => {
+t('the CSV file has exact amounts, and escapes formulas', () => {
   assert.equal(
     rowsCsv(rows.slice(0, 3), columns),
     'site,owes_credits\r\n"n10",9.00\r\n"\'=n1",\r\n"n9",10.000001\r\n',
   )
 })
 
-t('exact sums have their points under one another', () => {
+t('exact amounts have six decimals, so that their decimal points align', () => {
   assert.equal(['0', '7', '244666', '1204500000'].map(millionths), [
     '0.000000',
     '0.000007',
@@ -47,7 +47,7 @@ t('exact sums have their points under one another', () => {
   ])
 })
 
-t('acts are sorted as a whole, and then cut into pages', () => {
+t('the admin log is sorted before it is paginated', () => {
   const acts = ['bob drain', 'ada undrain', 'bob reload', 'ada drain'].map(
     (text, epochMs) =>
       [String(epochMs), { epochMs, who: text.split(' ')[0], what: text.split(' ')[1] }] as const,

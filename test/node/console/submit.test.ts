@@ -1,14 +1,14 @@
-// What the page hands in: what is written now, and once.
+// Tests that the page submits the current content of the form, exactly once.
 
 import { isOf, parseDraft, type DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
 import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
 import type { DraftResponse } from '../../../protocol/api/drafts.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('handing in')
+const t = suite('submission from the console')
 const isAnswer = (error: unknown): boolean => (error as Error).message.startsWith('site:')
 
-t('a job whose answer was lost is sent again as it was signed', async () => {
+t('a job whose response was lost is resent with its original signature', async () => {
   const sent: string[] = []
   const there = new Set<string>()
   let next = async (): Promise<string> => 'ok'
@@ -32,7 +32,11 @@ t('a job whose answer was lost is sent again as it was signed', async () => {
   next = fails('connection lost')
   assert.equal([await press('a'), await press('a')], ['connection lost', 'connection lost'])
   there.add('a1')
-  assert.equal(await press('b'), 'site: a1 is there', 'whoever changes it is told of the first')
+  assert.equal(
+    await press('b'),
+    'site: a1 is there',
+    'a user who edits the job is notified that the first version arrived',
+  )
   next = fails('site: no')
   assert.equal(await press('b'), 'site: no')
   next = async () => 'ok'
@@ -42,10 +46,10 @@ t('a job whose answer was lost is sent again as it was signed', async () => {
   next = fails('connection lost')
   await press('c')
   next = async () => 'ok'
-  assert.equal([await press('d'), sent.at(-1)], ['ok', 'd6'], 'the first has not arrived')
+  assert.equal([await press('d'), sent.at(-1)], ['ok', 'd6'], 'the first version did not arrive')
 })
 
-t('an answer is for the text that was asked about, and a site away is asked again', async () => {
+t('a response belongs to the draft that was sent, and an unreachable site is retried', async () => {
   const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
   const answer: DraftResponse = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
   const stop = new AbortController()

@@ -1,5 +1,5 @@
-// Files on their way from a browser to the site: what is there already, what cannot be read, and
-// what becomes of a lost connection.
+// Tests file uploads from a browser to the site: files that the site already has, unreadable files,
+// and lost connections.
 
 import { skipping } from '../../../node/console/page/submit/dropped.ts'
 import { readAll } from '../../../node/console/page/submit/read-files.ts'
@@ -8,9 +8,9 @@ import { uploadText } from '../../../node/console/page/submit/submit-text.ts'
 import { checkUpload, type UploadCheck } from '../../../node/console/page/submit/upload-check.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('bringing files')
+const t = suite('file uploads')
 
-t('what the site has, and what cannot be read, is known before anything is sent', async () => {
+t('files that the site has and unreadable files are identified before the upload', async () => {
   let opened = 0
   const file = (path: string, text: string) => ({
     path,
@@ -39,7 +39,7 @@ t('what the site has, and what cannot be read, is known before anything is sent'
   const left = skipping({ files, directories: [], leftOut: [] }, unreadable, 'no')
   assert.equal([left.files.length, left.leftOut], [4, [{ path: 'gone', why: 'no' }]])
   await readAll([{ ...files[0]!, path: 'another name' }], () => {})
-  assert.equal(opened, 4, 'each is read once')
+  assert.equal(opened, 4, 'each file is read once')
   assert.equal(
     [uploadText(4, 13, told.at(-1)!), uploadText(1, 10, told.at(-1)!), uploadText(2, 44, told[0]!)],
     [
@@ -50,7 +50,7 @@ t('what the site has, and what cannot be read, is known before anything is sent'
   )
 })
 
-t('a lost connection is waited for, and a refusal is not', async () => {
+t('an upload is retried after a lost connection, but not after a refusal', async () => {
   const waits: number[] = []
   let tries = 0
   const trying = (lasting: number, words: string) =>

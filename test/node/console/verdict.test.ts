@@ -15,7 +15,7 @@ function headline(verdict: VerifyReport['verdict'], members: readonly string[]):
   return verdictOf(report as unknown as VerifyReport, members).headline
 }
 
-t('a check that leaves out ledgers of members is incomplete', () => {
+t('a verification that omits the ledgers of some members is incomplete', () => {
   assert.equal(headline('holds', ['b']), 'Verified')
   assert.equal(headline('holds', ['b', 'c', 'd']), 'Incomplete: 2 of 4 ledgers')
   assert.equal(headline('broken', ['b', 'c', 'd']), 'Failed')

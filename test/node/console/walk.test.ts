@@ -1,7 +1,7 @@
-// The web console as a person without a mouse uses it, in a real browser and at three real sites:
-// logged in by a link, a job at the second site from its first line to its results, and one at the
-// third that is cancelled. What is there under way has no fault that axe finds, and breaks no rule
-// of the page's policy.
+// Uses the web console with only the keyboard, in a real browser and with three real sites. The
+// user logs in with a link, follows a job at the second site from its first line to its results,
+// and cancels a job at the third. No page that is visited may have an axe violation or violate the
+// content security policy.
 // full suite only
 // takes 60 s
 
@@ -30,13 +30,13 @@ import { isClosedToOthers, staysEnded } from './rig/other-browsers.ts'
 
 const t = suite('the console in a browser')
 
-/** Of a job: if it were taken for markup, the page would ask for a picture. */
+/** A job name. If it were parsed as markup, the page would request an image. */
 const name = 'K\u00fcrbis <img src=x onerror=boom()>&'
 
-/** How its log shows a mark that would turn the direction of a line. */
+/** How the log displays a character that would reverse the direction of a line. */
 const first = 'first \u2039202E\u203aline\n'
 
-t('a job is handed in and watched, and its results saved, by the keyboard alone', async (ctx) => {
+t('a user submits a job, watches it and saves its results with only the keyboard', async (ctx) => {
   const browser = await openChromium(ctx)
   const federation = await openFederation(ctx, {
     sites: ['a', 'b', 'c'].map((name) => ({ name: `${name}.example`, cores: 2 })),
@@ -55,12 +55,12 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   const script = [
     '#!/bin/sh',
     `#GRID --name '${name}' --out 'gr*.txt' --sites b.example --budget 100`,
-    // Red, and from right to left.
+    // Prints red text with a right-to-left override.
     "printf '\\033[31mfirst \\342\\200\\256line\\033[0m\\n'",
     `while [ ! -e '${go}' ]; do sleep 0.2; done`,
     'echo second line',
     "cat Gr*/*.bin more.txt > 'gr\u00f6\u00dfe & co.txt'",
-    // Less than a second costs nothing.
+    // A task that runs for less than a second is free.
     'sleep 1',
     'cd Gr* && ./lauf.sh',
     '',
@@ -105,8 +105,8 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   const link = await openConsole(ctx, site!, folder, ['jobs'])
   await page.goto(link)
   await page.waitForSelector('table')
-  assert.ok(!page.url().includes('in='), 'the code has left the address bar')
-  // The same link in a browser without a key, before the site has forgotten it.
+  assert.ok(!page.url().includes('in='), 'the code is removed from the address bar')
+  // Opens the same link in a browser without a key, while the site still has a record of the link.
   await late.goto(link)
   await late.waitForSelector('text=this link was already used')
   assert.match(await late.innerText('main'), 'gridnode open')
@@ -119,7 +119,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.keyboard.press('Enter')
   await tabTo(page, 'Script')
   await page.keyboard.insertText(script)
-  // Times are part of a tree, and a browser knows them to the millisecond only.
+  // Modification times are part of a tree, and a browser has them only in milliseconds.
   const dropped = readdirSync(data).map((one) => join(data, one))
   for (const path of [...dropped, join(folder, 'more.txt')]) utimesSync(path, 1e9, 1e9)
   await drop(page, data)
@@ -150,7 +150,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   assert.equal(entered.out, 'more', entered.err)
   writeFileSync(go, '')
   await eventually(async () => (await log.textContent()) === `${first}second line\n`, {
-    what: 'the log goes on by itself',
+    what: 'the log updates automatically',
   })
   await eventually(async () => (await page.evaluate('told[1]')) === `${name}: done`, {
     what: 'the browser tells that the job has ended',
@@ -182,13 +182,13 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   assert.ok(readFileSync(await (await saving).path()).equals(result) && zip.stdout.equals(result))
   const inputs = [data, 'more.txt'].map((path) => ({ from: folder, path }))
   const { manifest } = await takeSnapshot(inputs, { show() {}, print() {}, clear() {} })
-  // A browser does not know the modes of files.
+  // A browser cannot read file modes.
   const files = manifest.files.map(({ mode: _mode, ...file }) => file)
   const tree = packSnapshot({ files, directories: manifest.directories }, new Map()).treeHash
   assert.equal(
     await site!.client.post('/v1/chunks/missing', { hashes: [tree] }),
     { missing: [] },
-    'the command line makes the same tree of the same files',
+    'the command line builds the same tree from the same files',
   )
 
   // The two reports below are equal only if the job is not charged between them.
@@ -207,7 +207,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   const csv = await gridnodeAs(site!, ['report', '--by', 'month,project', '--format', 'csv'], as)
   assert.match(csv.out, /^month,project,tasks/)
   const saved = readFileSync(await (await report).path(), 'utf8')
-  assert.equal(saved, `\ufeff${csv.out}`, 'with the mark that spreadsheets look for')
+  assert.equal(saved, `\ufeff${csv.out}`, 'the file has the BOM that spreadsheets expect')
 
   await tabTo(page, 'ada')
   await page.keyboard.press('Enter')
@@ -275,7 +275,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   assert.equal(
     questions.filter((one) => one.startsWith('view/changes')),
     [],
-    'one page of a browser waits for changes, and tells the others',
+    'only one tab of a browser polls for changes, and it notifies the others',
   )
   await weigh(beside, 'jobs?whose=all', 20_000)
   await weigh(beside, `jobs/${large}`, 60_000)
@@ -315,8 +315,12 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.waitForSelector('h1 .id')
   const id = await page.innerText('h1 .id')
   const ended = await gridnodeAs(site!, ['cancel', id], as)
-  assert.equal([ended.code, ended.err], [0, ''], 'the command line cancels a job of the browser')
-  assert.equal(wrong, [], 'no error, and no breach of the policy')
+  assert.equal(
+    [ended.code, ended.err],
+    [0, ''],
+    'the command line cancels a job submitted in the browser',
+  )
+  assert.equal(wrong, [], 'no errors or content security policy violations')
   await endOf(site!, id)
   await verifyLedgers(federation)
   const jobs = await Promise.all([walked, nap, id].map((job) => endOf(site!, job)))
@@ -330,11 +334,11 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   )
   const [atB, atC, last] = jobs.map(({ spent }) => BigInt(spent)) as [bigint, bigint, bigint]
   const owed = (await ledgerOf(site!)).pairs.map(({ site, balance }) => [site, -BigInt(balance)])
-  assert.ok(atB > 0n, 'the job has cost something')
+  assert.ok(atB > 0n, 'the job was charged')
   assert.equal(
     Object.fromEntries(owed),
     { 'b.example': atB + last, 'c.example': atC },
-    'the ledger has what the jobs have cost',
+    'the ledger balances equal the cost of the jobs',
   )
 
   // [TOKEN-6]

@@ -39,7 +39,7 @@ async function open(ctx: Context, directory = join(ctx.tmp(), 'cache'), limit = 
   return { cache, directory, limit, counters, get, list, has }
 }
 
-t('a checksum alone names only anonymous files from public servers', () => {
+t('only anonymous files from public servers are keyed by checksum alone', () => {
   const file = { url: 'https://a.test/x', size_bytes: 1, sha256: sha256Hex('x') }
   const name = (more: object, ownerKey = 'ann') =>
     sourceCacheName(

@@ -42,7 +42,7 @@ t('excluded networks cover every form, and an invalid one denies everything', ()
   assert.equal(isPublicAddress('11.2.0.0', ['10.0.0.0/33']), false)
 })
 
-t('public is HTTPS on port 443, and other origins must match exactly', () => {
+t('"public" allows only HTTPS on port 443, and other origins must match exactly', () => {
   const policy = { from: ['public', 'http://store.test:9000'], never: [] }
   const expected = {
     'https://a.test:443/x': 'public',

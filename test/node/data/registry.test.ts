@@ -73,7 +73,7 @@ t('a private image has a secret, and its hosts do not need the token service', a
   assert.equal(image.platforms[0]!.layers[0]!.secret, secret?.name)
 })
 
-t('a wrong tag, repository or login has its own message', async () => {
+t('a wrong tag, repository or login each produces a specific message', async () => {
   const wrong = { ...loginEnv, APPTAINER_DOCKER_PASSWORD: 'wrong' }
   assert.match(await failure(resolve('public/tool:2')), /^public\/tool:2: 404 Not Found; .* tag$/)
   assert.match(await failure(resolve('lab/none:1', loginEnv)), /404 Not Found/)
@@ -81,7 +81,7 @@ t('a wrong tag, repository or login has its own message', async () => {
   assert.match(await failure(resolve('lab/tool:1', wrong)), /rejects the login of ada from APPT/)
 })
 
-t('hosts get the password of a registry without tokens only by consent', async (ctx) => {
+t('hosts receive the password of a registry without tokens only with consent', async (ctx) => {
   const basic = await startRegistry(ctx, login)
   const url = basic.push(root, 'lab/tool:1')
   assert.match(
@@ -146,7 +146,7 @@ t('the most specific login of the first file applies', (ctx) => {
   assert.equal(found('a')?.password, 'p:w')
 })
 
-t('a challenge names only an HTTP token service', () => {
+t('an authentication challenge is accepted only with an HTTP token service', () => {
   assert.equal(parseChallenge('Bearer service=s,realm="https://t.example/a,b",scope="x"'), {
     kind: 'bearer',
     realm: 'https://t.example/a,b',

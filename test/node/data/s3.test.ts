@@ -78,7 +78,7 @@ t('a listing follows its pages, decodes entities and skips directory markers', a
   )
 })
 
-t('a wrong region is reported with the right one', async () => {
+t('the error for a wrong region names the correct region', async () => {
   const client = responding(() => '', 301, { 'x-amz-bucket-region': 'eu-west-1' })
   const error = await statS3({ client, settings: s3SettingsOf({}), signal }, prefix).catch(String)
   assert.match(error as string, /s3:\/\/lab\/a: 301 .* set AWS_REGION=eu-west-1$/)

@@ -121,7 +121,7 @@ t('applies layers of every type in order, once', async (ctx) => {
   assert.equal([shared, await rig.prepare(input), rig.fetches()], [image, image, 4])
 })
 
-t('clears setuid bits, opens all files and follows no link', async (ctx) => {
+t('clears setuid bits, makes all files readable, and does not follow links', async (ctx) => {
   const rig = await openRig(ctx)
   const [root, outside] = [
     busyboxRoot(ctx, { setuid: '', 'closed/file': '', 'etc/keep': '' }),
@@ -183,7 +183,7 @@ t('reports images that cannot run the job', async (ctx) => {
   }
 })
 
-t('the probe names what is missing, and Apptainer unpacks where umoci is missing', async (ctx) => {
+t('the probe reports missing tools, and Apptainer unpacks images without umoci', async (ctx) => {
   const site = { images: 'auto', isEmbedded: false, hasBubblewrap: true } as const
   assert.equal(await probeImages(site), { runtime: 'bubblewrap' })
   assert.match(

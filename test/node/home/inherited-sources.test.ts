@@ -129,27 +129,21 @@ t('uploads become sources, and pass through a job that has only links to them', 
   assert.equal(next.files.get('same.bam'), sha256Hex('replaced'))
 })
 
-t(
-  "[INHERIT-6] a job keeps its own list, and gets nothing of a parent's or a host's",
-  async (ctx) => {
-    const home = await openHome(ctx)
-    await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
-    await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
-    await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
-    await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
-    assert.equal(
-      [...(await home.merge(second)).files],
-      [
-        [dataListPath, sha256Hex('own')],
-        ['read-only', sha256Hex('x')],
-      ],
-    )
-    assert.equal((await home.merge(third)).files.size, 0)
-    await home.finish(first, 0, uploads({ '../other': 'x' }))
-    await home.submit(fourth, {}, {}, first)
-    assert.match(
-      await home.merge(fourth).then(() => '', String),
-      /true: .*invalid or duplicate path/,
-    )
-  },
-)
+t("[INHERIT-6] a job keeps its own data list, and ignores a parent's or a host's", async (ctx) => {
+  const home = await openHome(ctx)
+  await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
+  await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
+  await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
+  await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
+  assert.equal(
+    [...(await home.merge(second)).files],
+    [
+      [dataListPath, sha256Hex('own')],
+      ['read-only', sha256Hex('x')],
+    ],
+  )
+  assert.equal((await home.merge(third)).files.size, 0)
+  await home.finish(first, 0, uploads({ '../other': 'x' }))
+  await home.submit(fourth, {}, {}, first)
+  assert.match(await home.merge(fourth).then(() => '', String), /true: .*invalid or duplicate path/)
+})

@@ -1,4 +1,5 @@
-// A home and the authority of a project: both speak with sites that know only the first question.
+// Tests that a project's home and authority both interoperate with sites that support only the
+// original request.
 
 import {
   openProjectSlices,
@@ -16,12 +17,12 @@ import { assert, suite } from '../../harness.ts'
 import { federation, submitJob } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('questions about projects')
+const t = suite('project requests')
 const [authority, home] = ['a.example', 'b.example'] as SiteName[]
 
 type Request = (question: string) => Promise<string>
 
-/** With a clock that the test moves on. */
+/** Uses a clock that the test advances. */
 function opened(
   site: SiteName,
   climate: Project,
@@ -74,30 +75,36 @@ const limited: Project = {
   },
 }
 
-t('[SLICE-1] a home is told all, and one with the first question who the people are', async () => {
-  const { slices } = opened(authority!, limited)
-  const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
-  const read = decode(await slices.answer(home!, asked), { bytesMax: 1_024 })
-  assert.equal(read, { ok: true, value: { known: 1, people: ['bob'] } })
+t(
+  '[SLICE-1] a home receives all project data, or only the users for the original request',
+  async () => {
+    const { slices } = opened(authority!, limited)
+    const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
+    const read = decode(await slices.answer(home!, asked), { bytesMax: 1_024 })
+    assert.equal(read, { ok: true, value: { known: 1, people: ['bob'] } })
 
-  const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
-    slices.answer(home!, question),
-  )
-  await pass(0)
-  assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
-})
+    const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
+      slices.answer(home!, question),
+    )
+    await pass(0)
+    assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
+  },
+)
 
-t('[SLICE-1] a home asks the first question where the other is not known', async () => {
-  const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
-    question.startsWith('gridnode/project\n')
-      ? encode({ known: 1, people: ['bob'] })
-      : encode({ kind: 'refused', detail: 'not canonical' }),
-  )
-  await pass(0)
-  assert.equal(heard, [{ people: ['bob'] }])
-})
+t(
+  '[SLICE-1] a home falls back to the original request if the newer one is unsupported',
+  async () => {
+    const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
+      question.startsWith('gridnode/project\n')
+        ? encode({ known: 1, people: ['bob'] })
+        : encode({ kind: 'refused', detail: 'not canonical' }),
+    )
+    await pass(0)
+    assert.equal(heard, [{ people: ['bob'] }])
+  },
+)
 
-t('a question that failed is asked again in a minute, others in ten', async () => {
+t('a request is repeated after one minute if it failed, and otherwise after ten', async () => {
   let questions = 0
   const { heard, pass } = opened(home!, { people: [], of: authority! }, async () => {
     if (++questions === 1) throw new Error('no connection')
@@ -111,34 +118,37 @@ t('a question that failed is asked again in a minute, others in ten', async () =
   assert.equal([after, heard.length], [[1, 1, 2, 2, 3], 2])
 })
 
-t('[SLICE-2] a home asks for less when it was not given what its dearest task needs', async () => {
-  const climate = { people: [], of: 'site-b.example' as SiteName }
-  const people = { people: new Map(), projects: new Map([['climate', climate]]) }
-  const [world, here] = federation(2, [{ people }])
-  for (const walltime_seconds of [60, 120]) {
-    submitJob(
-      world,
-      here!,
-      jobWith({
-        project: 'climate',
-        place: 'remote',
-        inputs: '',
-        inputs_bytes: 0,
-        walltime_seconds,
-      }),
+t(
+  '[SLICE-2] a home requests less if the cost of its most expensive task was not granted',
+  async () => {
+    const climate = { people: [], of: 'site-b.example' as SiteName }
+    const people = { people: new Map(), projects: new Map([['climate', climate]]) }
+    const [world, here] = federation(2, [{ people }])
+    for (const walltime_seconds of [60, 120]) {
+      submitJob(
+        world,
+        here!,
+        jobWith({
+          project: 'climate',
+          place: 'remote',
+          inputs: '',
+          inputs_bytes: 0,
+          walltime_seconds,
+        }),
+      )
+    }
+    const asked: string[] = []
+    const { pass } = opened(
+      here!.name,
+      climate,
+      async (question) => {
+        asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
+        if (asked.length === 1) throw new Error('no connection, which is no answer')
+        return encode({ known: 1, people: [] })
+      },
+      here!.tables,
     )
-  }
-  const asked: string[] = []
-  const { pass } = opened(
-    here!.name,
-    climate,
-    async (question) => {
-      asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
-      if (asked.length === 1) throw new Error('no connection, which is no answer')
-      return encode({ known: 1, people: [] })
-    },
-    here!.tables,
-  )
-  for (let minute = 0; minute < 6; minute++) await pass(60_000)
-  assert.equal(asked, ['121000', '121000', '61000', '0', '121000', '61000'])
-})
+    for (let minute = 0; minute < 6; minute++) await pass(60_000)
+    assert.equal(asked, ['121000', '121000', '61000', '0', '121000', '61000'])
+  },
+)

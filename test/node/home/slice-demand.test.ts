@@ -1,4 +1,4 @@
-// What a home asks of a project's authority.
+// Tests the amount that a home requests from a project's authority.
 
 import { sliceDemand } from '../../../node/home/slice-demand.ts'
 import { clock } from '../../../node/system/clock.ts'
@@ -17,9 +17,9 @@ import {
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('wanted slices')
+const t = suite('slice demand')
 
-t('[SLICE-1] a home wants what its dearest waiting task may cost', async () => {
+t('[SLICE-1] a home requests the maximum cost of its most expensive pending task', async () => {
   const climate = { people: [], of: 'site-b.example' as SiteName }
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, home] = federation(2, [{ people }])
@@ -45,44 +45,47 @@ t('[SLICE-1] a home wants what its dearest waiting task may cost', async () => {
   assert.equal(await wanted(), 1_000n + 120_000n)
 })
 
-t('[SLICE-2] after a wish that was not granted the next cheaper task is asked for', async () => {
-  const climate = { people: [], of: 'site-b.example' as SiteName }
-  const people = { people: new Map(), projects: new Map([['climate', climate]]) }
-  const [world, home] = federation(2, [{ people }])
-  for (const walltime_seconds of [60, 120]) {
-    submitJob(
-      world,
-      home!,
-      jobWith({
-        project: 'climate',
-        place: 'remote',
-        inputs: '',
-        inputs_bytes: 0,
-        walltime_seconds,
-      }),
+t(
+  '[SLICE-2] after a denied request, the home requests the cost of the next cheaper task',
+  async () => {
+    const climate = { people: [], of: 'site-b.example' as SiteName }
+    const people = { people: new Map(), projects: new Map([['climate', climate]]) }
+    const [world, home] = federation(2, [{ people }])
+    for (const walltime_seconds of [60, 120]) {
+      submitJob(
+        world,
+        home!,
+        jobWith({
+          project: 'climate',
+          place: 'remote',
+          inputs: '',
+          inputs_bytes: 0,
+          walltime_seconds,
+        }),
+      )
+    }
+    const wanted = (asked?: bigint): Promise<bigint> =>
+      sliceDemand(home!.name, home!.tables, 'climate', asked)
+    assert.equal(
+      [await wanted(), await wanted(121_000n), await wanted(61_000n)],
+      [121_000n, 61_000n, 0n],
     )
-  }
-  const wanted = (asked?: bigint): Promise<bigint> =>
-    sliceDemand(home!.name, home!.tables, 'climate', asked)
-  assert.equal(
-    [await wanted(), await wanted(121_000n), await wanted(61_000n)],
-    [121_000n, 61_000n, 0n],
-  )
-  // It has just got something, so money is there.
-  const slice = {
-    grantee: home!.name,
-    name: 'climate',
-    amount: 1n,
-    held: 0n,
-    spent: 1n,
-    startsEpochMs: clock.now(),
-    untilEpochMs: clock.now() + 1_000_000,
-  }
-  home!.tables.set('ledgerGrants', new Map([['', slice]]))
-  assert.equal(await wanted(121_000n), 121_000n)
-})
+    // The home has just received a slice, so the project has credit.
+    const slice = {
+      grantee: home!.name,
+      name: 'climate',
+      amount: 1n,
+      held: 0n,
+      spent: 1n,
+      startsEpochMs: clock.now(),
+      untilEpochMs: clock.now() + 1_000_000,
+    }
+    home!.tables.set('ledgerGrants', new Map([['', slice]]))
+    assert.equal(await wanted(121_000n), 121_000n)
+  },
+)
 
-t('[SLICE-1] no money is wanted for tasks that wait for something else', async () => {
+t('[SLICE-1] no credit is requested for tasks that are pending for another reason', async () => {
   const climate = { people: [], of: 'site-b.example' as SiteName }
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, home] = federation(2, [{ people }])
@@ -99,10 +102,10 @@ t('[SLICE-1] no money is wanted for tasks that wait for something else', async (
     project: 'climate',
     heard: { people: [], most: microcredits(60_999n) },
   })
-  assert.equal(await wanted(), 0n, 'the project never gets so much')
+  assert.equal(await wanted(), 0n, "the amount exceeds the project's maximum")
 })
 
-t('[SLICE-1] money is wanted for the rest of a job whose first tasks have used it up', async () => {
+t('[SLICE-1] credit is requested for the rest of a job whose first tasks used it up', async () => {
   const climate = { people: [], of: 'site-a.example' as SiteName }
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, authority, home, host] = federation(3, [{}, { people }])

@@ -127,7 +127,7 @@ async function openHome(ctx: Context, tasks = 3) {
   return { tables, state, put, storeList, start, tickets, submit, finish, read, secrets }
 }
 
-t('the file is private, and exists only while its job is open', async (ctx) => {
+t('the secrets file is private, and exists only while its job is open', async (ctx) => {
   const { submit, finish, secrets, start, put, read } = await openHome(ctx)
   await submit([s3], { accepts: false })
   assert.equal(readdirSync(secrets), [])
@@ -173,22 +173,25 @@ t('a job is rejected if the home could not issue its tickets', async (ctx) => {
   )
 })
 
-t("only the tranche's host reads, only its tasks' inputs, and only under a lease", async (ctx) => {
-  const { submit, read, state, put } = await openHome(ctx)
-  await submit([s3])
-  assert.match(await read(1), /^https:\/\/s3.example\/lab\/1\?X-Amz-/)
-  assert.match(await read(2), /^denied: .* not an input/)
-  assert.match(await read(1, 'inherited'), /^denied/)
-  state.from = home
-  assert.match(await read(1), /^denied: .* not leased/)
-  state.from = host
-  put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: { tasks: [] } })
-  // While the tranche can be adopted, the host repeats its request.
-  const [before, waiting] = [state.requests, read(1)]
-  await eventually(() => state.requests > before + 1)
-  put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: undefined })
-  assert.match(await waiting, /^denied: .* not leased/)
-})
+t(
+  "only the tranche's host can read, only its tasks' inputs, and only under a lease",
+  async (ctx) => {
+    const { submit, read, state, put } = await openHome(ctx)
+    await submit([s3])
+    assert.match(await read(1), /^https:\/\/s3.example\/lab\/1\?X-Amz-/)
+    assert.match(await read(2), /^denied: .* not an input/)
+    assert.match(await read(1, 'inherited'), /^denied/)
+    state.from = home
+    assert.match(await read(1), /^denied: .* not leased/)
+    state.from = host
+    put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: { tasks: [] } })
+    // While the tranche can be adopted, the host repeats its request.
+    const [before, waiting] = [state.requests, read(1)]
+    await eventually(() => state.requests > before + 1)
+    put('homeTranches', tranche.id, { state: { kind: 'lapsed' }, adoption: undefined })
+    assert.match(await waiting, /^denied: .* not leased/)
+  },
+)
 
 t("a host writes only below its unfinished tasks' directories", async (ctx) => {
   const { submit, tickets, put } = await openHome(ctx)
@@ -235,7 +238,7 @@ t('long tickets are spread over several responses', async (ctx) => {
   assert.equal(state.requests, 2)
 })
 
-t('after a restore, the denial states that the credentials are gone', async (ctx) => {
+t('after a restore, the denial states that the credentials were lost', async (ctx) => {
   const after = await openHome(ctx)
   after.put('jobs', job, { id: job, state: { kind: 'open' } })
   await after.submit([])

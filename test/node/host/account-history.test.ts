@@ -9,7 +9,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('account history')
 
 t(
-  '[ACCOUNT-7] names the user by account and time or by job, until the period ends',
+  '[ACCOUNT-7] finds the user by account and time or by job, within the retention period',
   async (ctx) => {
     const store = await openStore(join(ctx.tmp(), 'db'))
     ctx.after(() => store.close())

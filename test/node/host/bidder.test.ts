@@ -1,5 +1,5 @@
-// The site's own program for prices as a process: what it is told, what it may answer, and what
-// happens when it ends, hangs or writes nonsense.
+// Tests the site's pricing program as a process: its input, its valid responses, and the handling
+// of a program that exits, hangs or writes invalid output.
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('bidder')
 
-/** What `gridnode help bidder` prints. */
+/** The output of `gridnode help bidder`. */
 const manual = helpPages['bidder']!.text
 const about = {
   home: 'a.example' as SiteName,
@@ -70,7 +70,7 @@ function open(ctx: Context, path: string, hangsMs = 600_000) {
   return { bidder, heard, log }
 }
 
-t('it reads a line for each call, and answers with one', async (ctx) => {
+t('the pricing program reads one line per call, and responds with one line', async (ctx) => {
   const copy = join(ctx.tmp(), 'lines')
   const { bidder, heard } = open(
     ctx,
@@ -119,28 +119,31 @@ t('it reads a line for each call, and answers with one', async (ctx) => {
   })
 })
 
-t('the program of the manual works, and its lines are those of today', async (ctx) => {
-  const [, example = ''] = /^(#!.*python3\n[^]*?print.*\n)/m.exec(manual)!
-  const { bidder, heard } = open(ctx, program(ctx, example))
-  bidder.ask('idle', { ...about, coresFree: 4 })
-  bidder.ask('half full', { ...about, coresFree: 2 })
-  bidder.ask('long', { ...about, coresFree: 1, walltimeSeconds: 86_400 })
-  bidder.ask('friend', { ...about, coresFree: 4, home: 'b.example' as SiteName })
-  await eventually(() => heard.length === 4)
-  const day = ['idle price 800', 'half full price 1300', 'friend price 400']
-  const night = ['idle price 600', 'half full price 975', 'friend price 300']
-  const [long] = heard.splice(2, 1)
-  assert.equal(long, 'long refuse no long jobs while we are busy')
-  // The night may begin between two of them.
-  assert.equal(
-    heard,
-    heard.map((one, at) => (one === day[at] ? one : night[at])),
-  )
-  const [shown = ''] = /^ {2}\{"id":7,"kind":"call"[^]*?\}$/m.exec(manual)!
-  assert.equal(shown.replaceAll(/\n? +/g, ''), encodeBidderRequest(7, about).trim())
-})
+t(
+  "the manual's Python example works, and its sample lines match the current format",
+  async (ctx) => {
+    const [, example = ''] = /^(#!.*python3\n[^]*?print.*\n)/m.exec(manual)!
+    const { bidder, heard } = open(ctx, program(ctx, example))
+    bidder.ask('idle', { ...about, coresFree: 4 })
+    bidder.ask('half full', { ...about, coresFree: 2 })
+    bidder.ask('long', { ...about, coresFree: 1, walltimeSeconds: 86_400 })
+    bidder.ask('friend', { ...about, coresFree: 4, home: 'b.example' as SiteName })
+    await eventually(() => heard.length === 4)
+    const day = ['idle price 800', 'half full price 1300', 'friend price 400']
+    const night = ['idle price 600', 'half full price 975', 'friend price 300']
+    const [long] = heard.splice(2, 1)
+    assert.equal(long, 'long refuse no long jobs while we are busy')
+    // The night rate may begin between two requests.
+    assert.equal(
+      heard,
+      heard.map((one, at) => (one === day[at] ? one : night[at])),
+    )
+    const [shown = ''] = /^ {2}\{"id":7,"kind":"call"[^]*?\}$/m.exec(manual)!
+    assert.equal(shown.replaceAll(/\n? +/g, ''), encodeBidderRequest(7, about).trim())
+  },
+)
 
-t('so does the one in the shell, where there is jq', async (ctx) => {
+t("the manual's shell example works if jq is installed", async (ctx) => {
   const [, example = ''] = /^(#!\/bin\/sh\nexec jq .*\n)/m.exec(manual)!
   if (spawnSync('jq', ['--version']).status !== 0) return
   const { bidder, heard } = open(ctx, program(ctx, example))
@@ -150,13 +153,13 @@ t('so does the one in the shell, where there is jq', async (ctx) => {
   assert.equal(heard, ['nobody waits price 800', 'some wait price 1500'])
 })
 
-t('one that ends is started again, and its questions count as not answered', async (ctx) => {
+t('a program that exits is restarted, and its pending requests get no price', async (ctx) => {
   const { bidder, heard, log } = open(ctx, program(ctx, 'read -r line; echo "no disk" >&2; exit 3'))
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
   assert.equal(heard, ['one nothing it exited with code 3'])
   assert.ok(log.some((line) => line.includes('no disk')))
-  // Until it runs again, each question is answered at once.
+  // Until the program runs again, each request fails immediately.
   await eventually(() => {
     heard.length = 0
     bidder.ask('two', about)
@@ -166,21 +169,21 @@ t('one that ends is started again, and its questions count as not answered', asy
   assert.equal(heard, ['two nothing it exited with code 3'])
 })
 
-t('one that hangs is ended', async (ctx) => {
+t('a program that hangs is terminated', async (ctx) => {
   const { bidder, heard } = open(ctx, program(ctx, 'exec sleep 1000'), 200)
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
   assert.equal(heard, ['one nothing it did not respond for 0.2 s'])
 })
 
-t('nonsense is about the oldest question', async (ctx) => {
+t('invalid output is attributed to the oldest pending request', async (ctx) => {
   const { bidder, heard } = open(ctx, program(ctx, 'read -r line; echo cheap; cat >/dev/null'))
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)
   assert.equal(heard, ['one nothing expected {"id":…}, got cheap'])
 })
 
-t('what cannot be started is said, and no question waits for it', async (ctx) => {
+t('a program that cannot be started is logged, and requests do not wait for it', async (ctx) => {
   const { bidder, heard, log } = open(ctx, '/nowhere/bid')
   await eventually(() => log.some((line) => line.includes('it could not be started')))
   bidder.ask('one', about)
@@ -193,7 +196,7 @@ t('what cannot be started is said, and no question waits for it', async (ctx) =>
   assert.match(checkProgram(loose)!, `market.bidder: ${loose} is world-writable`)
 })
 
-t('[BIDDER-1] answers', () => {
+t('[BIDDER-1] parses valid responses, and explains invalid ones', () => {
   const read = (line: string): unknown => parseBidderResponse(line)
   const why = (line: string): string => {
     const { answer } = parseBidderResponse(line)
@@ -202,7 +205,11 @@ t('[BIDDER-1] answers', () => {
   const price = (factorPermille: number) => ({ id: 7, answer: { kind: 'price', factorPermille } })
   assert.equal(read('{"id":7}'), { id: 7, answer: { kind: 'price' } })
   assert.equal(read('{"id":7,"factor":0.8}'), price(800))
-  assert.equal(read('{"id": 7, "factor": 1.0050000001}'), price(1_005), 'as programs reckon')
+  assert.equal(
+    read('{"id": 7, "factor": 1.0050000001}'),
+    price(1_005),
+    'tolerates floating-point error',
+  )
   assert.equal(read('{"id":7,"factor":2}'), price(2_000))
   assert.equal(read('{"id":7,"row":"night"}'), { id: 7, answer: { kind: 'price', row: 'night' } })
   assert.match(why('{"id":7,"row":1}'), /^expected "row" with a name from the price list/)

@@ -1,4 +1,5 @@
-// Mistakes in the data settings are reported, and a cache larger than its disk is not offered.
+// Tests that errors in the data settings are reported, and that a cache larger than its disk is not
+// offered.
 
 import type { Config } from '../../../node/config/config.ts'
 import { openDataObserver } from '../../../node/host/data-capacity.ts'

@@ -1,5 +1,5 @@
-// The limit on the cores of guests, on the fake scheduler: it passes the suite of all drivers, and
-// holds across restarts, lost answers and changes of the limit.
+// Tests the limit on guest cores with the fake scheduler. The limiting driver passes the common
+// driver suite, and the limit holds across restarts, lost responses and changes of the limit.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { withGuestCores } from '../../../node/host/guest-cores.ts'
@@ -72,7 +72,7 @@ driverSuite(
   'driver: guests with a limit',
   async (ctx) => {
     const { state, cluster, open } = site(ctx, 4)
-    // Beyond the cluster, so that tasks which are too large are still refused by it.
+    // The limit exceeds the cluster's size, so that the cluster still rejects oversized tasks.
     state.limit = 5
     return {
       coresTotal: 4,
@@ -94,9 +94,9 @@ driverSuite(
   { outages: false },
 )
 
-const t = suite('cores of guests')
+const t = suite('guest core limit')
 
-t('[GUEST-3] an array runs beside a long task, and own jobs do not count', async (ctx) => {
+t('[GUEST-3] an array runs alongside a long task, and local jobs are not counted', async (ctx) => {
   const { open, pass } = site(ctx)
   const driver = await open()
   const [long, array, { guest: _, ...own }] = [guest(1, 600), guest(5, 2), guest(2, 600, 4)]
@@ -107,7 +107,7 @@ t('[GUEST-3] an array runs beside a long task, and own jobs do not count', async
   assert.equal(await shown(driver, long), 'running')
 })
 
-t('tasks that wait can be held, released and cancelled', async (ctx) => {
+t('waiting tasks can be held, released and cancelled', async (ctx) => {
   const { state, open, pass } = site(ctx)
   state.limit = 1
   const driver = await open()
@@ -128,50 +128,56 @@ t('tasks that wait can be held, released and cancelled', async (ctx) => {
   assert.equal(await (await open()).query(never), [])
 })
 
-t('a lower limit and a refusal return the tasks that wait', async (ctx) => {
-  const { state, cluster, open, pass } = site(ctx)
-  state.others = [['submitted before the limit', 1]]
-  const driver = await open()
-  const [wide, narrow] = [guest(2, 2, 2), guest(3, 2)]
-  for (const one of [wide, narrow]) assert.accepted(await driver.submit(one, never))
-  assert.equal(await shown(driver, narrow), 'running queued queued')
-  Object.assign(state, { limit: 1, others: [] })
-  cluster.faults.refuse = () => ({ reason: 'full', words: 'queue full' })
-  await pass(driver, 3)
-  assert.equal(
-    [await shown(driver, wide), await shown(driver, narrow)],
-    ['exited stopped', 'exited stopped stopped'],
-  )
-  assert.equal(await driver.submit(guest(2, 2), never), {
-    ok: false,
-    refusal: { reason: 'full', words: 'queue full' },
-  })
-})
+t(
+  'waiting tasks are returned if the limit is lowered or the scheduler rejects them',
+  async (ctx) => {
+    const { state, cluster, open, pass } = site(ctx)
+    state.others = [['submitted before the limit', 1]]
+    const driver = await open()
+    const [wide, narrow] = [guest(2, 2, 2), guest(3, 2)]
+    for (const one of [wide, narrow]) assert.accepted(await driver.submit(one, never))
+    assert.equal(await shown(driver, narrow), 'running queued queued')
+    Object.assign(state, { limit: 1, others: [] })
+    cluster.faults.refuse = () => ({ reason: 'full', words: 'queue full' })
+    await pass(driver, 3)
+    assert.equal(
+      [await shown(driver, wide), await shown(driver, narrow)],
+      ['exited stopped', 'exited stopped stopped'],
+    )
+    assert.equal(await driver.submit(guest(2, 2), never), {
+      ok: false,
+      refusal: { reason: 'full', words: 'queue full' },
+    })
+  },
+)
 
-t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async (ctx) => {
-  const { state, cluster, open } = site(ctx)
-  const random = seededRandom(seed, 'guest cores')
-  const all = Array.from({ length: 8 }, () =>
-    guest(random.between(1, 6), random.between(1, 5), random.between(1, 3)),
-  )
-  const total = all.reduce((sum, { tasks }) => sum + tasks.length, 0)
-  const unanswered = [...all]
-  let driver = await open()
-  for (let ended = 0, second = 0; ended < total; second++) {
-    assert.ok(second < 2_000, `${ended} of ${total} tasks have ended`)
-    state.now += 1_000
-    if (random.bernoulli(100)) driver = await open()
-    cluster.faults.answersLost = random.bernoulli(300)
-    const [next] = unanswered
-    if (next) await driver.submit(next, never).then(() => unanswered.shift(), String)
-    cluster.faults.answersLost = false
-    ended = (
-      await driver.query(never).finally(() => {
-        cluster.faults.answersLost = random.bernoulli(300)
-      })
-    ).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
-    await nextTurn()
-    assert.ok(cluster.capacity().coresFree >= 12)
-  }
-  assert.equal(cluster.starts.length, total)
-})
+t(
+  '[GUEST-3] the limit holds and each task runs once, despite restarts and lost responses',
+  async (ctx) => {
+    const { state, cluster, open } = site(ctx)
+    const random = seededRandom(seed, 'guest cores')
+    const all = Array.from({ length: 8 }, () =>
+      guest(random.between(1, 6), random.between(1, 5), random.between(1, 3)),
+    )
+    const total = all.reduce((sum, { tasks }) => sum + tasks.length, 0)
+    const unanswered = [...all]
+    let driver = await open()
+    for (let ended = 0, second = 0; ended < total; second++) {
+      assert.ok(second < 2_000, `${ended} of ${total} tasks have ended`)
+      state.now += 1_000
+      if (random.bernoulli(100)) driver = await open()
+      cluster.faults.answersLost = random.bernoulli(300)
+      const [next] = unanswered
+      if (next) await driver.submit(next, never).then(() => unanswered.shift(), String)
+      cluster.faults.answersLost = false
+      ended = (
+        await driver.query(never).finally(() => {
+          cluster.faults.answersLost = random.bernoulli(300)
+        })
+      ).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
+      await nextTurn()
+      assert.ok(cluster.capacity().coresFree >= 12)
+    }
+    assert.equal(cluster.starts.length, total)
+  },
+)

@@ -1,4 +1,4 @@
-// Which accounts of this machine a job may have.
+// Tests which local accounts a job may run as.
 
 import { spawnSync } from 'node:child_process'
 import { userInfo } from 'node:os'
@@ -8,13 +8,16 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('local accounts')
 const never = new AbortController().signal
 
-t('nobody gets root, what is not there, or the system by being called like it', async (ctx) => {
-  await assert.rejects(localAccount('root', 'ada', never), /jobs must not run as root/)
-  await assert.rejects(localAccount('no-such-account', 'ada', never), /does not exist/)
-  await assert.rejects(localAccount('0', 'ada', never), /does not exist/)
-  if (spawnSync('id', ['-u', 'daemon']).stdout.toString() !== '1\n') ctx.skip('no daemon here')
-  await assert.rejects(localAccount('daemon', 'daemon', never), /is a system account/)
-  if (userInfo().uid !== 0) return
-  const { uid, name } = await localAccount('daemon', 'ada', never)
-  assert.equal([uid, name], [1, 'daemon'])
-})
+t(
+  "rejects root, a missing account, and a system account that matches the user's name",
+  async (ctx) => {
+    await assert.rejects(localAccount('root', 'ada', never), /jobs must not run as root/)
+    await assert.rejects(localAccount('no-such-account', 'ada', never), /does not exist/)
+    await assert.rejects(localAccount('0', 'ada', never), /does not exist/)
+    if (spawnSync('id', ['-u', 'daemon']).stdout.toString() !== '1\n') ctx.skip('no daemon here')
+    await assert.rejects(localAccount('daemon', 'daemon', never), /is a system account/)
+    if (userInfo().uid !== 0) return
+    const { uid, name } = await localAccount('daemon', 'ada', never)
+    assert.equal([uid, name], [1, 'daemon'])
+  },
+)

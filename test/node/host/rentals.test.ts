@@ -58,7 +58,7 @@ t('[PEERS-3] the command starts when the list is complete', async (ctx) => {
   assert.equal(seen, { out: `${complete}3600 kept\n`, err: '' })
 })
 
-t('[PEERS-3] after the deadline it starts without the missing addresses', async (ctx) => {
+t('[PEERS-3] after the deadline, the command starts without the missing addresses', async (ctx) => {
   const { seen } = startMachine(ctx, 'cat "$GRIDNODE_PEERS"', incomplete, 120)
   await eventually(() => seen.out === incomplete && seen.err.endsWith('\n'))
   assert.match(
@@ -67,7 +67,7 @@ t('[PEERS-3] after the deadline it starts without the missing addresses', async 
   )
 })
 
-t('[RENT-15] stderr gets the warning that is due', async (ctx) => {
+t('[RENT-15] the end warning is written to stderr when it is due', async (ctx) => {
   const { seen } = startMachine(ctx, 'exec sleep 600', complete, 2_999)
   await eventually(() => seen.err.endsWith('\n'))
   assert.match(seen.err, /^gridnode: this rental ends within 10m, at \d\d:\d\d:\d\d UTC\. .*\n$/)
@@ -80,7 +80,7 @@ t('[RENT-15] a short rental is warned halfway through', () => {
   assert.equal(endWarnings({ walltimeSeconds: 600 }), [])
 })
 
-t('the list is named by the path at which the task sees its directory', () => {
+t('GRIDNODE_PEERS uses the path at which the task sees its directory', () => {
   const path = (more: Partial<Submission>): string | undefined =>
     asRental({ ...submissionIn('/spool/0', ''), ...more }, { startEpochMs: 0, walltimeSeconds: 1 })
       .environment['GRIDNODE_PEERS']

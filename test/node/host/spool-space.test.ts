@@ -1,4 +1,5 @@
-// The spool gives its room back: what nobody keeps goes, what a record stands for stays.
+// Tests that the spool frees its space: unreferenced chunks are removed, and chunks that a record
+// refers to are kept.
 
 import {
   chunkGraceMs,
@@ -13,7 +14,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('the room in the spool')
+const t = suite('spool space')
 const bytesMax = 64 * 1024
 
 async function put(store: ChunkStore, fill: number, sizeBytes: number): Promise<Hash> {
@@ -23,7 +24,7 @@ async function put(store: ChunkStore, fill: number, sizeBytes: number): Promise<
   return hash
 }
 
-t('chunks that nobody keeps make room once the spool is half full', async (ctx) => {
+t('unreferenced chunks are removed once the spool is half full', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
   const chunks = await openSpool(ctx, { directory, bytesMax, graceMs: 1_000, now: () => now })
@@ -31,15 +32,23 @@ t('chunks that nobody keeps make room once the spool is half full', async (ctx) 
   await chunks.retain('job-0123456789ab', [kept])
   await put(chunks, 2, 30 * 1024)
   const busy = openSpoolSpace({ directory, bytesMax, chunks })
-  assert.equal(await busy.bytesFree(), bytesMax - 46 * 1024, 'within the grace nothing goes')
+  assert.equal(
+    await busy.bytesFree(),
+    bytesMax - 46 * 1024,
+    'nothing is removed within the grace period',
+  )
   now += 10_000
-  assert.equal(await busy.bytesFree(), bytesMax - 46 * 1024, 'not looked through at every question')
+  assert.equal(
+    await busy.bytesFree(),
+    bytesMax - 46 * 1024,
+    'the spool is not scanned on every query',
+  )
   const later = openSpoolSpace({ directory, bytesMax, chunks })
   assert.equal(await later.bytesFree(), bytesMax - 16 * 1024)
   assert.ok(await chunks.has(kept))
 })
 
-t('chunks that nobody keeps make room on a disk that is smaller than the bound', async (ctx) => {
+t("unreferenced chunks are removed if the disk is smaller than the spool's limit", async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
   const chunks = await openSpool(ctx, {

@@ -148,14 +148,14 @@ t('STREAM-3 standard error is separate, and shares the window', async (ctx) => {
   assert.equal([(await text(session.errors)).length, await output], [size, 'first\nlast\n'])
 })
 
-t('STREAM-3 a user of version 0 receives standard error as output', async (ctx) => {
+t('STREAM-3 a version 0 client receives standard error as output', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('echo error >&2', { before: 0 })
   const session = await startSession(connect(), { note, key }, new AbortController().signal)
   assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
 })
 
-t('STREAM-2 users who open all the sessions they can leave some for others', async (ctx) => {
+t('STREAM-2 users who open their maximum of sessions leave some for other users', async (ctx) => {
   for (const [site, shares] of [
     ['host.example', [112, 56, 28, 14, 7]],
     [home, [224, 112, 56, 28, 14]],
@@ -163,7 +163,7 @@ t('STREAM-2 users who open all the sessions they can leave some for others', asy
     const sessions = openSessions({
       site: site as SiteName,
       loop: { tables: tablesOf() } as Loop,
-      // A session counts from the moment at which the scheduler is asked.
+      // A session is counted from the moment of the request to the scheduler.
       driver: { enter: () => new Promise(() => undefined) },
     })
     ctx.after(() => sessions.stop())
@@ -178,7 +178,10 @@ t('STREAM-2 users who open all the sessions they can leave some for others', asy
       while (await isAdmitted(`user${index}`, { command: [], port: 8888 })) count += 1
       assert.equal(count, share)
     }
-    assert.ok(await isAdmitted('user4', { command: ['sh'] }), 'ports leave sessions for commands')
+    assert.ok(
+      await isAdmitted('user4', { command: ['sh'] }),
+      'forwarded ports leave sessions for commands',
+    )
   }
 })
 

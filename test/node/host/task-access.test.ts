@@ -1,5 +1,5 @@
-// The door into running tasks, with a driver that starts plain processes: sessions belong to who
-// signed them, are begun once, and hold a bounded amount.
+// Tests access to running tasks, with a driver that starts plain processes. A session belongs to
+// its signer, starts only once, and buffers a bounded amount of data.
 
 import { existsSync } from 'node:fs'
 import { openTaskAccess, taskRequestPrefix } from '../../../node/host/task-access.ts'
@@ -16,7 +16,7 @@ import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
 import { signRequest, type Exec, type JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
-const t = suite('the door into tasks')
+const t = suite('access to running tasks')
 const home = 'a.example' as SiteName
 const ada = { user: 'ada', key: keyPairFromSeed(new Uint8Array(32).fill(7)) }
 const eve = { user: 'eve', key: keyPairFromSeed(new Uint8Array(32).fill(8)) }
@@ -101,7 +101,7 @@ async function ask(
   return assert.accepted(answer) as Readonly<Record<string, unknown>>
 }
 
-t('who has heard the name of a session does not get into it', async (ctx) => {
+t('another user cannot enter a session by using its name', async (ctx) => {
   const door = open(ctx)
   const begun = await ask(door, tasks.ada, noteOf(tasks.ada, { command: ['cat'] }))
   assert.equal(begun['kind'], 'session')
@@ -115,7 +115,7 @@ t('who has heard the name of a session does not get into it', async (ctx) => {
   assert.equal((await ask(door, tasks.ada, anyJob))['kind'], 'refused')
 })
 
-t('a process is begun once, also by a host that has started anew', async (ctx) => {
+t('a request starts its process only once, even after the host restarts', async (ctx) => {
   const door = open(ctx)
   const note = noteOf(tasks.ada, { command: ['true'] }, { at: clock.now() - 1_000 })
   assert.match(String((await ask(door, tasks.ada, note))['detail']), 'try again')
@@ -128,7 +128,7 @@ t('a process is begun once, also by a host that has started anew', async (ctx) =
   assert.match(String((await ask(door, tasks.ada, now))['detail']), 'has ended')
 })
 
-t('a process ends as soon as who began it leaves', async (ctx) => {
+t('a process is terminated as soon as its user disconnects', async (ctx) => {
   const door = open(ctx)
   const command = ['sh', '-c', 'echo $$; exec cat']
   const pid = await eventually(async () => {
@@ -140,7 +140,7 @@ t('a process ends as soon as who began it leaves', async (ctx) => {
   await eventually(() => !existsSync(`/proc/${pid}`))
 })
 
-t('a terminal has the size of the one before which somebody sits', async (ctx) => {
+t("a session's terminal follows the size of the user's terminal", async (ctx) => {
   const door = open(ctx)
   const command = ['sh', '-c', 'while stty size; do sleep 0.1; done']
   let seen = ''
@@ -156,7 +156,7 @@ t('a terminal has the size of the one before which somebody sits', async (ctx) =
   await until({ rows: 33, columns: 80 })
 })
 
-t('what a process does not read is not taken without end', async (ctx) => {
+t('input that a process does not read is buffered only up to a limit', async (ctx) => {
   const door = open(ctx)
   const piece = Buffer.alloc(64 * 1024)
   let before = 0
@@ -176,7 +176,7 @@ t('what a process does not read is not taken without end', async (ctx) => {
   assert.ok(before >= 2 ** 20 && before < 2 ** 20 + 4 * piece.length, `${before} bytes were taken`)
 })
 
-t('STREAM-2 a task has 32 sessions and no more', async (ctx) => {
+t('STREAM-2 a task has at most 32 sessions', async (ctx) => {
   const door = open(ctx)
   const responses = Array.from({ length: 33 }, (_, n) => {
     const note = noteOf(tasks.ada, { command: ['cat'], session: String(n).padStart(32, '0') })

@@ -73,11 +73,11 @@ t("[VAR-7] at another site the host's login overrides the submitter's shell", ()
   )
 })
 
-t('[VAR-7] a variable that leads the script to its directory keeps its value', () => {
+t('[VAR-7] a variable that the script uses to find its directory keeps its value', () => {
   assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
 })
 
-t('[VAR-7] at its home a job has all of its shell but the allocation', () => {
+t("[VAR-7] at its home, a job inherits all shell variables except the allocation's", () => {
   const { CUDA_VISIBLE_DEVICES: _gpus, ...expected } = Object.fromEntries(inherited)
   assert.equal(Object.fromEntries(merged(true).variables), { ...expected, LICENSE: 'mine' })
 })

@@ -1,4 +1,4 @@
-// How often the scheduler is queried, counted on virtual time.
+// Counts the queries to the scheduler, in virtual time.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parseConfig } from '../../../node/config/config.ts'
@@ -70,7 +70,7 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
     spoolBytesFree: async () => 0,
   })
   ctx.after(() => watch.stop())
-  /** The numbers of queries for tasks and for the capacity in the next seconds. */
+  /** Returns the numbers of task queries and capacity queries in the next `seconds`. */
   const callsIn = async (seconds: number): Promise<[number, number]> => {
     await nextTurn()
     const [before, untilMs] = [{ ...cluster.asked }, now + seconds * 1_000]
@@ -85,26 +85,29 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
   return { callsIn, cluster, watch, hint: () => hint() }
 }
 
-t('one long task costs two queries of each kind a minute', async (ctx) => {
+t('one long task causes two queries of each kind per minute', async (ctx) => {
   const { callsIn } = await watching(ctx, '')
   assert.equal(await callsIn(30), [3, 1])
   assert.equal(await callsIn(3_600), [120, 120])
 })
 
-t('both intervals can be set', async (ctx) => {
+t('the poll interval and the capacity interval are configurable', async (ctx) => {
   const { callsIn } = await watching(ctx, 'poll_interval = "5s"\ncapacity_interval = "5m"\n')
   await callsIn(300)
   assert.equal(await callsIn(3_000), [600, 10])
 })
 
-t('a hint is followed at once, and the capacity is read twice after an end', async (ctx) => {
-  const site = await watching(ctx, 'poll_interval = "10m"\ncapacity_interval = "10m"\n')
-  await site.callsIn(7_000)
-  site.cluster.loseTask('00000000000000aa', 0)
-  site.hint()
-  assert.equal(await site.callsIn(1), [1, 1])
-  assert.equal(await site.callsIn(300), [1, 1])
-})
+t(
+  'a hint triggers an immediate poll, and the capacity is read twice after a task ends',
+  async (ctx) => {
+    const site = await watching(ctx, 'poll_interval = "10m"\ncapacity_interval = "10m"\n')
+    await site.callsIn(7_000)
+    site.cluster.loseTask('00000000000000aa', 0)
+    site.hint()
+    assert.equal(await site.callsIn(1), [1, 1])
+    assert.equal(await site.callsIn(300), [1, 1])
+  },
+)
 
 t('a steady stream of hints does not postpone the poll', async (ctx) => {
   const site = await watching(ctx, '')
@@ -129,7 +132,7 @@ t('a stream of submissions does not cause one slow query each', async (ctx) => {
   assert.ok(queries >= 8 && queries <= 14, `${queries} queries for 80 submissions in 20 s`)
 })
 
-t('a scheduler that does not answer is tried every ten seconds', async (ctx) => {
+t('an unresponsive scheduler is retried every ten seconds', async (ctx) => {
   const { callsIn, cluster } = await watching(ctx, '')
   await callsIn(60)
   cluster.faults.unreachable = true

@@ -1,5 +1,5 @@
-// A small table of endpoints in memory: one for each form of question and answer, with streams that
-// never end, break off or have another length than they said.
+// A small in-memory table of endpoints, one for each form of request and response. It includes
+// streams that never end, fail midway, or differ from their declared length.
 
 import { endpointsFor } from '../../../node/http/endpoint.ts'
 import {
@@ -22,7 +22,7 @@ import { amount, hash, list, record, siteName } from '../../../protocol/base/sha
 export interface FakeNode {
   readonly asked: string[]
   readonly chunks: Map<string, Uint8Array>
-  /** Streams that were begun, and how each ended. */
+  /** The streams that were started, and how each one ended. */
   readonly streams: { ended: string }[]
 }
 
@@ -131,7 +131,7 @@ export const endpoints = [
   ),
 ]
 
-/** Gives `count` items, one each time the reader is ready, then ends or waits for the signal. */
+/** Yields `count` items, one each time the reader is ready, then ends or waits for the signal. */
 async function* stream<T>(
   {
     streams,

@@ -1,4 +1,4 @@
-// The port for monitoring programs: what it answers, and to whom.
+// Tests the monitoring port: its responses and its authentication.
 
 import { startMonitor, type MonitorOptions } from '../../../node/http/monitor.ts'
 import { createLogger } from '../../../node/system/logger.ts'
@@ -29,7 +29,7 @@ async function monitor(ctx: Context, change: Partial<MonitorOptions> = {}) {
   return { server, ask }
 }
 
-t('each of the three has its answer, and nothing else has one', async (ctx) => {
+t('serves /metrics, /healthz and /readyz, and rejects other requests', async (ctx) => {
   const { ask, server } = await monitor(ctx)
   assert.equal(await ask('/metrics', { headers: { accept: 'x/y' } }), [200, '# x/y\n'])
   assert.equal(await ask('/healthz?x=1'), [200, 'alive\n'])
@@ -39,7 +39,7 @@ t('each of the three has its answer, and nothing else has one', async (ctx) => {
   assert.equal(server.counters(), { api_requests: 5, api_refused_404: 1, api_refused_405: 1 })
 })
 
-t('a node that is stuck or stopping says so in one word', async (ctx) => {
+t('a stuck or stopping daemon responds with 503 and a one-word status', async (ctx) => {
   const { ask } = await monitor(ctx, { isAlive: () => false, isReady: () => false })
   assert.equal(
     [await ask('/healthz'), await ask('/readyz')],
@@ -50,16 +50,13 @@ t('a node that is stuck or stopping says so in one word', async (ctx) => {
   )
 })
 
-t(
-  'with a token only those are answered who have it; nobody while it cannot be read',
-  async (ctx) => {
-    let token = 'sesame'
-    const { ask } = await monitor(ctx, { token: () => token })
-    const withToken = (value: string) => ({ headers: { authorization: `Bearer ${value}` } })
-    assert.equal((await ask('/metrics'))[0], 401)
-    assert.equal((await ask('/healthz', withToken('other')))[0], 401)
-    assert.equal((await ask('/healthz', withToken('sesame')))[0], 200)
-    token = ''
-    assert.equal((await ask('/healthz', withToken('')))[0], 401)
-  },
-)
+t('a configured token is required, and an unreadable token denies all requests', async (ctx) => {
+  let token = 'sesame'
+  const { ask } = await monitor(ctx, { token: () => token })
+  const withToken = (value: string) => ({ headers: { authorization: `Bearer ${value}` } })
+  assert.equal((await ask('/metrics'))[0], 401)
+  assert.equal((await ask('/healthz', withToken('other')))[0], 401)
+  assert.equal((await ask('/healthz', withToken('sesame')))[0], 200)
+  token = ''
+  assert.equal((await ask('/healthz', withToken('')))[0], 401)
+})

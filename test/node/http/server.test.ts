@@ -1,5 +1,5 @@
-// The local API over a real unix socket: answers, refusals, bounds, streams, and clients that
-// misbehave.
+// Tests the local API over a real Unix socket: responses, refusals, limits, streams, and
+// misbehaving clients.
 
 import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { Agent, request as open, type ClientRequest, type IncomingMessage } from 'node:http'
@@ -29,7 +29,7 @@ interface Got {
   readonly json: () => Record<string, unknown>
   /** The refusal's `code: message`. */
   readonly error: string
-  /** Whether the answer came to its proper end. */
+  /** Whether the response was complete. */
   readonly whole: boolean
 }
 
@@ -97,28 +97,31 @@ async function readAll(response: IncomingMessage): Promise<Got> {
   return { status, text, json, error, whole }
 }
 
-const t = suite('api server')
+const t = suite('API server')
 
-t('answers in the form that fits: JSON, lines, bytes, nothing', async (ctx) => {
-  const { ask, node } = await run(ctx)
-  const hash = sha256Hex('chunk')
-  const json = await ask('POST', '/v1/chunks/missing', JSON.stringify({ hashes: [hash] }))
-  assert.equal([json.status, json.json()], [200, { missing: [hash] }])
-  const put = await ask('PUT', `/v1/chunks/${hash}`, 'chunk')
-  assert.equal([put.status, put.text], [204, ''])
-  assert.equal(Buffer.from(node.chunks.get(hash) ?? []).toString(), 'chunk')
-  assert.equal((await ask('GET', '/v1/jobs/abcd/events')).text, '{"at":0}\n{"at":1}\n')
-  assert.equal((await ask('GET', '/v1/jobs/abcd/results/file?path=a+b')).text, '1234512345')
-})
+t(
+  'responds with JSON, JSON lines, bytes or an empty body, according to the endpoint',
+  async (ctx) => {
+    const { ask, node } = await run(ctx)
+    const hash = sha256Hex('chunk')
+    const json = await ask('POST', '/v1/chunks/missing', JSON.stringify({ hashes: [hash] }))
+    assert.equal([json.status, json.json()], [200, { missing: [hash] }])
+    const put = await ask('PUT', `/v1/chunks/${hash}`, 'chunk')
+    assert.equal([put.status, put.text], [204, ''])
+    assert.equal(Buffer.from(node.chunks.get(hash) ?? []).toString(), 'chunk')
+    assert.equal((await ask('GET', '/v1/jobs/abcd/events')).text, '{"at":0}\n{"at":1}\n')
+    assert.equal((await ask('GET', '/v1/jobs/abcd/results/file?path=a+b')).text, '1234512345')
+  },
+)
 
-t("takes what speaks for the site at the administrator's socket only", async (ctx) => {
+t("accepts administrative requests only on the administrator's socket", async (ctx) => {
   const { ask, node, path } = await run(ctx, {}, false)
   const limit = { site: 'site-b', limit: '7' }
   const got = await ask('POST', '/v1/credit', JSON.stringify(limit))
   assert.equal(got.status, 403)
   assert.match(got.error, /^not_admin: only the site's administrator/)
   assert.equal((await ask('GET', '/v1/info')).status, 200)
-  // The command goes to the other socket by itself, if it may.
+  // The client switches to the administrator's socket automatically if it has permission.
   const client = openClient(dirname(path))
   await assert.rejects(client.post('/v1/credit', limit), /administrator/)
   assert.equal(node.asked, [])
@@ -141,7 +144,7 @@ t("takes what speaks for the site at the administrator's socket only", async (ct
   assert.equal(node.asked, ['credit site-b 7'])
 })
 
-t('refuses with a stable word and says what was expected', async (ctx) => {
+t('a refusal has a stable reason code, and states what was expected', async (ctx) => {
   const { ask, server } = await run(ctx)
   const said = async (method: string, target: string, body?: string): Promise<string> => {
     const got = await ask(method, target, body)
@@ -170,7 +173,7 @@ t('refuses with a stable word and says what was expected', async (ctx) => {
   assert.equal(server.counters()['api_refused_malformed'], 3)
 })
 
-t('refuses a body beyond its bound, whether its length is stated or not', async (ctx) => {
+t('rejects a body above its size limit, with or without Content-Length', async (ctx) => {
   const { ask, begin, server, node } = await run(ctx)
   const big = new Uint8Array(limits.chunkBytes + 1)
   const target = `/v1/chunks/${sha256Hex(big)}`
@@ -203,13 +206,13 @@ t('refuses a body beyond its bound, whether its length is stated or not', async 
   assert.equal(server.counters()['api_refused_too_large'], 4)
 })
 
-t('refuses bodies beyond the budget of all, and recovers', async (ctx) => {
+t('rejects bodies above the total size budget, and then recovers', async (ctx) => {
   const { ask } = await run(ctx, { bodyBytesTotal: 1_000 })
   assert.match((await ask('POST', '/v1/jobs', 'x'.repeat(5_000))).error, 'busy: ')
   assert.equal((await ask('POST', '/v1/jobs', 'x'.repeat(900))).status, 200)
 })
 
-t('hides what failed inside and tells the log', async (ctx) => {
+t('hides an internal error from the client, and logs it', async (ctx) => {
   const { ask, log } = await run(ctx)
   const got = await ask('POST', '/v1/jobs', 'broken')
   assert.equal(got.status, 500)
@@ -222,7 +225,7 @@ t('hides what failed inside and tells the log', async (ctx) => {
   assert.match(latin.error, 'malformed: the body is not valid UTF-8')
 })
 
-t('ends a stream when its client goes away', async (ctx) => {
+t('ends a stream when its client disconnects', async (ctx) => {
   const { begin, node, server } = await run(ctx)
   for (const target of [`/v1/jobs/beef/log?follow=1`, '/v1/jobs/ffff/events']) {
     const sent = begin('GET', target)
@@ -241,7 +244,7 @@ t('ends a stream when its client goes away', async (ctx) => {
   await eventually(() => server.counters()['api_streams_open'] === 0)
 })
 
-t('writes a stream no faster than it is read, and cuts off who never reads', async (ctx) => {
+t('applies backpressure to a stream, and disconnects a client that never reads', async (ctx) => {
   const { begin, node, server } = await run(ctx, { stallMs: 300 })
   const sent = begin('GET', '/v1/jobs/beef/log')
   sent.on('error', () => {})
@@ -257,19 +260,22 @@ t('writes a stream no faster than it is read, and cuts off who never reads', asy
   await eventually(() => ['returned', 'aborted'].includes(node.streams[0]?.ended ?? ''))
 })
 
-t('cuts an answer that cannot be completed: half of it must not pass for all', async (ctx) => {
-  const { ask, log } = await run(ctx)
-  const dead = await ask('GET', '/v1/jobs/dead/log')
-  assert.equal([dead.status, dead.text, dead.whole], [200, 'half', false])
-  assert.match(log.join(''), 'the disk is gone')
-  for (const path of ['short', 'long']) {
-    const result = await ask('GET', `/v1/jobs/abcd/results/file?path=${path}`).catch(() => ({
-      whole: false,
-    }))
-    assert.equal(result.whole, false)
-  }
-  assert.equal((await ask('GET', `/v1/jobs/abcd/results/file?path=fine`)).whole, true)
-})
+t(
+  'aborts a response that cannot be completed, so that it does not appear complete',
+  async (ctx) => {
+    const { ask, log } = await run(ctx)
+    const dead = await ask('GET', '/v1/jobs/dead/log')
+    assert.equal([dead.status, dead.text, dead.whole], [200, 'half', false])
+    assert.match(log.join(''), 'the disk is gone')
+    for (const path of ['short', 'long']) {
+      const result = await ask('GET', `/v1/jobs/abcd/results/file?path=${path}`).catch(() => ({
+        whole: false,
+      }))
+      assert.equal(result.whole, false)
+    }
+    assert.equal((await ask('GET', `/v1/jobs/abcd/results/file?path=fine`)).whole, true)
+  },
+)
 
 t('serves two clients while a third is stuck', async (ctx) => {
   const { begin, ask } = await run(ctx)
@@ -297,7 +303,7 @@ t('serves two clients while a third is stuck', async (ctx) => {
   follower.destroy()
 })
 
-t('gives a slow request its time and no more', async (ctx) => {
+t('times out a request whose headers or body arrive too slowly', async (ctx) => {
   const { path, begin, server } = await run(ctx, { requestMs: 300, headersMs: 200 })
   const slow = begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, { 'content-length': 100 })
   slow.write('half')
@@ -315,7 +321,7 @@ t('gives a slow request its time and no more', async (ctx) => {
   assert.equal(server.counters()['api_refused_too_slow'], 2)
 })
 
-t('answers what is no HTTP, and headers without end', async (ctx) => {
+t('rejects input that is not HTTP, and oversized headers', async (ctx) => {
   const { path, server } = await run(ctx)
   for (const [text, word] of [
     ['hello\r\n\r\n', 'malformed'],
@@ -334,7 +340,7 @@ t('answers what is no HTTP, and headers without end', async (ctx) => {
   }
 })
 
-t('bounds the number of connections', async (ctx) => {
+t('limits the number of connections', async (ctx) => {
   const { path, server, ask } = await run(ctx, { connectionsMax: 4 })
   const held = Array.from({ length: 6 }, () => connect(path).on('error', () => {}))
   await eventually(() => server.counters()['api_refused_busy'] === 2)
@@ -359,7 +365,7 @@ t('[GATE-6] the waiting requests of one user leave connections for the others', 
   for (const sent of held) sent.destroy()
 })
 
-t('makes the socket over what a crash left, and not over a live one', async (ctx) => {
+t('replaces a stale socket, but not a live one', async (ctx) => {
   const { path, server, node } = await run(ctx)
   assert.equal(statSync(path).mode & 0o777, 0o600)
   const sink = { write: () => {} }
@@ -371,7 +377,7 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   await server.stop()
   await server.stop()
   assert.ok(!existsSync(path) && !existsSync(`${path}.new`))
-  // A stale socket: bound, and nobody listens any more.
+  // A stale socket: its file exists, but no process listens on it.
   const stale = createServer().listen(`${path}.other`)
   await eventually(() => existsSync(`${path}.other`))
   const { linkSync } = await import('node:fs')
@@ -391,7 +397,7 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   )
 })
 
-t('stops: streams are cut, requests are answered, kept connections end', async (ctx) => {
+t('a stop aborts streams, completes requests, and closes keep-alive connections', async (ctx) => {
   const { server, begin, ask, node, path } = await run(ctx, { stopMs: 600_000 })
   const agent = new Agent({ keepAlive: true })
   ctx.after(() => agent.destroy())

@@ -1,4 +1,5 @@
-// Connections on which nobody is logged in leave room for the others, at a port as at a socket.
+// Tests that unauthenticated connections leave capacity for other clients, on a TCP port as on a
+// socket.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -24,7 +25,7 @@ const gate: Gate = {
     }),
 }
 
-t('the oldest makes room for a new one, and nobody who is logged in', async (ctx) => {
+t('a new connection evicts the oldest unauthenticated one, never a logged-in one', async (ctx) => {
   const logger = createLogger({
     sink: { write: () => {} },
     level: 'error',

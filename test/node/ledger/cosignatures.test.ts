@@ -1,4 +1,4 @@
-// Which cosignatures a head gets where there are more than it has room for.
+// Tests which cosignatures are attached to a head when there are more than fit.
 
 import { cosignaturesOf } from '../../../node/ledger/cosignatures.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('cosignatures of a head')
 
-t('those of the policy come first, of this head alone', () => {
+t("selects only this head's cosignatures, those of the policy's witnesses first", () => {
   const rootHash = sha256('root')
   const root = toHex(rootHash)
   const line = (site: string): string => `— ${site} AAAA\n`

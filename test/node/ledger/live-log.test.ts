@@ -1,5 +1,5 @@
-// The live log: proofs and receipts that verify at every size, heads that are signed only behind a
-// raised mark and never in quarantine, and nothing handed out beyond them.
+// Tests the live log. Proofs and receipts verify at every size. A head is signed only after the
+// high-water mark is raised, and never in quarantine. Nothing beyond a signed head is served.
 
 import { join } from 'node:path'
 import { receiptMessages } from '../../../node/ledger/create-receipts.ts'
@@ -66,54 +66,60 @@ function logKeyOf(at: TestSite, { origin }: LiveLog): { name: string; publicKey:
   return { name: origin, publicKey: at.log.publicKey }
 }
 
-t('inclusion, consistency and receipts hold for every entry and size', async (ctx) => {
-  const at = founder(3)
-  const live = await open(at, ctx.tmp())
-  const roots = new Map<number, Uint8Array>()
-  for (; sizeOf(at) < 12; grow(at, 1)) roots.set(sizeOf(at), root(headOf(at).frontier))
-  roots.set(12, root(headOf(at).frontier))
-  const log = logKeyOf(at, live)
-  for (const [to, toRoot] of roots) {
-    assert.equal(await live.rootAt(to), toRoot)
-    for (const [from, fromRoot] of roots) {
-      if (from > to) continue
-      const proof = await live.consistencyProof({ from, to })
-      assert.ok(verifyConsistency({ from, to, fromRoot, toRoot, proof }), `${from} in ${to}`)
+t(
+  'inclusion proofs, consistency proofs and receipts verify for every entry and size',
+  async (ctx) => {
+    const at = founder(3)
+    const live = await open(at, ctx.tmp())
+    const roots = new Map<number, Uint8Array>()
+    for (; sizeOf(at) < 12; grow(at, 1)) roots.set(sizeOf(at), root(headOf(at).frontier))
+    roots.set(12, root(headOf(at).frontier))
+    const log = logKeyOf(at, live)
+    for (const [to, toRoot] of roots) {
+      assert.equal(await live.rootAt(to), toRoot)
+      for (const [from, fromRoot] of roots) {
+        if (from > to) continue
+        const proof = await live.consistencyProof({ from, to })
+        assert.ok(verifyConsistency({ from, to, fromRoot, toRoot, proof }), `${from} in ${to}`)
+      }
+      for (let index = 0; index < to; index++) {
+        const leaf = Buffer.from((await live.entry(index))!)
+        const proof = await live.inclusionProof({ index, size: to })
+        const claim = { leafHash: leafHash(leaf), index, size: to, root: toRoot, proof }
+        assert.ok(verifyInclusion(claim), `${index} in ${to}`)
+      }
     }
-    for (let index = 0; index < to; index++) {
+    for (let index = 0; index < 12; index++) {
+      const receipt = assert.accepted(parseTlogProof((await live.receipt(index))!))
       const leaf = Buffer.from((await live.entry(index))!)
-      const proof = await live.inclusionProof({ index, size: to })
-      const claim = { leafHash: leafHash(leaf), index, size: to, root: toRoot, proof }
-      assert.ok(verifyInclusion(claim), `${index} in ${to}`)
+      assert.equal(assert.accepted(verifyTlogProof(receipt, { leaf, log })).checkpoint.size, 12)
     }
-  }
-  for (let index = 0; index < 12; index++) {
-    const receipt = assert.accepted(parseTlogProof((await live.receipt(index))!))
-    const leaf = Buffer.from((await live.entry(index))!)
-    assert.equal(assert.accepted(verifyTlogProof(receipt, { leaf, log })).checkpoint.size, 12)
-  }
-  for (const index of [-1, 12, 1.5]) assert.equal(await live.receipt(index), undefined)
-  assert.equal(await live.entry(12), undefined)
-})
+    for (const index of [-1, 12, 1.5]) assert.equal(await live.receipt(index), undefined)
+    assert.equal(await live.entry(12), undefined)
+  },
+)
 
-t('a receipt under an older head of this log, and under none of another', async (ctx) => {
-  const at = founder(5)
-  const live = await open(at, ctx.tmp())
-  const { note } = await live.checkpoint()
-  grow(at, 4)
-  await live.checkpoint()
-  const older = assert.accepted(parseTlogProof((await live.receipt(4, note))!))
-  const leaf = Buffer.from((await live.entry(4))!)
-  const proven = assert.accepted(verifyTlogProof(older, { leaf, log: logKeyOf(at, live) }))
-  assert.equal(proven.checkpoint.size, 5)
-  assert.equal(await live.receipt(5, note), undefined)
-  const [other] = federation('other.example') as [TestSite]
-  const { note: foreign } = await (await open(other, ctx.tmp())).checkpoint()
-  await assert.rejects(live.receipt(0, foreign), /a checkpoint signed by home\.example\/gridnode/)
-  await assert.rejects(live.receipt(0, note.replace('\n5\n', '\n6\n')), /a checkpoint signed by/)
-})
+t(
+  "issues a receipt under an older head of this log, but not under another log's head",
+  async (ctx) => {
+    const at = founder(5)
+    const live = await open(at, ctx.tmp())
+    const { note } = await live.checkpoint()
+    grow(at, 4)
+    await live.checkpoint()
+    const older = assert.accepted(parseTlogProof((await live.receipt(4, note))!))
+    const leaf = Buffer.from((await live.entry(4))!)
+    const proven = assert.accepted(verifyTlogProof(older, { leaf, log: logKeyOf(at, live) }))
+    assert.equal(proven.checkpoint.size, 5)
+    assert.equal(await live.receipt(5, note), undefined)
+    const [other] = federation('other.example') as [TestSite]
+    const { note: foreign } = await (await open(other, ctx.tmp())).checkpoint()
+    await assert.rejects(live.receipt(0, foreign), /a checkpoint signed by home\.example\/gridnode/)
+    await assert.rejects(live.receipt(0, note.replace('\n5\n', '\n6\n')), /a checkpoint signed by/)
+  },
+)
 
-t('the mark is raised before a head is handed out, and never falls', async (ctx) => {
+t('the high-water mark is raised before a head is served, and never decreases', async (ctx) => {
   const folder = ctx.tmp()
   const path = join(folder, 'ledger.mark')
   const at = founder(4)
@@ -137,7 +143,8 @@ t('the mark is raised before a head is handed out, and never falls', async (ctx)
   const checkpoint = assert.accepted(parseCheckpoint(parsed.text))
   assert.equal([checkpoint.origin, checkpoint.size], [live.origin, 7])
   assert.equal((await live.checkpoint()).note, note)
-  // Somebody else has shown more than this database has: it was restored behind our back.
+  // Another process has published more entries than this database has, as after an unnoticed
+  // restore.
   raiseMark(path, { ...markOf(headOf(at)), size: 9 })
   grow(at, 1)
   await assert.rejects(live.checkpoint(), /9 entries of .* the database has 8/)
@@ -146,7 +153,7 @@ t('the mark is raised before a head is handed out, and never falls', async (ctx)
   await assert.rejects(live.checkpoint(), /8 entries of .* the database has 8/)
 })
 
-t('nothing is signed in quarantine, not even what was signed before', async (ctx) => {
+t('no head is signed or served in quarantine, not even an earlier one', async (ctx) => {
   const folder = ctx.tmp()
   const at = founder(4)
   let why: string | undefined
@@ -162,7 +169,7 @@ t('nothing is signed in quarantine, not even what was signed before', async (ctx
   assert.equal((await live.checkpoint()).head.frontier.size, 5)
 })
 
-t('a signature that failed does not stop the next', async (ctx) => {
+t('a failed attempt to sign a head does not block the next attempt', async (ctx) => {
   const folder = join(ctx.tmp(), 'absent')
   const live = await open(founder(4), folder)
   await assert.rejects(live.checkpoint(), /writing the high-water mark/)
@@ -170,7 +177,7 @@ t('a signature that failed does not stop the next', async (ctx) => {
   await assert.rejects(live.checkpoint(), /writing the high-water mark/)
 })
 
-t('cosignatures are put under the head that they are of', async (ctx) => {
+t('cosignatures are attached only to the head that they sign', async (ctx) => {
   const at = founder(4)
   const witness = { name: 'w.example/gridnode/w1', key: keyFor('w.example', 'witness') }
   const live = await open(at, ctx.tmp(), {
@@ -187,7 +194,7 @@ t('cosignatures are put under the head that they are of', async (ctx) => {
   assert.equal(await count(), 0)
 })
 
-t('tiles are those of the newest signed head, in any width, and nothing beyond it', async (ctx) => {
+t('serves tiles of any width up to the newest signed head, and none beyond it', async (ctx) => {
   const folder = ctx.tmp()
   const at = founder(300)
   const live = await open(at, folder)
@@ -220,7 +227,7 @@ t('tiles are those of the newest signed head, in any width, and nothing beyond i
     'tile/entries/x999/x999/x999/x999/x999/999',
   ])
     assert.equal(await live.file(path), undefined, path)
-  // After a restart what was shown before is shown again.
+  // After a restart, the tiles that were served before are still served.
   const again = await open(at, folder)
   assert.equal(again.sizeShown(), 300)
   assert.ok(await again.file('tile/entries/001.p/44'))

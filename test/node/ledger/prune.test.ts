@@ -1,5 +1,5 @@
-// Dropping the first entries: what keeps them, what is left, and that everything but the entries
-// can still be checked.
+// Tests the pruning of the oldest entries: the conditions that prevent it, what remains, and that
+// everything except those entries can still be verified.
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -45,7 +45,7 @@ interface World {
   exported(name: string): Promise<string>
 }
 
-/** A log of some 600 entries with a snapshot at its end, and two mirrors of it. */
+/** Creates a log of about 600 entries with a snapshot at its end, and two mirrors of it. */
 async function world(ctx: Context): Promise<World> {
   const [own, peer] = federation('own.example', 'peer.example') as [TestSite, TestSite]
   for (let limit = 1; limit <= 300; limit++) {
@@ -93,13 +93,13 @@ function entriesOf(at: TestSite): number {
   return at.tables.get('ledgerEntries')!.size
 }
 
-t('what may go is told with the sites that it concerns, in whole bundles', async (ctx) => {
+t('reports the prunable entries in whole bundles, with the affected sites', async (ctx) => {
   const { own, peer, snapshots, wish } = await world(ctx)
   const prunable = await examinePrune(readingStore(own), snapshots, wish)
   assert.equal(prunable, { below: 256, snapshot: snapshots.sizes()[0]!, sites: [peer.name] })
 })
 
-t('each thing that is missing keeps the entries', async (ctx) => {
+t('each unmet precondition prevents pruning', async (ctx) => {
   const { own, snapshots, folder, mirrors, wish } = await world(ctx)
   const store = readingStore(own)
   const refused = (change: Partial<PruneOptions>, why: RegExp): Promise<unknown> =>
@@ -124,33 +124,36 @@ t('each thing that is missing keeps the entries', async (ctx) => {
   await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above/)
 })
 
-t('a pruned log verifies from its snapshot on, an older mirror from the beginning', async (ctx) => {
-  const { own, peer, snapshots, mirrors, folder, exported } = await world(ctx)
-  const before = entriesOf(own)
-  await drop(own, 512)
-  assert.equal(entriesOf(own), before - 512)
-  say(own, { kind: 'credit', to: peer.name, at: start, limit: credits(5) })
-  const fresh = await exported('fresh')
-  assert.equal(readFileSync(join(fresh, 'pruned'), 'utf8'), '512\n')
-  assert.ok(!existsSync(join(fresh, 'tile/entries/000')) && existsSync(join(fresh, 'tile/0/000')))
-  assert.ok(existsSync(join(fresh, 'snapshot', String(snapshots.sizes()[0]))))
-  const report = await verifyLogs([directoryFiles(fresh)])
-  assert.equal([report.verdict, report.findings], ['holds', []])
-  assert.match(report.notes.join(), new RegExp(`entry ${snapshots.sizes()[0]}`))
-  // A mirror goes on with what is new, and keeps what it has.
-  const kept = await exported('one')
-  assert.ok(existsSync(join(kept, 'tile/entries/000')) && !existsSync(join(kept, 'pruned')))
-  const whole = await verifyLogs([directoryFiles(kept)])
-  assert.equal([whole.verdict, whole.findings], ['holds', []])
-  assert.equal(whole.logs[0]?.root, report.logs[0]?.root)
-  cpSync(fresh, join(folder, 'without'), { recursive: true })
-  rmSync(join(folder, 'without/snapshot'), { recursive: true })
-  const lost = await verifyLogs([directoryFiles(join(folder, 'without'))])
-  assert.equal(lost.verdict, 'broken')
-  assert.ok(mirrors.length === 2)
-})
+t(
+  'a pruned log verifies from its snapshot, and an older mirror from the beginning',
+  async (ctx) => {
+    const { own, peer, snapshots, mirrors, folder, exported } = await world(ctx)
+    const before = entriesOf(own)
+    await drop(own, 512)
+    assert.equal(entriesOf(own), before - 512)
+    say(own, { kind: 'credit', to: peer.name, at: start, limit: credits(5) })
+    const fresh = await exported('fresh')
+    assert.equal(readFileSync(join(fresh, 'pruned'), 'utf8'), '512\n')
+    assert.ok(!existsSync(join(fresh, 'tile/entries/000')) && existsSync(join(fresh, 'tile/0/000')))
+    assert.ok(existsSync(join(fresh, 'snapshot', String(snapshots.sizes()[0]))))
+    const report = await verifyLogs([directoryFiles(fresh)])
+    assert.equal([report.verdict, report.findings], ['holds', []])
+    assert.match(report.notes.join(), new RegExp(`entry ${snapshots.sizes()[0]}`))
+    // A mirror adds the new entries, and keeps those that it has.
+    const kept = await exported('one')
+    assert.ok(existsSync(join(kept, 'tile/entries/000')) && !existsSync(join(kept, 'pruned')))
+    const whole = await verifyLogs([directoryFiles(kept)])
+    assert.equal([whole.verdict, whole.findings], ['holds', []])
+    assert.equal(whole.logs[0]?.root, report.logs[0]?.root)
+    cpSync(fresh, join(folder, 'without'), { recursive: true })
+    rmSync(join(folder, 'without/snapshot'), { recursive: true })
+    const lost = await verifyLogs([directoryFiles(join(folder, 'without'))])
+    assert.equal(lost.verdict, 'broken')
+    assert.ok(mirrors.length === 2)
+  },
+)
 
-t('what is left has proofs of all entries, and no text of those that went', async (ctx) => {
+t('a pruned log has proofs of all entries, but not the text of the pruned ones', async (ctx) => {
   const { own, snapshots } = await world(ctx)
   const parts = {
     store: readingStore(own),
@@ -179,7 +182,7 @@ t('what is left has proofs of all entries, and no text of those that went', asyn
   for (const path of [`snapshot/${size + 1}`, 'snapshot/', 'snapshot/../x', 'snapshot/01']) {
     assert.equal(await live.file(path), undefined)
   }
-  // What was not pruned and is not there is damage.
+  // A missing entry that was not pruned indicates corruption.
   own.tables.get('ledgerEntries')!.delete('000000000520')
   await assert.rejects(live.file(tilePath({ level: 'entries', index: 2, width: 50 })), /missing/)
 })
@@ -213,7 +216,7 @@ t(
   },
 )
 
-t('texts of snapshots are bounded in number', async (ctx) => {
+t('only a limited number of snapshot files is kept', async (ctx) => {
   const files = openSnapshotFiles(join(ctx.tmp(), 'snapshots'))
   assert.equal([files.sizes(), files.pathOf(3)], [[], undefined])
   for (const size of [3, 10, 200, 30, 4_000, 5]) await files.write(size, `${size}\n`)

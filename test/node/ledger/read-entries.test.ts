@@ -1,4 +1,5 @@
-// Entries read for a search: by place and by number; what a peer says again is no event.
+// Tests reading entries for a search, by index and by statement number. A statement that a peer
+// repeats produces no event.
 
 import { readEntries, readPlaces, searchName } from '../../../node/ledger/read-entries.ts'
 import { placeKey } from '../../../protocol/machine/model/log-records.ts'
@@ -9,7 +10,7 @@ import { credits, federation, start, tell } from '../../protocol/rules/ledger/si
 
 const t = suite('entries read for a search')
 
-t('reads entries by place and number, and says what is not there', async () => {
+t('reads entries by index and by number, and reports the missing ones', async () => {
   const [home, host] = federation('home.example', 'host.example')
   const { note, index } = tell(host!, home!, {
     kind: 'credit',
@@ -36,7 +37,7 @@ t('reads entries by place and number, and says what is not there', async () => {
   assert.ok(searchName(effect) !== searchName({ ...effect, entries: [{ index }] }))
 })
 
-t('finds two receipts for one place, and nothing where there is one', async () => {
+t('reports two receipts for the same index, and nothing if there is only one', async () => {
   const [home, host] = federation('home.example', 'host.example')
   const notes = [5, 6].map((limit) =>
     tell(home!, host!, {

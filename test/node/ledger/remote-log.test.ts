@@ -1,5 +1,5 @@
-// A member's log over the network between nodes: the whole of it verifies, its reader is kept to a
-// rate, and what is no log is not taken for one.
+// Tests reading a member's log over the network between daemons: the whole log verifies, readers
+// are rate-limited, and invalid responses are rejected.
 
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { openLiveLog, type LiveLog, type LogFile } from '../../../node/ledger/live-log.ts'
@@ -35,7 +35,7 @@ async function liveLog(ctx: Context, entries: number): Promise<LiveLog> {
   })
 }
 
-/** a, which reads, and b, which serves what `file` gives. */
+/** Starts two sites: a reads, and b serves what `file` returns. */
 async function two(
   ctx: Context,
   file: (path: string) => Promise<LogFile | undefined>,
@@ -66,7 +66,7 @@ async function codeFrom(
   )
 }
 
-t('the whole of it is read and verifies', async (ctx) => {
+t('the whole log is read and verifies', async (ctx) => {
   const live = await liveLog(ctx, 300)
   const [a, b] = await two(ctx, live.file)
   const report = await verifyLogs([remoteLog(a.network, b.name)])
@@ -75,7 +75,7 @@ t('the whole of it is read and verifies', async (ctx) => {
   assert.equal(report.logs[0]?.path, 'b.example')
 })
 
-t('a file whose parts come in one and the same memory is whole', async () => {
+t('a file is intact if its parts arrive in one reused buffer', async () => {
   async function* fetch(): AsyncGenerator<Uint8Array, void, undefined> {
     const memory = new Uint8Array(1)
     for (const byte of [1, 2, 3]) yield memory.fill(byte)
@@ -84,7 +84,7 @@ t('a file whose parts come in one and the same memory is whole', async () => {
   assert.equal([...((await log.read('checkpoint', 100)) ?? [])], [2, 3])
 })
 
-t('absent, empty and long files are told apart', async (ctx) => {
+t('distinguishes missing, empty and oversized files', async (ctx) => {
   const [a, b] = await two(ctx, async (path) =>
     path === 'tile/0/000' ? filled(9)() : path === 'tile/0/001' ? filled(0)() : undefined,
   )
@@ -92,40 +92,47 @@ t('absent, empty and long files are told apart', async (ctx) => {
   assert.equal(await log.read('checkpoint', 100), undefined)
   assert.equal((await log.read('tile/0/001', 100))?.length, 0)
   assert.equal((await log.read('tile/0/000', 9))?.length, 9)
-  assert.equal((await log.read('tile/0/000', 8))?.length, 9, 'one more, so that it is noticed')
+  assert.equal(
+    (await log.read('tile/0/000', 8))?.length,
+    9,
+    'one extra byte shows that the file is too long',
+  )
   assert.equal((await log.read('tile/0/000', 3))?.length, 4)
   assert.equal(await log.read('../ledger.mark', 9), undefined)
 })
 
-t('a reader waits when it was too fast, and gives up in its time', async (ctx) => {
+t('a rate-limited reader waits, and fails at its deadline', async (ctx) => {
   const [a, b] = await two(ctx, filled(1), { filesPerMinute: 120 })
   for (let count = 0; count < 120; count++) await remoteLog(a.network, b.name).read('checkpoint', 9)
-  // The bucket fills by two a second; more are had by waiting.
+  // The token bucket refills at two per second, so further reads must wait.
   const patient = remoteLog(a.network, b.name, { busyMs: 20 })
   for (let count = 0; count < 3; count++) assert.ok(await patient.read('checkpoint', 9))
   const [c, d] = await two(ctx, filled(10), { bytesPerMinute: 9 })
-  // It is a timeout if not even the first answer came within that time.
+  // The result is a timeout if not even the first response arrived within that time.
   const hurried = { fileMs: 1_000, busyMs: 20 }
   await eventually(async () => (await codeFrom(c, d, 'checkpoint', hurried)) === 'busy')
 })
 
-t('files at once are bounded over all members, and one that was left makes room', async () => {
-  const log = openPeerLog({ file: filled(5) }, { inWorkMax: 2 })
-  const begin = (from: string): AsyncGenerator<Uint8Array, void, undefined> =>
-    log.serve(siteName(from), logHeader('checkpoint'))
-  const [first, second, third] = [begin('a.example'), begin('b.example'), begin('c.example')]
-  await first.next()
-  await second.next()
-  assert.equal(await third.next().then(() => 'served', codeOf), 'busy')
-  await first.return()
-  const fourth = begin('c.example')
-  await fourth.next()
-  assert.equal((await fourth.next()).value?.length, 5)
-  assert.ok((await fourth.next()).done)
-  assert.ok(!(await begin('d.example').next()).done)
-})
+t(
+  'concurrent reads are limited across all members, and an abandoned read frees its slot',
+  async () => {
+    const log = openPeerLog({ file: filled(5) }, { inWorkMax: 2 })
+    const begin = (from: string): AsyncGenerator<Uint8Array, void, undefined> =>
+      log.serve(siteName(from), logHeader('checkpoint'))
+    const [first, second, third] = [begin('a.example'), begin('b.example'), begin('c.example')]
+    await first.next()
+    await second.next()
+    assert.equal(await third.next().then(() => 'served', codeOf), 'busy')
+    await first.return()
+    const fourth = begin('c.example')
+    await fourth.next()
+    assert.equal((await fourth.next()).value?.length, 5)
+    assert.ok((await fourth.next()).done)
+    assert.ok(!(await begin('d.example').next()).done)
+  },
+)
 
-t('why there is no answer', async (ctx) => {
+t('a failed read has a code for its cause, such as quarantine or timeout', async (ctx) => {
   const [a, b] = await two(ctx, (path) =>
     path === 'checkpoint'
       ? Promise.reject(new StoreError('QUARANTINE', 'secret: the database is behind'))
@@ -138,10 +145,10 @@ t('why there is no answer', async (ctx) => {
   const stranger = remoteLog(a.network, siteName('c.example'))
   assert.equal(await stranger.read('checkpoint', 9).catch(codeOf), 'unknown-site')
   await b.stop()
-  assert.ok(['down', 'broken', 'timeout'].includes(await codeFrom(a, b)), 'it is gone')
+  assert.ok(['down', 'broken', 'timeout'].includes(await codeFrom(a, b)), 'the site has stopped')
 })
 
-t('what is no file of a log is not taken for one', async (ctx) => {
+t('rejects a response that is not a log file', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const answers: Uint8Array[] = [Uint8Array.of(), Uint8Array.of(2, 1), Uint8Array.of(0, 1)]
   const b = await startSite(ctx, 'b.example', {
@@ -154,7 +161,7 @@ t('what is no file of a log is not taken for one', async (ctx) => {
   assert.equal(await codeFrom(a, b), 'read')
 })
 
-t('a header asks for a file of the log, or for something else', async () => {
+t('distinguishes the headers of log requests from other and malformed headers', async () => {
   const log = openPeerLog({ file: filled(1) })
   assert.ok(log.handles(logHeader('checkpoint')))
   assert.ok(!log.handles(encodeRequest({ scope: 'in/1', hashes: [hashOf('x')] })))

@@ -1,5 +1,5 @@
-// Replays of homes whose allocations pay: what a restored home has lost does not refuse it, what it
-// may have left out does, and no log fills the memory.
+// Tests the replay of homes that pay from allocations. Entries that a restored home has lost do not
+// cause a refusal, but entries that it may have omitted do. No log can exhaust the memory.
 
 import {
   openPayerReplays,
@@ -74,7 +74,7 @@ function grow(at: TestSite, to: TestSite, entries: number, limit = 1): void {
 
 const never = new AbortController().signal
 
-t('a home that was put back and went on otherwise is replayed from the start', async () => {
+t('a home that was restored and then diverged is replayed from the start', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const [restored, other] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const log = { at: home }
@@ -84,7 +84,7 @@ t('a home that was put back and went on otherwise is replayed from the start', a
   log.at = restored
   grow(restored, other, 305, 1_000)
   assert.equal(await payers.upTo(home.name, headOf(restored), never), { holds: true, detail: '' })
-  // What was cosigned is not what it gives.
+  // The cosigned head differs from the log that the home serves.
   const wrong = await payers.upTo(home.name, { ...headOf(restored), root: '00'.repeat(32) }, never)
   assert.equal(wrong.holds, false)
   assert.match(wrong.detail, /does not match the cosigned checkpoint/)
@@ -105,7 +105,7 @@ t('a log that breaks a rule is refused from then on', async () => {
   assert.equal((await payers.upTo(home.name, head, never)).holds, false)
 })
 
-t('books of a size that no honest home has are not kept in memory', async () => {
+t('a ledger larger than any honest home could have is not kept in memory', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const payers = replaysOf({ at: home }, { recordsMax: 12, allRecordsMax: 20, bytesMax: 1_000_000 })
   for (let n = 0; n < 20; n++) {
@@ -118,66 +118,69 @@ t('books of a size that no honest home has are not kept in memory', async () => 
   )
 })
 
-t('who begins anew pays nobody with an allocation before all have closed', async () => {
-  const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
-    TestSite,
-    TestSite,
-    TestSite,
-  ]
-  const payers = replaysOf({ at: home })
-  grow(home, host, 2)
-  const statement = keyFor(home.name, 'statement 2')
-  const genesis = must(
-    sealGenesis(rootSigner(home.name, home.root), {
-      fed: ledgerHead(view(home))?.federation as never,
-      site: home.name,
-      at: start,
-      keys: {
-        ...home.keys,
-        statement: toHex(statement.publicKey),
-        log: toHex(keyFor(home.name, 'log 2').publicKey),
-      },
-      after: {
-        epoch: 1,
-        genesis: view(home).get('ledgerMembers', home.name)?.genesis as never,
-        closes: [],
-      },
-    }),
-  ).note
-  must(step(home, (v) => openEpoch(v, home.name, genesis)))
-  const signer: LedgerSigner = {
-    site: home.name,
-    epoch: 2,
-    statement: statementSigner(home.name, 2, statement),
-  }
-  const again: TestSite = { ...home, signer }
-  const close = (from: TestSite): void => {
-    must(step(from, (v) => logPublic(v, from.name, genesis)))
-    const [theirs, ours] = [
-      directionOf(view(home), home.name, from.name),
-      directionOf(view(from), from.name, home.name),
+t(
+  'a home that starts a new epoch cannot pay from an allocation until all peers have closed',
+  async () => {
+    const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
+      TestSite,
+      TestSite,
+      TestSite,
     ]
-    // What the home had said and lost is not asked here: both hold the same.
-    for (const [key, note] of view(home).entries('ledgerEntries')) {
-      if (Number(key) > 3 && note.includes(`"to":"${from.name}"`)) must(hear(from, home, note))
-    }
-    tell(from, again, {
-      kind: 'reconcile',
-      to: home.name,
-      at: start,
-      side: 'close',
+    const payers = replaysOf({ at: home })
+    grow(home, host, 2)
+    const statement = keyFor(home.name, 'statement 2')
+    const genesis = must(
+      sealGenesis(rootSigner(home.name, home.root), {
+        fed: ledgerHead(view(home))?.federation as never,
+        site: home.name,
+        at: start,
+        keys: {
+          ...home.keys,
+          statement: toHex(statement.publicKey),
+          log: toHex(keyFor(home.name, 'log 2').publicKey),
+        },
+        after: {
+          epoch: 1,
+          genesis: view(home).get('ledgerMembers', home.name)?.genesis as never,
+          closes: [],
+        },
+      }),
+    ).note
+    must(step(home, (v) => openEpoch(v, home.name, genesis)))
+    const signer: LedgerSigner = {
+      site: home.name,
       epoch: 2,
-      ends: theirs.e,
-      received: theirs.n,
-      last: theirs.sid,
-      issued: ours.n,
-      own: ours.sid,
-    })
-  }
-  const closedBy = [host.name, third.name]
-  close(host)
-  const early = await payers.upTo(home.name, headOf(home, closedBy), never)
-  assert.match(early.detail, /third\.example has not closed/)
-  close(third)
-  assert.equal((await payers.upTo(home.name, headOf(home, closedBy), never)).holds, true)
-})
+      statement: statementSigner(home.name, 2, statement),
+    }
+    const again: TestSite = { ...home, signer }
+    const close = (from: TestSite): void => {
+      must(step(from, (v) => logPublic(v, from.name, genesis)))
+      const [theirs, ours] = [
+        directionOf(view(home), home.name, from.name),
+        directionOf(view(from), from.name, home.name),
+      ]
+      // Statements that the home issued and lost are not tested here: both sites have the same ones.
+      for (const [key, note] of view(home).entries('ledgerEntries')) {
+        if (Number(key) > 3 && note.includes(`"to":"${from.name}"`)) must(hear(from, home, note))
+      }
+      tell(from, again, {
+        kind: 'reconcile',
+        to: home.name,
+        at: start,
+        side: 'close',
+        epoch: 2,
+        ends: theirs.e,
+        received: theirs.n,
+        last: theirs.sid,
+        issued: ours.n,
+        own: ours.sid,
+      })
+    }
+    const closedBy = [host.name, third.name]
+    close(host)
+    const early = await payers.upTo(home.name, headOf(home, closedBy), never)
+    assert.match(early.detail, /third\.example has not closed/)
+    close(third)
+    assert.equal((await payers.upTo(home.name, headOf(home, closedBy), never)).holds, true)
+  },
+)

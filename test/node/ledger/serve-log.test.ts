@@ -1,5 +1,5 @@
-// The log over HTTP: what tlog-tiles demands of types and caching, nothing but reading, and clients
-// that misbehave.
+// Tests the log over HTTP: the content types and caching that tlog-tiles requires, read-only
+// access, and misbehaving clients.
 
 import { Agent, request as open } from 'node:http'
 import { connect } from 'node:net'
@@ -117,7 +117,7 @@ t('a whole log is read and verified over HTTP', async (ctx) => {
   assert.equal(report.logs[0]?.origin, live.origin)
 })
 
-t('types and caching are those of tlog-tiles', async (ctx) => {
+t('content types and cache headers follow tlog-tiles', async (ctx) => {
   const { ask, live } = await run(ctx)
   const checkpoint = await ask('/checkpoint')
   assert.equal(checkpoint.status, 200)
@@ -138,7 +138,7 @@ t('types and caching are those of tlog-tiles', async (ctx) => {
   }
 })
 
-t('entries are compressed for who takes it', async (ctx) => {
+t('entries are compressed for clients that accept gzip', async (ctx) => {
   const { ask, live } = await run(ctx)
   await ask('/checkpoint')
   const path = 'tile/entries/000'
@@ -160,7 +160,7 @@ t('entries are compressed for who takes it', async (ctx) => {
   assert.equal(tile.headers['content-encoding'], undefined)
 })
 
-t('what is not there is not found, and not to be remembered', async (ctx) => {
+t('a missing file gets a 404 response that must not be cached', async (ctx) => {
   const { ask } = await run(ctx)
   assert.equal((await ask('/tile/entries/001.p/44')).status, 404, 'no head was signed yet')
   await ask('/checkpoint')
@@ -186,7 +186,7 @@ t('what is not there is not found, and not to be remembered', async (ctx) => {
   }
 })
 
-t('only GET and HEAD without a body', async (ctx) => {
+t('accepts only GET and HEAD requests without a body', async (ctx) => {
   const { ask, server } = await run(ctx)
   for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH', 'TRACE', 'PROPFIND']) {
     const got = await ask('/checkpoint', { method })
@@ -208,19 +208,19 @@ t('only GET and HEAD without a body', async (ctx) => {
   }
 })
 
-t('a quarantined node serves no head', async (ctx) => {
+t('a quarantined daemon serves no head', async (ctx) => {
   const reasons: string[] = []
   const { ask, log } = await run(ctx, { live: await liveLog(ctx, () => reasons[0]) })
   await ask('/checkpoint')
   reasons.push('the database is behind')
   const got = await ask('/checkpoint')
   assert.equal([got.status, got.headers['cache-control']], [503, 'no-store'])
-  assert.ok(!got.body.toString().includes('behind'), "why is nobody else's business")
+  assert.ok(!got.body.toString().includes('behind'), 'the reason is not disclosed')
   assert.equal((await ask('/tile/0/000')).status, 200)
   assert.equal(log, [])
 })
 
-t('a failure inside is told without what it is, and written to the log', async (ctx) => {
+t('an internal error is logged, and its response has no details', async (ctx) => {
   const { ask, log } = await run(ctx, {
     file: () => Promise.reject(new Error('EIO in a secret path')),
   })
@@ -230,27 +230,30 @@ t('a failure inside is told without what it is, and written to the log', async (
   assert.match(log.join('\n'), /cannot serve a ledger file.*EIO/)
 })
 
-t('work at once is bounded, and a client that has gone is still counted', async (ctx) => {
-  const waiting: (() => void)[] = []
-  const file = (): Promise<undefined> =>
-    new Promise((resolve) => waiting.push(() => resolve(undefined)))
-  const { ask, server } = await run(ctx, { bounds: { inWorkMax: 2 }, file })
-  const first = ask('/checkpoint')
-  const gone = connect(server.port, '127.0.0.1')
-  gone.write('GET /checkpoint HTTP/1.1\r\nhost: x\r\n\r\n')
-  await eventually(() => waiting.length === 2)
-  gone.destroy()
-  const third = await ask('/checkpoint')
-  assert.equal([third.status, third.headers['retry-after']], [503, '1'])
-  for (const go of waiting) go()
-  assert.equal((await first).status, 404)
-  const later = ask('/checkpoint')
-  await eventually(() => waiting.length === 3)
-  waiting[2]!()
-  assert.equal((await later).status, 404)
-})
+t(
+  'concurrent requests are limited, and that of a disconnected client still counts',
+  async (ctx) => {
+    const waiting: (() => void)[] = []
+    const file = (): Promise<undefined> =>
+      new Promise((resolve) => waiting.push(() => resolve(undefined)))
+    const { ask, server } = await run(ctx, { bounds: { inWorkMax: 2 }, file })
+    const first = ask('/checkpoint')
+    const gone = connect(server.port, '127.0.0.1')
+    gone.write('GET /checkpoint HTTP/1.1\r\nhost: x\r\n\r\n')
+    await eventually(() => waiting.length === 2)
+    gone.destroy()
+    const third = await ask('/checkpoint')
+    assert.equal([third.status, third.headers['retry-after']], [503, '1'])
+    for (const go of waiting) go()
+    assert.equal((await first).status, 404)
+    const later = ask('/checkpoint')
+    await eventually(() => waiting.length === 3)
+    waiting[2]!()
+    assert.equal((await later).status, 404)
+  },
+)
 
-t('slow and greedy clients are cut off', async (ctx) => {
+t('slow clients and clients above the limits are disconnected', async (ctx) => {
   const impatient = await run(ctx, { bounds: { headersMs: 200, answerMs: 400 } })
   const { ask, server } = await run(ctx, { bounds: { connectionsMax: 4 } })
   const heard = (text: string, { port } = server): Promise<string> =>
@@ -286,7 +289,7 @@ t('slow and greedy clients are cut off', async (ctx) => {
   assert.ok((server.counters()['log_http_dropped'] ?? 0) > 0)
 })
 
-t('stopping closes everything, also what is kept open', async (ctx) => {
+t('a stop closes all connections, including keep-alive ones', async (ctx) => {
   const { server } = await run(ctx, { bounds: { stopMs: 100 } })
   const agent = new Agent({ keepAlive: true })
   ctx.after(() => agent.destroy())
@@ -302,7 +305,7 @@ t('stopping closes everything, also what is kept open', async (ctx) => {
   assert.equal([server.counters()['log_http_requests'], server.counters()['log_http_200']], [1, 1])
 })
 
-t('an address that cannot be had is said so', async (ctx) => {
+t('reports an error if the listen address is in use', async (ctx) => {
   const { server } = await run(ctx)
   const log = await liveLog(ctx)
   const logger = createLogger({

@@ -1,4 +1,4 @@
-// Pieces of work in lanes: one piece a name, so many at once, and no peer takes them all.
+// Tests work lanes: one work item per name, limited concurrency, and no peer can occupy all lanes.
 
 import { openLanes } from '../../../node/loop/lanes.ts'
 import type { Logger } from '../../../node/system/logger.ts'
@@ -8,7 +8,7 @@ const t = suite('lanes')
 
 const logger = { error: () => undefined } as unknown as Logger
 
-t('runs each name once, and no more than there are lanes', async () => {
+t('runs each name once, and at most one work item per lane', async () => {
   const lanes = openLanes(2, logger)
   const ended: (() => void)[] = []
   const begun: string[] = []
@@ -25,7 +25,7 @@ t('runs each name once, and no more than there are lanes', async () => {
   await lanes.stop()
 })
 
-t('leaves room for others when one peer keeps all of its pieces waiting', async () => {
+t('leaves lanes for other peers when all work items of one peer are blocked', async () => {
   const lanes = openLanes(4, logger)
   const begun: string[] = []
   const work =
@@ -41,7 +41,7 @@ t('leaves room for others when one peer keeps all of its pieces waiting', async 
   await lanes.stop()
 })
 
-t('a piece that is not wanted any more is told so, and its lane is free', async () => {
+t('a cancelled work item is aborted, and its lane is freed when it ends', async () => {
   const lanes = openLanes(1, logger)
   const happened: string[] = []
   let over = (): void => undefined
@@ -61,7 +61,11 @@ t('a piece that is not wanted any more is told so, and its lane is free', async 
   await lanes.end('waits')
   const ended = lanes.end('first').then(() => happened.push('first is over'))
   await eventually(() => happened.length === 2)
-  assert.equal(happened, ['first begins', 'first is told'], 'not before it is over')
+  assert.equal(
+    happened,
+    ['first begins', 'first is told'],
+    'the next item does not start before the first has ended',
+  )
   over()
   await ended
   assert.equal(happened.toSorted(), [

@@ -1,4 +1,4 @@
-// The loop by itself: what it does when a step breaks, and when the clock is set back.
+// Tests the loop in isolation: a step that throws, and a clock that is set back.
 
 import { createLoop, type LoopPorts } from '../../../node/loop/loop.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
@@ -44,10 +44,10 @@ const newWorld = (): World => ({
 
 const unknown = 'site-z.example' as SiteName
 
-t('a message that breaks a step is left out, and what comes with it is not', () => {
+t('a message that makes a step throw is dropped, but the rest of its batch is not', () => {
   const [, site] = federation(1)
   const world = newWorld()
-  // Without a ledger a statement cannot be looked at: an assertion breaks.
+  // Without a ledger, processing a statement fails an assertion.
   const tables: Tables = new Map(site!.tables)
   tables.delete('ledgerHead')
   const loop = createLoop(site!.self, tables, portsOf(world))
@@ -66,7 +66,7 @@ t('a message that breaks a step is left out, and what comes with it is not', () 
   assert.equal(world.failures, [])
 })
 
-t('a step of our own that breaks stops the node before anything is half done', () => {
+t('a failed step for a local event stops the daemon before any partial write', () => {
   const [, site] = federation(1)
   const world = newWorld()
   const tables: Tables = new Map(site!.tables)
@@ -81,7 +81,7 @@ t('a step of our own that breaks stops the node before anything is half done', (
   assert.equal(world.effects, [])
 })
 
-t('time goes on when the clock is set back', () => {
+t("the loop's time keeps advancing when the clock is set back", () => {
   const [, site] = federation(1)
   const world = newWorld()
   const loop = createLoop(site!.self, site!.tables, portsOf(world))
@@ -94,7 +94,7 @@ t('time goes on when the clock is set back', () => {
   assert.equal(world.delays.at(-1), before - 1_000)
 })
 
-t('what tasks of a tranche bring about together is reported together', () => {
+t('simultaneous changes to the tasks of a tranche are sent in one report', () => {
   const [, home] = federation(1)
   const site = home!
   const world = newWorld()
@@ -151,7 +151,7 @@ t('what tasks of a tranche bring about together is reported together', () => {
   const reports = world.effects.flatMap((effect) =>
     effect.kind === 'send' && effect.message.kind === 'reports' ? effect.message.reports : [],
   )
-  // The first began a step at once; the others came while that was written.
+  // The first event started a step immediately; the others arrived during its commit.
   assert.equal(
     reports.map((report) => report.tasks.map(({ task }) => task)),
     [[1], tasks],

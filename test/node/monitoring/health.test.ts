@@ -1,4 +1,4 @@
-// Every check of a site's health finds what it is for, and nothing at a site that is well.
+// Tests that each health check detects its fault, and that a healthy site has no findings.
 
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
@@ -53,7 +53,7 @@ function factsOf({ world, home }: Scene, change: Partial<HealthFacts> = {}): Hea
   }
 }
 
-/** The newest offer of each other site, as if it had come so much after it was made. */
+/** Makes the newest offer of each other site appear to have arrived `byMs` after it was issued. */
 function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
   const others = [...view(home).entries('offers')].filter(([site]) => site !== home.name)
   for (const [site, kept] of others.slice(0, sites)) {
@@ -71,7 +71,9 @@ const proof = {
   sid: '',
 }
 
-/** Makes each thing go wrong at the home; what it gives back is what the machine says of itself. */
+/**
+ * Injects each fault at the home. The return value overrides the facts that the machine reports.
+ */
 const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts> | void>> = {
   quarantine({ home, host, world }) {
     const record = { peer: host.name, detail: 'number 9', epochMs: world.nowMs }
@@ -236,7 +238,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   config: () => ({ restartKeys: ['network.listen'] }),
 }
 
-/** Nine tenths of its credit. */
+/** Makes the debtor owe nine tenths of its credit limit. */
 function owe(site: Site, creditor: string, debtor: string): void {
   const limit = view(site).get('ledgerCredits', `${creditor}>${debtor}`)!.limit
   const account = {
@@ -252,14 +254,14 @@ function owe(site: Site, creditor: string, debtor: string): void {
   site.tables.set('ledgerAccounts', accounts.set(`${creditor}>${debtor}`, account))
 }
 
-t('a site that is well has no findings', () => {
+t('a healthy site has no findings', () => {
   const { state, findings, peersUp, peersKnown, holding } = healthOf(factsOf(scene()))
   assert.equal(holding, Object.keys(healthChecks))
   assert.equal([state, findings, peersUp, peersKnown], ['ok', [], 2, 2])
 })
 
 for (const [check, severity] of Object.entries(healthChecks)) {
-  t(`${check} is found, with what mends it`, () => {
+  t(`${check} is detected, with its remedy`, () => {
     const at = scene()
     const change = wrongs[check as HealthCheck](at) ?? {}
     const { state, findings } = healthOf(factsOf(at, change))
@@ -270,7 +272,7 @@ for (const [check, severity] of Object.entries(healthChecks)) {
   })
 }
 
-t('one other clock that is off is the fault of that site, most of them are ours', () => {
+t('clock skew with one site is attributed to it, and skew with most sites to this one', () => {
   const [one, most] = [scene(), scene()]
   lateOffers(one, -90_000, 1)
   lateOffers(most, -90_000)
@@ -284,14 +286,14 @@ t('one other clock that is off is the fault of that site, most of them are ours'
   )
 })
 
-t('a job that waits for its host is no finding', () => {
+t('a job that waits for its host is not a finding', () => {
   const at = scene()
   submitJob(at.world, at.home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(at.world, 60_000)
   assert.equal(healthOf(factsOf(at)).findings, [])
 })
 
-t('a claim beyond the reports leads to the claims, not to the links', () => {
+t("a claim that exceeds the host's reports points to the claims, not to the links", () => {
   const at = scene()
   const trouble = 'it claims 2 tasks, but has reported 1 task'
   const tranche = { host: at.host.name, hold: '', trouble, state: { kind: 'live' } }
@@ -303,7 +305,7 @@ t('a claim beyond the reports leads to the claims, not to the links', () => {
   )
 })
 
-t('a member that is down for a moment, or closed, is no finding', () => {
+t('a member that is briefly down, or closed, is not a finding', () => {
   const at = scene()
   at.home.tables.get('links')!.delete(at.host.name)
   assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])

@@ -1,4 +1,5 @@
-// The metrics of a site: every family, and no more series however many jobs and users there are.
+// Tests a site's metrics: every family, and a number of series that does not grow with jobs or
+// users.
 
 import {
   exposition,
@@ -137,7 +138,7 @@ t('ten thousand jobs of a thousand users add no series', (ctx) => {
   assert.equal(new Set(before).size, before.length)
 })
 
-t('members beyond the limit are summed up', (ctx) => {
+t('members beyond the limit are aggregated as "other"', (ctx) => {
   const peers = seriesOf(scene(ctx, 5).made({ peersMax: 2 })).filter((series) =>
     series.startsWith('gridnode_peer_up'),
   )
@@ -145,7 +146,7 @@ t('members beyond the limit are summed up', (ctx) => {
   assert.equal(peers.at(-1), 'gridnode_peer_up{peer="other"}')
 })
 
-t('tasks, waits and ends are counted as they are written', (ctx) => {
+t('tasks, wait times and task ends are counted as their records are written', (ctx) => {
   const at = scene(ctx)
   at.write(job('a'), task('a', 1), task('a', 2, { host: at.site.name }))
   at.write(
@@ -190,7 +191,7 @@ t('job counts and the oldest wait follow the changes between scrapes', (ctx) => 
   assert.equal(scrape(), [0, 0, 0, 1, 0, Infinity])
 })
 
-t('what came of bids and tasks is counted once', (ctx) => {
+t('the outcomes of bids and tasks are counted once', (ctx) => {
   const { tally, write, site } = scene(ctx)
   const call = (kind: string): Write => ({
     table: 'answeredCalls',
@@ -222,10 +223,14 @@ t('what came of bids and tasks is counted once', (ctx) => {
   write({ ...call('open'), key: 'b/2' })
   write({ ...call('expired'), key: 'b/2' })
   const [next, after] = [sample(), sample()]
-  assert.equal([next.callsWon, next.callsLost, after.callsLost], [0, 1, 0], 'since the one before')
+  assert.equal(
+    [next.callsWon, next.callsLost, after.callsLost],
+    [0, 1, 0],
+    'counted since the previous sample',
+  )
 })
 
-t('the index forgets with the records, and finds the first of the failed tasks anew', (ctx) => {
+t('the index drops deleted records, and recomputes the first failed task', (ctx) => {
   const { overview, write } = scene(ctx)
   write(job('a'), job('b', { submittedEpochMs: startMs + 1 }), job('c'))
   assert.equal(
@@ -249,7 +254,7 @@ t('the index forgets with the records, and finds the first of the failed tasks a
   assert.equal(overview.countsOf('a' as JobId).states.waiting, 0)
 })
 
-t('prices are there for each kind, and messages by what became of them', (ctx) => {
+t('exports a price for each resource, and notifications by outcome', (ctx) => {
   const at = scene(ctx)
   const tariff = { ...at.site.self.tariff, gpuHour: microcredits(2_500_000n) }
   const counters = { notices_given: 3, notices_dropped: 1 }
@@ -262,7 +267,7 @@ t('prices are there for each kind, and messages by what became of them', (ctx) =
     assert.ok(text.includes(`${line}\n`), line)
 })
 
-t('pages of the console count while their browsers go on asking', () => {
+t('console pages are counted while their browsers keep polling', () => {
   let now = 0
   const pages = openPagesSeen({ now: () => now })
   pages.seen('a', 3)
@@ -276,7 +281,7 @@ t('pages of the console count while their browsers go on asking', () => {
   assert.equal(pages.count(), 0)
 })
 
-t('a counter that the table does not name is other', () => {
+t('a counter that is not in the table is reported as "other"', () => {
   const events = eventsOf({
     messagesSent: 2,
     declined_credit: 3,

@@ -1,5 +1,5 @@
-// The dialer on transports of the test's own: addresses that swallow packets, that refuse, and that
-// lead to somebody who is busy.
+// Tests the dialer with fake transports: addresses that drop packets, refuse connections, or lead
+// to a busy peer.
 
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -12,14 +12,16 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('dialling')
 const never = new AbortController().signal
 
-/** What happens at an address: nothing, a refusal, a socket without a handshake, a connection. */
+/**
+ * The behavior of an address: silence, a refusal, a socket without a handshake, or a connection.
+ */
 type Fate = 'silent' | 'refuses' | 'busy' | 'answers'
 
 interface Wire {
   readonly dial: Dial
-  /** Of the connection that was made last. */
+  /** The abort signal of the most recent connection. */
   signal(): AbortSignal | undefined
-  /** Ports that were tried, in that order. */
+  /** The ports that were tried, in order. */
   readonly tried: number[]
   readonly aborted: number[]
 }
@@ -59,15 +61,18 @@ function openWire(fates: (port: number) => Fate, more = {}): Wire {
 const portReached = async (dialled: Promise<Connection>): Promise<number> =>
   ((await dialled) as unknown as { port: number }).port
 
-t('addresses that swallow packets hold nobody up, and are given up when one answers', async () => {
-  const wire = openWire((port) => (port === 16 ? 'answers' : port % 2 === 0 ? 'silent' : 'busy'))
-  const addresses = Array.from({ length: 16 }, (_, index) => at(index + 1))
-  assert.equal(await portReached(wire.dial({ id: 'b', addresses }, never)), 16)
-  assert.equal(wire.aborted, addresses.slice(0, 15).map(portOf))
-  assert.equal(wire.signal()?.aborted, false, 'the socket that stays heeds this signal for ever')
-})
+t(
+  'addresses that drop packets do not delay others, and are aborted when one connects',
+  async () => {
+    const wire = openWire((port) => (port === 16 ? 'answers' : port % 2 === 0 ? 'silent' : 'busy'))
+    const addresses = Array.from({ length: 16 }, (_, index) => at(index + 1))
+    assert.equal(await portReached(wire.dial({ id: 'b', addresses }, never)), 16)
+    assert.equal(wire.aborted, addresses.slice(0, 15).map(portOf))
+    assert.equal(wire.signal()?.aborted, false, 'the surviving socket keeps observing this signal')
+  },
+)
 
-t('an address that refuses costs no time', async () => {
+t('after a refused connection, the next address is tried immediately', async () => {
   const wire = openWire((port) => (port === 3 ? 'answers' : 'refuses'), {
     nextAddressMs: 3_600_000,
   })
@@ -96,7 +101,7 @@ t('a peer without an address that works is down, with a reason for each', async 
   assert.equal([codeOf(error), error?.message], ['down', 'cannot connect: 1 refuses; 2 refuses'])
 })
 
-t('time runs from the first socket on, not while a dial waits for its place', async () => {
+t("a dial's timeout starts with its first socket, not while the dial is queued", async () => {
   const wire = openWire((port) => (port === 9 ? 'answers' : 'silent'), {
     dialsAtOnce: 2,
     dialMs: 200,
@@ -105,14 +110,14 @@ t('time runs from the first socket on, not while a dial waits for its place', as
     wire.dial({ id: `away ${index}`, addresses: [at(index + 1)] }, never).catch(codeOf),
   )
   const there = wire.dial({ id: 'there', addresses: [at(9)] }, never)
-  assert.equal(await portReached(there), 9, 'it waited longer than a dial may take')
+  assert.equal(await portReached(there), 9, 'it was queued for longer than the dial timeout')
   assert.equal(
     await Promise.all(away),
     Array.from({ length: 6 }, () => 'down'),
   )
 })
 
-t('who gives up while waiting leaves the place to the next', async () => {
+t('a dial that is aborted while queued passes its slot to the next one', async () => {
   const wire = openWire((port) => (port === 9 ? 'answers' : 'silent'), { dialsAtOnce: 1 })
   const [first, second] = [new AbortController(), new AbortController()]
   const held = wire.dial({ id: 'a', addresses: [at(1)] }, first.signal).catch(() => 'given up')
@@ -126,7 +131,7 @@ t('who gives up while waiting leaves the place to the next', async () => {
   assert.equal(wire.tried, [1, 9])
 })
 
-t('public addresses are told first, private ones too, loopback only alone', () => {
+t('advertises public addresses before private ones, and loopback only if there is no other', () => {
   const told = (...hosts: string[]): string[] =>
     advertisedAddresses(
       hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`),

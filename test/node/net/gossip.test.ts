@@ -1,4 +1,5 @@
-// Gossip on real sockets: everybody hears a member, and nobody believes anything else.
+// Tests gossip on real sockets: a member's messages reach all sites, and all other messages are
+// rejected.
 // takes 20 s
 
 import { gossipsub, StrictSign } from '@chainsafe/libp2p-gossipsub'
@@ -26,7 +27,7 @@ const t = suite('net: gossip')
 
 const texts = (site: Site): string[] => site.gossip.map((entry) => entry.text)
 
-/** Gossip is a hint: what one misses is published again, as offers are. */
+/** Gossip is best-effort, so this publishes repeatedly, as sites do with offers. */
 async function reaches(author: Site, others: readonly Site[], topic: 'offers' | 'announcements') {
   let round = 0
   await eventually(
@@ -37,7 +38,7 @@ async function reaches(author: Site, others: readonly Site[], topic: 'offers' | 
         site.gossip.some((entry) => entry.topic === topic && entry.from === author.name),
       )
     },
-    { what: `${topic} of ${author.name} reach everybody` },
+    { what: `${topic} of ${author.name} reach all sites` },
   )
 }
 
@@ -53,8 +54,8 @@ t('gossip of each site reaches all others, on both topics, never its author', as
   for (const site of sites) assert.ok(site.gossip.every((entry) => entry.from !== site.name))
 })
 
-t('what is rejected, ignored or only kept is not relayed', async (ctx) => {
-  // b is between a and c, which do not know how to reach each other.
+t('a message that is rejected, ignored or only stored is not relayed', async (ctx) => {
+  // b is between a and c, which have no address for each other.
   const seen: string[] = []
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
@@ -75,7 +76,7 @@ t('what is rejected, ignored or only kept is not relayed', async (ctx) => {
   c.network.setMembers([b.member(), cut(a)])
   b.network.setMembers([cut(a), cut(c)])
   await eventually(() => b.network.peersUp().length === 2)
-  // Not so often that it passes for a flood before the mesh has formed.
+  // Publishes slowly enough not to count as a flood before the mesh has formed.
   let lastMs = -Infinity
   await eventually(() => {
     if (performance.now() - lastMs > 1_000) {
@@ -97,7 +98,7 @@ t('what is rejected, ignored or only kept is not relayed', async (ctx) => {
   assert.equal(b.network.counters()['gossip.reject'], 1)
 })
 
-t('a late joiner gets what is published after it came', async (ctx) => {
+t('a site that joins late receives the messages published after it joined', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   await federate([a, b])
@@ -121,8 +122,8 @@ t('gossip works again after a peer restarted', async (ctx) => {
   await reaches(second, [a], 'offers')
 })
 
-t('a site that did not read for a while hears gossip again', async (ctx) => {
-  // Little may wait to be sent, and nobody takes the other for dead.
+t('a site that stopped reading for a while receives gossip again', async (ctx) => {
+  // The send buffer is small, and neither site declares the other dead.
   const bounds = { gossipRpcBytes: 64 * 1024, heartbeatMs: 600_000, sweepMs: 300 }
   const a = await startSite(ctx, 'a.example', { bounds })
   const b = await startSite(ctx, 'b.example', { bounds })
@@ -143,7 +144,7 @@ t('a site that did not read for a while hears gossip again', async (ctx) => {
   )
   proxy.thaw()
   await reaches(a, [b], 'announcements')
-  assert.equal(a.peerEvents, ['b.example up'], 'the link stayed')
+  assert.equal(a.peerEvents, ['b.example up'], 'the link stayed up')
 })
 
 t('an author above its rate is ignored and counted', async (ctx) => {
@@ -162,13 +163,13 @@ t('an author above its rate is ignored and counted', async (ctx) => {
   assert.ok(b.gossip.length <= limits.offersPerMinutePerSite * 2)
 })
 
-t('a text above the bound is our own fault', async (ctx) => {
+t('publishing a message above the size limit throws', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const large = 'x'.repeat(limits.offerBytes + 1)
   assert.throws(() => a.network.publish('offers', large), /offerBytes/)
 })
 
-/** A member's machine with other software: it publishes what it likes. */
+/** Starts a member that runs other software and can publish arbitrary messages. */
 async function startRogue(ctx: Context, keyName: string, target: Site) {
   const libp2p = await createLibp2p({
     ...stackOf(netBounds),
@@ -191,23 +192,26 @@ async function startRogue(ctx: Context, keyName: string, target: Site) {
   return { pubsub, topic }
 }
 
-t('a member with other software: too large and malformed texts are rejected', async (ctx) => {
-  const a = await startSite(ctx, 'a.example')
-  const rogue = siteName('rogue.example')
-  a.network.setMembers([{ site: rogue, networkKey: networkKeyOf('rogue'), addresses: [] }])
-  const { pubsub, topic } = await startRogue(ctx, 'rogue', a)
-  await eventually(() => pubsub.getSubscribers(topic).length === 1)
-  await pubsub.publish(topic, new Uint8Array(limits.offerBytes + 1).fill(65))
-  await pubsub.publish(topic, new Uint8Array([0xff, 0xfe]))
-  await pubsub.publish(topic, new TextEncoder().encode('fine'))
-  await eventually(() => texts(a).includes('fine'))
-  await eventually(() => a.network.counters()['gossip.reject'] === 2)
-  assert.equal(a.network.counters()['gossipTooLarge'], 1)
-  assert.equal(
-    a.gossip.map((entry) => entry.from),
-    [rogue],
-  )
-})
+t(
+  'oversized and malformed messages from a member with other software are rejected',
+  async (ctx) => {
+    const a = await startSite(ctx, 'a.example')
+    const rogue = siteName('rogue.example')
+    a.network.setMembers([{ site: rogue, networkKey: networkKeyOf('rogue'), addresses: [] }])
+    const { pubsub, topic } = await startRogue(ctx, 'rogue', a)
+    await eventually(() => pubsub.getSubscribers(topic).length === 1)
+    await pubsub.publish(topic, new Uint8Array(limits.offerBytes + 1).fill(65))
+    await pubsub.publish(topic, new Uint8Array([0xff, 0xfe]))
+    await pubsub.publish(topic, new TextEncoder().encode('fine'))
+    await eventually(() => texts(a).includes('fine'))
+    await eventually(() => a.network.counters()['gossip.reject'] === 2)
+    assert.equal(a.network.counters()['gossipTooLarge'], 1)
+    assert.equal(
+      a.gossip.map((entry) => entry.from),
+      [rogue],
+    )
+  },
+)
 
 t('a member that floods is disconnected', async (ctx) => {
   const bounds = { gossipBytesPerMinutePerPeer: 200_000 }
@@ -223,7 +227,7 @@ t('a member that floods is disconnected', async (ctx) => {
   await eventually(() => a.network.counters()['connections'] === 0)
 })
 
-t("a text under another author's name is not believed", async (ctx) => {
+t("a message under another author's name is rejected", async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const rogue = siteName('rogue.example')
   const victim = siteName('victim.example')
@@ -235,7 +239,7 @@ t("a text under another author's name is not believed", async (ctx) => {
   await eventually(() => pubsub.getSubscribers(topic).length === 1)
   await pubsub.publish(topic, new TextEncoder().encode('as myself'))
   await eventually(() => texts(a).includes('as myself'))
-  // The library signs with the key it holds and names the author it is told.
+  // The library signs with its own key, but names the author that is configured.
   const config = (pubsub as unknown as { publishConfig: { author: unknown } }).publishConfig
   const author = config.author
   config.author = peerIdOfKey(networkKeyOf('victim'))
@@ -246,7 +250,7 @@ t("a text under another author's name is not believed", async (ctx) => {
   assert.equal(texts(a), ['as myself', 'as myself again'])
 })
 
-t('an author that is no member is ignored, even through a member', async (ctx) => {
+t('a message from a non-member is ignored, even if a member relays it', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   const c = await startSite(ctx, 'c.example')

@@ -1,4 +1,4 @@
-// Who is no member may ask to join, within bounds, and may do nothing else.
+// Tests that a non-member may request to join, within limits, and may do nothing else.
 
 import { connect } from 'node:net'
 import { frameKind, frameOf } from '../../../node/net/frames.ts'
@@ -20,7 +20,7 @@ import {
   type Site,
 } from './site.ts'
 
-const t = suite('net: strangers and joining')
+const t = suite('net: non-members and joining')
 const open = async (ctx: Context): Promise<Site> =>
   startSite(ctx, 'a.example', { onJoin: async (request) => `welcome, ${request}` })
 const joining = (sponsor: Site, more: Partial<JoinOptions> = {}): JoinOptions => ({
@@ -33,7 +33,7 @@ const joining = (sponsor: Site, more: Partial<JoinOptions> = {}): JoinOptions =>
   ...more,
 })
 
-t('a stranger asks to join and gets the answer', async (ctx) => {
+t('a non-member requests to join and receives the response', async (ctx) => {
   const asked: string[] = []
   const a = await startSite(ctx, 'a.example', {
     onJoin: async (request, remoteAddress) => {
@@ -46,7 +46,7 @@ t('a stranger asks to join and gets the answer', async (ctx) => {
   await eventually(() => a.network.counters()['connections'] === 0)
 })
 
-t('the first address that answers is enough', async (ctx) => {
+t('a join succeeds if any address of the sponsor responds', async (ctx) => {
   const a = await open(ctx)
   const addresses = ['/ip4/127.0.0.1/tcp/1', ...a.member().addresses]
   assert.equal(await joinVia(joining(a, { addresses })), 'welcome, token')
@@ -62,7 +62,7 @@ t('a refusal to join carries its code and text', async (ctx) => {
   await assert.rejects(joinVia(joining(a)), /the token was used before/)
 })
 
-t('our own fault while answering is not told to a stranger', async (ctx) => {
+t('an internal error in the join handler is not disclosed to the non-member', async (ctx) => {
   const faults: unknown[] = []
   const a = await startSite(ctx, 'a.example', {
     onJoin: async () => {
@@ -76,14 +76,14 @@ t('our own fault while answering is not told to a stranger', async (ctx) => {
   assert.equal(faults, ['secret detail'])
 })
 
-t("somebody else at the sponsor's address is not asked", async (ctx) => {
+t("no join request is sent to a peer with another key at the sponsor's address", async (ctx) => {
   const a = await open(ctx)
   const sponsorKey = networkKeyOf('somebody else')
   assert.equal(await codeOfRejection(joinVia(joining(a, { sponsorKey }))), 'down')
   assert.equal(a.network.counters()['joinsReceived'] ?? 0, 0)
 })
 
-t('a sponsor that cannot be reached, and one that never answers', async (ctx) => {
+t('an unreachable sponsor fails with "down", and a silent one with "timeout"', async (ctx) => {
   const a = await startSite(ctx, 'a.example', { onJoin: () => new Promise<string>(() => {}) })
   const addresses = ['/ip4/127.0.0.1/tcp/1']
   assert.equal(await codeOfRejection(joinVia(joining(a, { addresses }))), 'down')
@@ -100,7 +100,7 @@ t("another federation's joiner is refused", async (ctx) => {
   assert.equal(await codeOfRejection(joinVia(other)), 'broken')
 })
 
-t('a stranger is refused every protocol but joining', async (ctx) => {
+t('a non-member is refused every protocol except joining', async (ctx) => {
   const a = await open(ctx)
   const raw = await startRaw(ctx, 'raw')
   const protocols = protocolsOf(federation)
@@ -119,14 +119,14 @@ t('a stranger is refused every protocol but joining', async (ctx) => {
   assert.equal(a.peerEvents, [])
 })
 
-t('where nobody may ask to join, a stranger is not even connected', async (ctx) => {
+t('a site that accepts no join requests refuses connections from non-members', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   // The sponsor closes after the handshake, which the joiner may see during its dial or just after.
   assert.match(await codeOfRejection(joinVia(joining(a))), /^(down|broken)$/)
   await eventually(() => a.network.counters()['strangersRefused'] === 1)
 })
 
-t('strangers are few, and do not keep members out', async (ctx) => {
+t('connections from non-members are limited, and do not block members', async (ctx) => {
   const bounds = { strangersMax: 2 }
   const a = await startSite(ctx, 'a.example', { bounds, onJoin: async () => 'welcome' })
   for (const name of ['first', 'second', 'third']) {
@@ -140,7 +140,7 @@ t('strangers are few, and do not keep members out', async (ctx) => {
   assert.ok(a.network.isUp(b.name))
 })
 
-t('a stranger may not stay', async (ctx) => {
+t('a non-member is disconnected after a time limit', async (ctx) => {
   const bounds = { strangerMs: 500 }
   const a = await startSite(ctx, 'a.example', { bounds, onJoin: async () => 'welcome' })
   const raw = await startRaw(ctx, 'first')
@@ -161,7 +161,7 @@ t('requests to join are bounded in size and rate', async (ctx) => {
   await streamOver(pipe)
   assert.equal(a.network.counters()['framesMalformed'], 1)
   assert.equal(await codeOfRejection(joinVia(joining(a))), 'no error')
-  // At once, because every 20 seconds one more is allowed.
+  // The requests are concurrent, because the limit allows one more every 20 seconds.
   const codes = await Promise.all(
     Array.from({ length: 12 }, () => codeOfRejection(joinVia(joining(a)))),
   )
@@ -169,7 +169,7 @@ t('requests to join are bounded in size and rate', async (ctx) => {
   assert.ok((a.network.counters()['joinsRateLimited'] ?? 0) >= 1)
 })
 
-t('who joined is linked once it is a member', async (ctx) => {
+t('a site that has joined is linked once it is a member', async (ctx) => {
   const a = await open(ctx)
   const b = await startSite(ctx, 'joiner.example', { networkSecret: seedOf('joiner') })
   assert.equal(await joinVia(joining(a)), 'welcome, token')

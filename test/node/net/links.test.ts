@@ -1,4 +1,5 @@
-// Message links on real sockets: order, one stream a pair, broken and silent peers, hostile frames.
+// Tests message links on real sockets: ordering, one stream per pair, broken and silent peers, and
+// hostile frames.
 
 import { frameKind, frameOf, headerOf } from '../../../node/net/frames.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
@@ -41,7 +42,7 @@ t('two sites link and exchange messages in order', async (ctx) => {
   assert.ok(b.messages.every((message) => message.from === a.name))
 })
 
-t('a message of the greatest allowed size arrives whole', async (ctx) => {
+t('a message of the maximum size arrives intact', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   await federate([a, b])
@@ -52,7 +53,7 @@ t('a message of the greatest allowed size arrives whole', async (ctx) => {
   assert.throws(() => a.network.send(b.name, `${text}x`), /messageBytes/)
 })
 
-t('three sites have one link for each pair, whoever dialled', async (ctx) => {
+t('three sites have one link per pair, regardless of which site dialed', async (ctx) => {
   const sites: Site[] = []
   for (const name of ['a.example', 'b.example', 'c.example']) sites.push(await startSite(ctx, name))
   await federate(sites)
@@ -64,7 +65,7 @@ t('three sites have one link for each pair, whoever dialled', async (ctx) => {
   await eventually(() => sites.every((site) => site.messages.length === 2))
 })
 
-t('both dial at once: exactly one stream stays and no message is lost', async (ctx) => {
+t('if both sites dial simultaneously, one stream remains and no message is lost', async (ctx) => {
   const atOnce = { redialFirstMs: 1, redialSecondMs: 1, redialBaseMs: 50 }
   for (let round = 0; round < 8; round += 1) {
     const a = await startSite(ctx, `a${round}.example`, { bounds: atOnce })
@@ -77,7 +78,7 @@ t('both dial at once: exactly one stream stays and no message is lost', async (c
       },
       { what: 'one connection is left' },
     )
-    assert.ok(a.network.isUp(b.name) && b.network.isUp(a.name), 'the link that is left is up')
+    assert.ok(a.network.isUp(b.name) && b.network.isUp(a.name), 'the remaining link is up')
     a.network.send(b.name, 'one')
     b.network.send(a.name, 'two')
     await eventually(() => a.messages.length === 1 && b.messages.length === 1)
@@ -85,7 +86,7 @@ t('both dial at once: exactly one stream stays and no message is lost', async (c
   }
 })
 
-t('a peer that restarts is linked again, and both ends are told', async (ctx) => {
+t('a peer that restarts is linked again, and both ends are notified', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const first = await startSite(ctx, 'b.example')
   await federate([a, first])
@@ -102,7 +103,7 @@ t('a peer that restarts is linked again, and both ends are told', async (ctx) =>
   assert.equal(second.messages[0]?.text, 'after')
 })
 
-t('a site that runs twice is named, a restarted one is not', async (ctx) => {
+t('warns about a site that runs twice, but not about one that restarted', async (ctx) => {
   const warnings: string[] = []
   const a = await startSite(ctx, 'a.example', {
     log(level, text, { site }) {
@@ -122,14 +123,15 @@ t('a site that runs twice is named, a restarted one is not', async (ctx) => {
   )
 })
 
-t('a new incarnation replaces a link that the other side still believes in', async (ctx) => {
+t('a new incarnation replaces a link that the other side still considers up', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const first = await startSite(ctx, 'b.example')
   const proxy = await openProxy(ctx, a.member().addresses[0] ?? '')
   a.network.setMembers([{ ...first.member(), addresses: [] }])
   first.network.setMembers([{ ...a.member(), addresses: [proxy.address] }])
   await eventually(() => a.network.isUp(first.name) && first.network.isUp(a.name))
-  // Nothing tells a that b is gone: the connection through the proxy just falls silent.
+  // Site a is not notified that b has stopped: the connection through the proxy only becomes
+  // silent.
   proxy.freeze()
   const second = await startSite(ctx, 'b.example', { members: [a.member()] })
   await eventually(() => second.network.isUp(a.name))
@@ -138,24 +140,28 @@ t('a new incarnation replaces a link that the other side still believes in', asy
   assert.equal(a.peerEvents, ['b.example up', 'b.example down', 'b.example up'])
 })
 
-t('a silent connection is found dead; the link comes back when bytes flow', async (ctx) => {
-  const bounds = { heartbeatMs: 200, heartbeatsMissedMax: 4, redialBaseMs: 100 }
-  const a = await startSite(ctx, 'a.example', { bounds })
-  const b = await startSite(ctx, 'b.example', { bounds })
-  const proxy = await openProxy(ctx, b.member().addresses[0] ?? '')
-  b.network.setMembers([{ ...a.member(), addresses: [] }])
-  a.network.setMembers([{ ...b.member(), addresses: [proxy.address] }])
-  await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
-  proxy.freeze()
-  await eventually(() => !a.network.isUp(b.name) && !b.network.isUp(a.name))
-  // Whoever notices first ends the connection, which the other may hear of before it notices.
-  const found = [a, b].map((site) => site.network.counters()['peersFoundDead'] ?? 0)
-  assert.ok(found.some((count) => count >= 1))
-  proxy.thaw()
-  await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
-})
+t(
+  'a silent connection is declared dead, and the link returns when traffic resumes',
+  async (ctx) => {
+    const bounds = { heartbeatMs: 200, heartbeatsMissedMax: 4, redialBaseMs: 100 }
+    const a = await startSite(ctx, 'a.example', { bounds })
+    const b = await startSite(ctx, 'b.example', { bounds })
+    const proxy = await openProxy(ctx, b.member().addresses[0] ?? '')
+    b.network.setMembers([{ ...a.member(), addresses: [] }])
+    a.network.setMembers([{ ...b.member(), addresses: [proxy.address] }])
+    await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
+    proxy.freeze()
+    await eventually(() => !a.network.isUp(b.name) && !b.network.isUp(a.name))
+    // The first site to detect the silence closes the connection, possibly before the other site
+    // detects it.
+    const found = [a, b].map((site) => site.network.counters()['peersFoundDead'] ?? 0)
+    assert.ok(found.some((count) => count >= 1))
+    proxy.thaw()
+    await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
+  },
+)
 
-t('a link that carries nothing is not taken for dead', async (ctx) => {
+t('an idle link is not declared dead', async (ctx) => {
   const bounds = { heartbeatMs: 100 }
   const a = await startSite(ctx, 'a.example', { bounds })
   const b = await startSite(ctx, 'b.example', { bounds: { heartbeatMs: 3_600_000 } })
@@ -166,7 +172,7 @@ t('a link that carries nothing is not taken for dead', async (ctx) => {
   assert.ok(a.network.isUp(b.name))
 })
 
-t('[LINK-5] a quiet link is not pinged until a message goes unanswered', async (ctx) => {
+t('[LINK-5] a quiet link is not pinged until a message gets no response', async (ctx) => {
   const quiet = { heartbeatMs: 20, quietMsPerLink: 3_600_000, quietMsMax: 3_600_000 }
   const passive = { heartbeatMs: 3_600_000 }
   const a = await startSite(ctx, 'a.example', { bounds: quiet })
@@ -181,7 +187,7 @@ t('[LINK-5] a quiet link is not pinged until a message goes unanswered', async (
   await eventually(() => a.network.send(b.name, 'hello') === 'queued' && pings(a) > 0)
 })
 
-t('of very many links each is asked less often whether it lives', async (ctx) => {
+t('the heartbeat interval grows with the number of links', async (ctx) => {
   const [few, many] = [{ heartbeatMs: 100 }, { heartbeatMs: 100, heartbeatMsPerLink: 3_600_000 }]
   const a = await startSite(ctx, 'a.example', { bounds: many })
   const b = await startSite(ctx, 'b.example', { bounds: { heartbeatMs: 3_600_000 } })
@@ -191,11 +197,11 @@ t('of very many links each is asked less often whether it lives', async (ctx) =>
   await federate([c, d])
   const sent = (site: Site): number => site.network.counters()['heartbeatsSent'] ?? 0
   await eventually(() => sent(c) >= 6)
-  // Its first turns came before it had counted.
+  // Its first rounds ran before it had counted its links.
   assert.ok(sent(a) <= 2, `${sent(a)} pings`)
 })
 
-t('a queue that does not empty refuses at its bounds', async (ctx) => {
+t('a send queue that does not drain rejects messages at its limits', async (ctx) => {
   const bounds = { sendQueueFrames: 100, sendQueueBytes: 4 * 1024 * 1024 }
   const a = await startSite(ctx, 'a.example', { bounds })
   const b = await startSite(ctx, 'b.example')
@@ -203,7 +209,7 @@ t('a queue that does not empty refuses at its bounds', async (ctx) => {
   b.network.setMembers([{ ...a.member(), addresses: [] }])
   a.network.setMembers([{ ...b.member(), addresses: [proxy.address] }])
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
-  // Within one turn of the event loop nothing leaves, so the bound shows exactly.
+  // Nothing is sent within one turn of the event loop, so the limit is reached exactly.
   const answers = Array.from({ length: 101 }, () => a.network.send(b.name, 'small'))
   assert.equal(answers.filter((answer) => answer === 'queued').length, 100)
   assert.equal(answers.at(-1), 'full')
@@ -217,7 +223,7 @@ t('a queue that does not empty refuses at its bounds', async (ctx) => {
   assert.ok((a.network.counters()['messagesRefusedFull'] ?? 0) >= 2)
 })
 
-t('who is no member any more is disconnected and stays out', async (ctx) => {
+t('a former member is disconnected and cannot reconnect', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   const c = await startSite(ctx, 'c.example')
@@ -232,7 +238,7 @@ t('who is no member any more is disconnected and stays out', async (ctx) => {
   assert.equal(events, ['b.example up', 'b.example down'])
 })
 
-t('a member with another key is disconnected; the new key is who links', async (ctx) => {
+t('a member whose key changes is disconnected, and links with the new key', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   await federate([a, b])
@@ -247,7 +253,7 @@ t('a member with another key is disconnected; the new key is who links', async (
   assert.equal(b.messages, [])
 })
 
-t('a member whose key or address makes no sense does not stop the others', async (ctx) => {
+t('a member with an invalid key or address does not affect the others', async (ctx) => {
   const warnings: string[] = []
   const log = (level: string, text: string): void => {
     if (level === 'warn') warnings.push(text)
@@ -263,8 +269,8 @@ t('a member whose key or address makes no sense does not stop the others', async
   assert.equal(warnings.length, 2)
 })
 
-t('an address at which no socket opens is left for the next one', async (ctx) => {
-  // Only what is tried here may end the attempt.
+t('if the connection to an address times out, the next address is tried', async (ctx) => {
+  // Only the timeout under test may end the attempt.
   const never = 3_600_000
   const bounds = { connectMs: 200, handshakeMs: never, dialMs: never }
   const a = await startSite(ctx, 'a.example')
@@ -328,7 +334,7 @@ t(
   },
 )
 
-t('a hello that is none is refused and counted', async (ctx) => {
+t('an invalid hello is rejected and counted', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   a.network.setMembers([{ ...nowhere, networkKey: networkKeyOf('raw'), addresses: [] }])
   const raw = await startRaw(ctx, 'raw')
@@ -341,7 +347,7 @@ t('a hello that is none is refused and counted', async (ctx) => {
   assert.equal(a.peerEvents, [])
 })
 
-t('an address that is taken is an error that says so', async (ctx) => {
+t('reports an error if the listen address is in use', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const { addresses } = a.member()
   await assert.rejects(startSite(ctx, 'b.example', { listen: addresses }), /cannot listen on/)

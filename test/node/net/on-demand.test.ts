@@ -1,5 +1,5 @@
-// Links to members that are no neighbours: made when they are asked for, let go when nobody uses
-// them, never more than a bound.
+// Tests links to members that are not neighbors. They are created on request, closed when idle, and
+// limited in number.
 // takes 20 s
 
 import type { Member } from '../../../node/net/interface.ts'
@@ -9,7 +9,7 @@ import { codeOfRejection, siteName, startSite, type Site } from './site.ts'
 
 const t = suite('net: links on demand')
 
-/** All are members of one another, and none is a neighbour. */
+/** Starts sites that are all members of one federation, but not neighbors. */
 async function strangers(
   ctx: Context,
   names: readonly string[],
@@ -22,7 +22,7 @@ async function strangers(
   return sites
 }
 
-t('nobody is dialled before it is asked for; then messages go both ways', async (ctx) => {
+t('a peer is dialed only on request, and messages then flow in both directions', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   assert.equal(a.network.send(b.name, 'lost'), 'down')
   assert.equal([a.network.counters()['dials'] ?? 0, b.network.counters()['dials'] ?? 0], [0, 0])
@@ -35,7 +35,7 @@ t('nobody is dialled before it is asked for; then messages go both ways', async 
   await eventually(() => a.messages.length === 1 && b.messages.length === 1)
 })
 
-t('both ask at once: one link stays', async (ctx) => {
+t('if both sites request a link simultaneously, one link remains', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   b.network.reach(a.name)
@@ -44,7 +44,7 @@ t('both ask at once: one link stays', async (ctx) => {
   assert.ok(![...a.peerEvents, ...b.peerEvents].some((event) => event.endsWith('away')))
 })
 
-t('a link that nobody uses ends, and can be made again', async (ctx) => {
+t('an idle link is closed, and can be reopened', async (ctx) => {
   const bounds = { heartbeatMs: 400, linkIdleMs: 1_500, linkStableMs: 500 }
   const [a, b] = (await strangers(ctx, ['a', 'b'], { bounds })) as [Site, Site]
   a.network.reach(b.name)
@@ -54,7 +54,7 @@ t('a link that nobody uses ends, and can be made again', async (ctx) => {
   assert.equal(a.peerEvents.slice(0, 3), ['b.example up', 'b.example down', 'b.example up'])
 })
 
-t('of too many links those go that were used longest ago', async (ctx) => {
+t('above the limit, the least recently used links are closed', async (ctx) => {
   const bounds = { heartbeatMs: 400, linksOnDemandMax: 2, linkIdleMs: 30_000 }
   const [a, ...others] = (await strangers(ctx, ['a', 'b', 'c', 'd'], { bounds })) as [
     Site,
@@ -70,7 +70,7 @@ t('of too many links those go that were used longest ago', async (ctx) => {
   assert.equal(down, 'b.example down')
 })
 
-t('whoever becomes a neighbour hears gossip, too', async (ctx) => {
+t('a peer that becomes a neighbor also receives gossip', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
@@ -82,7 +82,7 @@ t('whoever becomes a neighbour hears gossip, too', async (ctx) => {
   assert.equal(b.peerEvents, ['a.example up'])
 })
 
-t('who cannot be reached is told to be away, once for each try', async (ctx) => {
+t('reports a member that cannot be dialed as unreachable, once per attempt', async (ctx) => {
   const [a] = (await strangers(ctx, ['a'])) as [Site]
   const networkKey = keyPairFromSeed(new Uint8Array(32).fill(7)).publicKey
   const gone = { networkKey, onDemand: true }
@@ -97,7 +97,7 @@ t('who cannot be reached is told to be away, once for each try', async (ctx) => 
   assert.equal(a.network.counters()['dials'], 1)
 })
 
-t('who lets each link fall at once is not dialled again at once', async (ctx) => {
+t('a peer that drops each link immediately is redialed only after a delay', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
@@ -109,13 +109,13 @@ t('who lets each link fall at once is not dialled again at once', async (ctx) =>
   assert.equal(a.network.counters()['dials'], 1)
 })
 
-t('whoever is no member is told to be away', async (ctx) => {
+t('reports a non-member as unreachable', async (ctx) => {
   const [a] = (await strangers(ctx, ['a'])) as [Site]
   a.network.reach(siteName('nobody.example'))
   assert.equal(a.peerEvents, ['nobody.example away'])
 })
 
-t('a question needs no message link', async (ctx) => {
+t('a request needs no message link', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   const answer = await a.network.request(b.name, 'how are you', { timeoutMs: 600_000 })
   assert.equal(answer, 'a.example asked how are you')

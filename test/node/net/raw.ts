@@ -1,4 +1,5 @@
-// A peer that need not keep the rules: a bare libp2p node, of any key, that says what a test says.
+// A peer that may violate the protocol: a bare libp2p instance, with any key, that sends whatever a
+// test specifies.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { createLibp2p } from 'libp2p'
@@ -13,7 +14,7 @@ import { networkKeyOf, patientBounds, seedOf } from './site.ts'
 export interface Raw {
   dial(target: Member): Promise<Connection>
   open(target: Member, protocol: string): Promise<{ stream: Stream; pipe: Pipe }>
-  /** Answers every stream of `protocol` with these frames, whatever is asked. */
+  /** Responds to every stream of `protocol` with these frames, regardless of the request. */
   serve(protocol: string, frames: readonly Uint8Array[]): Promise<Omit<Member, 'site'>>
 }
 

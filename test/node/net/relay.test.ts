@@ -31,7 +31,7 @@ const never = new AbortController().signal
 const piece = Buffer.from(Array.from({ length: 2 ** 20 }, (_, at) => (at * 31 + (at >> 9)) % 251))
 const quick = { redialSecondMs: 100, redialBaseMs: 20, redialRelayMaxMs: 50, redialFirstMs: 10 }
 
-/** Serves as many MiB as the header says. */
+/** Starts a site that serves the number of MiB given in the header. */
 function start(ctx: Context, name: string, more: Partial<NetworkOptions> = {}): Promise<Site> {
   return startSite(ctx, name, {
     async *onFetch(_from, header) {
@@ -174,7 +174,7 @@ t('a relayed link moves to a direct route, but not during a transfer', async (ct
   await eventually(() => count(hub, 'relayConnections') === 0)
 })
 
-t('a site relays only if it is set to, and only for members that use it', async (ctx) => {
+t('a site relays only if it is configured to, and only for members that use it', async (ctx) => {
   const [hub, plain] = [
     await start(ctx, 'hub.example', { relay: {} }),
     await start(ctx, 'plain.example'),
@@ -207,7 +207,7 @@ t('a relay enforces its limit for a pair, and evicts a former member', async (ct
   await eventually(() => !a.network.isUp(b.name))
 })
 
-t('a long-lived ticket leads to the port of one member until it is ended', async (ctx) => {
+t('a long-lived ticket connects to the port of one member until it is revoked', async (ctx) => {
   const { hub, a, b } = await startTrio(ctx, { bounds: { forwardedConnectionsPerTicket: 2 } })
   const seen: string[] = []
   for (const site of [hub, a, b]) site.network.onGateway(() => void seen.push(site.name))

@@ -1,4 +1,4 @@
-// Requests on real sockets: one question, one answer, or an error that says why not.
+// Tests requests on real sockets: each request gets one response, or an error with the reason.
 
 import { frameKind, headerOf } from '../../../node/net/frames.ts'
 import { netBounds } from '../../../node/net/limits.ts'
@@ -17,7 +17,7 @@ import {
 
 const t = suite('net: requests')
 
-t('a request is answered with what the handler says to that site', async (ctx) => {
+t("a request returns the handler's response for the requesting site", async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   await federate([a, b])
@@ -26,32 +26,35 @@ t('a request is answered with what the handler says to that site', async (ctx) =
   assert.equal(await a.network.request(b.name, '', { timeoutMs: 600_000 }), 'a.example asked ')
 })
 
-t('many requests at once are all answered; streams beyond the bound are busy', async (ctx) => {
-  const bounds = { requestStreamsPerPeer: 16 }
-  const held: (() => void)[] = []
-  const a = await startSite(ctx, 'a.example', { bounds })
-  const b = await startSite(ctx, 'b.example', {
-    bounds,
-    onRequest: async (_from, request) => {
-      await new Promise<void>((resolve) => held.push(resolve))
-      return request
-    },
-  })
-  await federate([a, b])
-  const asked = Array.from({ length: 16 }, (_, index) =>
-    a.network.request(b.name, `${index}`, { timeoutMs: 600_000 }),
-  )
-  await eventually(() => held.length === 16)
-  const over = a.network.request(b.name, 'x', { timeoutMs: 600_000 })
-  assert.equal(await codeOfRejection(over), 'busy')
-  for (const release of held) release()
-  assert.equal(
-    await Promise.all(asked),
-    Array.from({ length: 16 }, (_, index) => `${index}`),
-  )
-})
+t(
+  'concurrent requests all get responses, and those above the stream limit are busy',
+  async (ctx) => {
+    const bounds = { requestStreamsPerPeer: 16 }
+    const held: (() => void)[] = []
+    const a = await startSite(ctx, 'a.example', { bounds })
+    const b = await startSite(ctx, 'b.example', {
+      bounds,
+      onRequest: async (_from, request) => {
+        await new Promise<void>((resolve) => held.push(resolve))
+        return request
+      },
+    })
+    await federate([a, b])
+    const asked = Array.from({ length: 16 }, (_, index) =>
+      a.network.request(b.name, `${index}`, { timeoutMs: 600_000 }),
+    )
+    await eventually(() => held.length === 16)
+    const over = a.network.request(b.name, 'x', { timeoutMs: 600_000 })
+    assert.equal(await codeOfRejection(over), 'busy')
+    for (const release of held) release()
+    assert.equal(
+      await Promise.all(asked),
+      Array.from({ length: 16 }, (_, index) => `${index}`),
+    )
+  },
+)
 
-t('an answer of a megabyte arrives, one above the bound is refused', async (ctx) => {
+t('a response of one megabyte arrives, and one above the limit is rejected', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
     onRequest: async (_from, request) => 'x'.repeat(Number(request)),
@@ -64,7 +67,7 @@ t('an answer of a megabyte arrives, one above the bound is refused', async (ctx)
   assert.equal(await codeOfRejection(over), 'refused:refused')
 })
 
-t('a request without an answer times out, and the handler is told', async (ctx) => {
+t('a request without a response times out, and its handler is aborted', async (ctx) => {
   let told = ''
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
@@ -77,16 +80,16 @@ t('a request without an answer times out, and the handler is told', async (ctx) 
       }),
   })
   await federate([a, b])
-  // The first may be over before the other site has heard of it.
+  // The first request may time out before the other site has received it.
   await eventually(async () => {
     const asked = a.network.request(b.name, 'x', { timeoutMs: 300 })
     assert.equal(await codeOfRejection(asked), 'timeout')
     return told === 'gone'
   })
-  assert.ok(a.network.isUp(b.name), 'the link stays')
+  assert.ok(a.network.isUp(b.name), 'the link stays up')
 })
 
-t('a request can be given up, before and while it runs', async (ctx) => {
+t('a request can be aborted before it is sent and while it runs', async (ctx) => {
   const started: AbortSignal[] = []
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
@@ -106,27 +109,30 @@ t('a request can be given up, before and while it runs', async (ctx) => {
   await eventually(() => started[0]?.aborted)
 })
 
-t('what the handler throws: a code travels, our own fault does not', async (ctx) => {
-  const faults: unknown[] = []
-  const a = await startSite(ctx, 'a.example')
-  const b = await startSite(ctx, 'b.example', {
-    onRequest: async (_from, request) => {
-      if (request === 'code') throw Object.assign(new Error('no such log'), { code: 'not-found' })
-      throw new TypeError('a private detail')
-    },
-    log: (level, _text, fields) => {
-      if (level === 'error') faults.push(fields['reason'])
-    },
-  })
-  await federate([a, b])
-  const coded = a.network.request(b.name, 'code', { timeoutMs: 600_000 })
-  assert.equal(await codeOfRejection(coded), 'refused:not-found')
-  const fault = a.network.request(b.name, 'fault', { timeoutMs: 600_000 })
-  await assert.rejects(fault, /^Error: internal error|internal error/)
-  assert.equal(faults, ['a private detail'])
-})
+t(
+  "the handler's error code reaches the requester, but an internal error is hidden",
+  async (ctx) => {
+    const faults: unknown[] = []
+    const a = await startSite(ctx, 'a.example')
+    const b = await startSite(ctx, 'b.example', {
+      onRequest: async (_from, request) => {
+        if (request === 'code') throw Object.assign(new Error('no such log'), { code: 'not-found' })
+        throw new TypeError('a private detail')
+      },
+      log: (level, _text, fields) => {
+        if (level === 'error') faults.push(fields['reason'])
+      },
+    })
+    await federate([a, b])
+    const coded = a.network.request(b.name, 'code', { timeoutMs: 600_000 })
+    assert.equal(await codeOfRejection(coded), 'refused:not-found')
+    const fault = a.network.request(b.name, 'fault', { timeoutMs: 600_000 })
+    await assert.rejects(fault, /^Error: internal error|internal error/)
+    assert.equal(faults, ['a private detail'])
+  },
+)
 
-t('a request to nobody, to who is down, and one cut in the middle', async (ctx) => {
+t('a request fails if the site is unknown or down, or if the connection breaks', async (ctx) => {
   const started: string[] = []
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {

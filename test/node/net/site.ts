@@ -1,4 +1,4 @@
-// Sites for the network's tests: real sockets on loopback, and all that happens is written down.
+// Sites for the network tests. They use real sockets on loopback, and record every event.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ export function siteName(text: string): SiteName {
   return name
 }
 
-/** A seed that is the same in every run, so that a failing order of peer ids can be repeated. */
+/** Returns the same seed in every run, so that a failing order of peer ids can be reproduced. */
 export function seedOf(name: string): Uint8Array {
   const seed = new Uint8Array(32)
   new TextEncoder().encodeInto(name, seed)
@@ -33,7 +33,7 @@ export function networkKeyOf(name: string): Uint8Array {
 const never = 3_600_000
 
 /**
- * Nothing is given up because the machine stood still for a while. A test of such a limit sets it.
+ * Limits under which nothing times out when the machine stalls. A test of a specific limit sets it.
  */
 export const patientBounds: NetBounds = {
   ...netBounds,
@@ -72,7 +72,7 @@ export async function startSite(
   const network = await startNetwork({
     site: siteName(name),
     networkSecret: seedOf(name),
-    // Nobody else takes the port between its end and its next start.
+    // No other process takes this port between a stop and the next start.
     listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`],
     members: [],
     federation,
@@ -115,18 +115,18 @@ export async function federate(sites: readonly Site[]): Promise<void> {
 }
 
 export interface Proxy {
-  /** The address that leads through the proxy. */
+  /** The address of the proxy. */
   readonly address: string
-  /** Bytes stop flowing, no connection ends: a cut cable. */
+  /** Stops forwarding bytes without closing any connection, like a cut cable. */
   freeze(): void
   thaw(): void
-  /** All connections end: a killed peer. */
+  /** Closes all connections, like a killed peer. */
   cut(): void
 }
 
 /**
- * A TCP proxy in front of `target` (a multiaddr `/ip4/127.0.0.1/tcp/N`). Some refuse connections
- * that begin with a certain byte.
+ * Opens a TCP proxy in front of `target` (a multiaddr `/ip4/127.0.0.1/tcp/N`). It refuses
+ * connections whose first byte is `refused`.
  */
 export async function openProxy(ctx: Context, target: string, refused?: number): Promise<Proxy> {
   const port = Number(target.split('/').pop())
@@ -178,8 +178,8 @@ export async function openProxy(ctx: Context, target: string, refused?: number):
 }
 
 /**
- * An address where somebody listens, but no socket opens: the queue of a stopped process is full,
- * and the kernel leaves what comes then without an answer, as a firewall does.
+ * Returns an address that has a listener but completes no connection. The backlog of a stopped
+ * process is full, so the kernel drops further attempts, as a firewall does.
  */
 export async function openSilentPort(ctx: Context): Promise<string> {
   const listen = `const server = require('node:net').createServer()

@@ -1,5 +1,5 @@
-// Messages to people and programs, given to programs of the test that write files: nothing is lost,
-// what was taken does not come again, and an owner of many jobs gets few messages.
+// Tests notifications to users and programs, with test programs that write files. No notification
+// is lost, a delivered one is not repeated, and the owner of many jobs gets few messages.
 
 import {
   chmodSync,
@@ -24,19 +24,19 @@ import type { Event } from '../../../protocol/machine/model/events.ts'
 import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
-const t = suite('messages to people')
+const t = suite('notifications')
 const site = 'a.example' as SiteName
 
 interface Told {
   readonly notices: Notices
   readonly kept: Map<string, Notice>
-  /** Whole inputs of a program, in the order in which it got them. */
+  /** The complete inputs of a program, in the order received. */
   got(program: 'run' | 'mail'): string[]
-  /** While it is down, a program refuses what it gets. */
+  /** A program rejects its input while it is down. */
   setDown(program: 'run' | 'mail', isDown: boolean): void
 }
 
-/** The programs keep what they take, a file each. */
+/** The programs store each accepted input in its own file. */
 function telling(
   ctx: Context,
   notices: readonly Notice[],
@@ -60,7 +60,7 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
   const push = (event: Event | Omit<Event, 'at'>): void => {
     if (event.kind !== 'noticeDelivered') throw new Error(`${event.kind} was not expected`)
     const { key } = event as Extract<Event, { kind: 'noticeDelivered' }>
-    // As the loop does: later, and then it says that something has changed.
+    // Like the loop, deletes the record asynchronously and then signals the change.
     queueMicrotask(() => {
       kept.delete(key)
       told.wake()
@@ -133,7 +133,7 @@ function ended(job: string, change: object = {}): Notice {
   } as Notice
 }
 
-t('a failure is told with the last lines of its task', async (ctx) => {
+t("a failure notification includes the last lines of the task's output", async (ctx) => {
   const failure = { task: 0, reason: 'exit_code', exitCode: 127, detail: 'exit code 127' } as const
   const { got, notices } = telling(ctx, [
     ended('3f2a', { kind: 'fail', to: 'ada@uni.example', failure }),
@@ -149,7 +149,7 @@ t('a failure is told with the last lines of its task', async (ctx) => {
   assert.equal(endOf(`${many}\n\n`).split('\n').length, 20)
 })
 
-t('of many failures in one message the first have lines, and are read one by one', async () => {
+t('a message with many failures has log lines for the first ones, read sequentially', async () => {
   let [reading, most] = [0, 0]
   const all = Array.from({ length: 30 }, (_, at) => ended(`${at}`, { kind: 'fail' }) as JobNotice)
   const told = await withLines(all, async (job) => {
@@ -163,31 +163,34 @@ t('of many failures in one message the first have lines, and are read one by one
   assert.equal(told.filter(({ lines = '' }) => lines !== '').length, 19)
 })
 
-t('a message is tried until both programs have taken it, and each gets it once', async (ctx) => {
-  const name = 'Größe\nBcc: eve@evil.example'
-  const { kept, got, setDown, notices } = telling(ctx, [])
-  setDown('mail', true)
-  kept.set('end/3f2a', ended('3f2a', { name, to: 'Ada.L@uni.example' }))
-  notices.wake()
-  await eventually(() => got('run').length === 1, { what: 'the one program has it' })
-  assert.equal(kept.size, 1)
-  setDown('mail', false)
-  await eventually(() => kept.size === 0, { what: 'the other has it, too' })
-  assert.equal([got('run').length, got('mail').length], [1, 1])
-  const line = JSON.parse(got('run')[0]!) as Record<string, unknown>
-  assert.equal(
-    [line['kind'], line['site'], line['name'], line['tasks']],
-    ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }],
-  )
-  const [mail = ''] = got('mail')
-  const [head = '', ...body] = mail.split('\n\n')
-  assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
-  assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
-  assert.ok(!/^Bcc/m.test(head), 'no line of a name is in the header')
-  assert.match(body.join('\n\n'), /The job has ended: done\. 3 of 3 tasks are done/)
-})
+t(
+  'a notification is retried until both programs accept it, and each receives it once',
+  async (ctx) => {
+    const name = 'Größe\nBcc: eve@evil.example'
+    const { kept, got, setDown, notices } = telling(ctx, [])
+    setDown('mail', true)
+    kept.set('end/3f2a', ended('3f2a', { name, to: 'Ada.L@uni.example' }))
+    notices.wake()
+    await eventually(() => got('run').length === 1, { what: 'the one program has it' })
+    assert.equal(kept.size, 1)
+    setDown('mail', false)
+    await eventually(() => kept.size === 0, { what: 'the other has it, too' })
+    assert.equal([got('run').length, got('mail').length], [1, 1])
+    const line = JSON.parse(got('run')[0]!) as Record<string, unknown>
+    assert.equal(
+      [line['kind'], line['site'], line['name'], line['tasks']],
+      ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }],
+    )
+    const [mail = ''] = got('mail')
+    const [head = '', ...body] = mail.split('\n\n')
+    assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
+    assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
+    assert.ok(!/^Bcc/m.test(head), 'a job name cannot inject a header line')
+    assert.match(body.join('\n\n'), /The job has ended: done\. 3 of 3 tasks are done/)
+  },
+)
 
-t('of an allowance people read what is spent of it, and the job keeps its own numbers', () => {
+t("an allowance notification shows the allowance's spending separately from the job's", () => {
   const told = ended('3f2a', {
     kind: 'budget',
     allowance: {
@@ -257,7 +260,7 @@ t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
   assert.equal([mail.match(/€/g)?.length, mail.match(/user\d+@/g)?.length], [1_001, 100])
 })
 
-t('an owner of many jobs gets one message with the rest', async (ctx) => {
+t("notifications above an owner's hourly limit are combined into one message", async (ctx) => {
   const many = Array.from({ length: 12 }, (_, at) => ended(`000${at.toString(16)}`))
   const sent = async (hourMs: number): Promise<string[]> => {
     const { got, kept } = telling(ctx, many, { bounds: { anHour: 2, hourMs } })
@@ -266,7 +269,7 @@ t('an owner of many jobs gets one message with the rest', async (ctx) => {
   }
   let hourMs = 1_000
   let mails = await sent(hourMs)
-  // On a busy machine no more than two may be sent in so short an hour.
+  // On a busy machine, such a short hour may pass before more than two messages are sent.
   while (mails.length === many.length && hourMs < 200_000) mails = await sent((hourMs *= 5))
   assert.ok(mails.length < many.length, 'fewer messages than jobs')
   assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ job notifications$/m)
@@ -274,7 +277,7 @@ t('an owner of many jobs gets one message with the rest', async (ctx) => {
   assert.equal(jobs.toSorted(), many.map((one) => `Job ${'job' in one && one.job}`).toSorted())
 })
 
-t('mail goes only to the domains of the site', async (ctx) => {
+t("mail is sent only to the site's domains", async (ctx) => {
   const { got, kept } = telling(ctx, [ended('0001', { to: 'x@elsewhere.example' }), ended('0002')])
   await eventually(() => kept.size === 0)
   assert.equal(
@@ -284,7 +287,7 @@ t('mail goes only to the domains of the site', async (ctx) => {
   assert.equal(got('run').length, 2)
 })
 
-t('what nobody takes for a day is given up', async (ctx) => {
+t('a notification that cannot be delivered for a day is dropped', async (ctx) => {
   const { kept, setDown, notices } = telling(ctx, [])
   setDown('run', true)
   kept.set('end/0001', ended('0001', { epochMs: Date.now() - 86_400_000 }))
@@ -292,7 +295,7 @@ t('what nobody takes for a day is given up', async (ctx) => {
   await eventually(() => kept.size === 0)
 })
 
-t('health is told when it has lasted, and when it is over', async (ctx) => {
+t('a health finding is reported once it has persisted, and again when it clears', async (ctx) => {
   const finding: Finding = {
     check: 'spool',
     severity: 'warning',
@@ -334,14 +337,14 @@ const usage: Notice = {
   amount: microcredits(7n),
 }
 
-t('a usage record appears once, wherever the node is ended', async (ctx) => {
+t('a usage record is published once, whenever the daemon is killed', async (ctx) => {
   const directory = ctx.tmp()
   const file = join(directory, 'usage', `${usage.usage}.xml`)
   const files = openUsageFiles(directory)
   assert.equal(await files.write(site, [usage]), [usage])
   await files.publish(() => true)
-  assert.ok(!existsSync(file), 'not while the database may have it written again')
-  // The node was ended here, and writes it again.
+  assert.ok(!existsSync(file), 'not published while the database could cause it to be rewritten')
+  // The daemon was killed here, and writes the record again.
   const next = openUsageFiles(directory)
   await next.write(site, [usage])
   await next.publish(() => false)

@@ -184,7 +184,7 @@ t('TOKEN-1: the console accepts credentials only with api.remote, and not over p
   assert.equal(outcome(undefined, { authorization: 'Bearer of-the-web-server' }), undefined)
 })
 
-t('without api.remote every request gets no_remote', async (ctx) => {
+t('without api.remote, every request is rejected with no_remote', async (ctx) => {
   const { get } = await start(ctx, {}, false)
   for (const header of ['', signed('ada'), bearer('portal')]) {
     assert.match(await get(header), /^403 .*no_remote.*gridnode login ssh:\/\/HOST/)
@@ -222,7 +222,7 @@ t('GATE-6: only an unauthenticated connection is limited in bytes', async (ctx) 
   assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
 })
 
-t('GATE-6: unauthenticated requests have a rate per source and in total', async (ctx) => {
+t('GATE-6: unauthenticated requests are rate-limited per source and in total', async (ctx) => {
   const { open } = await start(ctx, { perSourcePerMinute: 3, totalPerMinute: 5 })
   const login = async () => ask(await open('127.0.0.2'), signed('ada'))
   for (let index = 0; index < 5; index++) assert.match(await login(), 'HTTP/1.1 200')

@@ -1,4 +1,5 @@
-// Tests which resources one task can have together, from the queues of a scheduler.
+// Tests how the largest combinations of resources for one task are derived from a scheduler's
+// queues.
 
 import type { QueueCapacity } from '../../../node/scheduler/driver.ts'
 import { largestNodes, largestTasks } from '../../../node/scheduler/largest.ts'
@@ -34,14 +35,14 @@ function seen(queues: readonly QueueCapacity[], walltimeHoursMax = 1_000): unkno
   ])
 }
 
-t('a site whose one queue has the most of all needs no list', () => {
+t('no list is needed if one queue has the maximum of every resource', () => {
   assert.equal(seen([queue(64, 128, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(8, 16, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(0, 0, 99)]), [], 'its nodes are all down')
   assert.equal(seen([queue(64, 128, 24), queue(8, 16, 48)], 12), [], 'the site allows 12 hours')
 })
 
-t('large nodes in one queue and long walltimes in another are told apart', () => {
+t('large nodes in one queue and long walltimes in another are listed separately', () => {
   const short = queue(64, 128, 1)
   const long = queue(4, 8, 168)
   assert.equal(seen([long, short]), [
@@ -60,7 +61,7 @@ t('large nodes in one queue and long walltimes in another are told apart', () =>
   ])
 })
 
-t('of many kinds the smaller ones count as one that has all that any of them has', () => {
+t('beyond 16 node types, the smaller ones are merged into one with their maximums', () => {
   const nodes = Array.from({ length: 40 }, (_, at) => ({
     cores: 100 - at,
     memoryBytes: (at + 1) * gib,

@@ -1,4 +1,4 @@
-// What a copy of a running site has.
+// Tests the contents of a running site's backup.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -17,7 +17,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('a backup')
 
-t('has the config, keys and templates, and neither the root key nor the rest', async (ctx) => {
+t('contains the config, keys and templates, but not the root key or other files', async (ctx) => {
   const [directory, target] = [ctx.tmp(), join(ctx.tmp(), 'copy')]
   const kept = [
     'gridnode.toml',

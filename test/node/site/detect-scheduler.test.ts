@@ -1,4 +1,4 @@
-// What is found of schedulers on a machine, from commands of our own in a PATH of our own.
+// Tests the detection of schedulers on a machine, with fake commands on a private PATH.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +16,7 @@ function machineWith(ctx: Context, programs: Readonly<Record<string, string>>): 
   return { PATH: directory }
 }
 
-t('finds nothing where nothing is, and where what is there is something else', async (ctx) => {
+t('detects no scheduler if its commands are missing or are other programs', async (ctx) => {
   assert.equal(await detectSchedulers({ PATH: ctx.tmp() }), { found: [], mute: [] })
   const odd = machineWith(ctx, {
     sinfo: 'echo sinfo: error: DNS SRV lookup failed >&2; echo sinfo: fatal: no config >&2; exit 1',
@@ -30,11 +30,11 @@ t('finds nothing where nothing is, and where what is there is something else', a
       { program: join(odd.PATH, 'sinfo'), words: 'sinfo: fatal: no config' },
       { program: join(odd.PATH, 'qstat'), words: '' },
     ],
-    'once each, with what they said',
+    'each failing command is listed once, with its message',
   )
 })
 
-t('does not take the batch commands of gridnode for a scheduler', async (ctx) => {
+t("does not mistake gridnode's own batch commands for a scheduler", async (ctx) => {
   const own = machineWith(ctx, {
     sinfo: 'echo slurm 22.05.0-gridnode',
     lsid: 'echo LSF 10.1.0.12, in the words of gridnode',
@@ -43,7 +43,7 @@ t('does not take the batch commands of gridnode for a scheduler', async (ctx) =>
   assert.equal((await detectSchedulers(own)).found, [])
 })
 
-t('finds Slurm, what it has, and where its commands and its configuration are', async (ctx) => {
+t('detects Slurm, its resources, and the paths of its commands and configuration', async (ctx) => {
   const environment = machineWith(ctx, {
     sinfo: `case $1 in --version) echo slurm-wlm 22.05.8; exit ;; esac
 [ "$SLURM_CONF" = /etc/elsewhere.conf ] || exit 1
@@ -68,7 +68,7 @@ echo 'n2|main*|idle|0/8/0/8|16384|0|1-00:00:00|(null)|gpu:0|'`,
   })
 })
 
-t('puts what answers before what does not, and tells three qstat apart', async (ctx) => {
+t('lists responsive schedulers first, and distinguishes three variants of qstat', async (ctx) => {
   const environment = machineWith(ctx, {
     sinfo:
       'case $1 in --version) echo slurm 23.11.1; exit ;; esac\n' +
@@ -90,7 +90,11 @@ esac`,
     SGE_ROOT: '/opt/sge',
     SGE_CELL: 'c',
   })
-  assert.equal(mute, [], 'a qstat that says what it is, is not another scheduler that is mute')
+  assert.equal(
+    mute,
+    [],
+    'an identified qstat is not also listed as another, unresponsive scheduler',
+  )
   assert.equal(
     found.map(({ kind, version }) => [kind, version]),
     [
@@ -115,7 +119,7 @@ esac`,
   )
 })
 
-t('knows the names of Cluster Scheduler 9', async (ctx) => {
+t('recognizes the product names of Cluster Scheduler 9', async (ctx) => {
   for (const name of ['GCS', 'OCS']) {
     const environment = machineWith(ctx, {
       qstat: `case $1 in -help) echo '${name} 9.0.2'; exit ;; *) exit 2 ;; esac`,
@@ -128,7 +132,7 @@ t('knows the names of Cluster Scheduler 9', async (ctx) => {
   }
 })
 
-t('reads complexes', () => {
+t('parses the complexes of Grid Engine', () => {
   assert.equal(
     parseComplexes(
       '#name shortcut\nh_vmem h_vmem MEMORY <= NO YES 0 0\n' + 'mem_free mf MEMORY <= YES NO 0 0\n',

@@ -1,4 +1,5 @@
-// The daemon lets the users of a shared socket reach it, and the files that their commands read.
+// Tests that the users of a shared socket can access the socket and the files that their commands
+// read.
 
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

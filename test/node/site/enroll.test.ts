@@ -1,5 +1,5 @@
-// init and join: whole directories or none, and a sponsor that is believed no further than it can
-// prove.
+// Tests `init` and `join`: a directory is created completely or not at all, and a sponsor is
+// trusted only for what it can prove.
 // takes 20 s
 
 import { spawn } from 'node:child_process'
@@ -51,7 +51,7 @@ const join_ = (directory: string, token: string): ReturnType<typeof joinFederati
 
 const t = suite('enrol')
 
-t('init makes a private directory with config and keys', async (ctx) => {
+t('init creates a private directory with the config and keys', async (ctx) => {
   const directory = join(ctx.tmp(), 'deep', 'data')
   const site = 'site-a.example'
   const made = await init({ directory, site, listen, cores: 3, memoryBytes: 2 ** 30 })
@@ -64,10 +64,14 @@ t('init makes a private directory with config and keys', async (ctx) => {
   assert.equal(config.site.name, 'site-a.example')
   assert.ok(config.scheduler.kind === 'embedded')
   assert.equal([config.scheduler.cores, config.scheduler.memoryBytes], [3, 2 ** 30])
-  assert.equal(readdirSync(join(directory, '..')), ['data'], 'nothing is left beside it')
+  assert.equal(
+    readdirSync(join(directory, '..')),
+    ['data'],
+    'no other file is left in the parent directory',
+  )
 })
 
-t('init founds a federation: its ledger has two entries', async (ctx) => {
+t('init founds a federation whose ledger has two entries', async (ctx) => {
   const directory = join(ctx.tmp(), 'data')
   mkdirSync(directory)
   const set = { 'network.announce': '["/dns/site-a.example/tcp/7700"]' }
@@ -84,7 +88,7 @@ t('init founds a federation: its ledger has two entries', async (ctx) => {
   assert.match(view.get('federationNote', 'own') ?? '', /^gridnode\/v1\/federation\n/)
 })
 
-t('init touches nothing that is there, and leaves nothing when it fails', async (ctx) => {
+t('init changes no existing file, and leaves nothing behind when it fails', async (ctx) => {
   const parent = ctx.tmp()
   const directory = join(parent, 'data')
   await init({ directory, site: 'site-a', listen })
@@ -116,7 +120,7 @@ t('init touches nothing that is there, and leaves nothing when it fails', async 
   assert.equal(readdirSync(parent).sort(), ['data', 'used'])
 })
 
-t('init says whether the scheduler answers', async (ctx) => {
+t('init reports whether the scheduler responds', async (ctx) => {
   const bin = ctx.tmp()
   const sinfo = join(bin, 'sinfo')
   const slurm = async (): Promise<string> => {
@@ -138,7 +142,7 @@ t('init says whether the scheduler answers', async (ctx) => {
   assert.match(await slurm(), 'is not responding yet (slurm_load_partitions: Unable to contact)')
 })
 
-t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
+t("join creates a member that has its sponsor's ledger", async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const joined = await join_(directory, ` ${sponsor.invite()}\n`)
@@ -164,7 +168,7 @@ t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
   assert.equal((await join_(third, sponsor.invite())).members.length, 3)
 })
 
-t('join can be repeated when the answer was lost, with the same token', async (ctx) => {
+t('join can be repeated with the same token if the response was lost', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
@@ -176,7 +180,7 @@ t('join can be repeated when the answer was lost, with the same token', async (c
   assert.equal(new Set(sponsor.requests).size, 1, 'the same request each time')
 })
 
-t('join says what is wrong with a token, before it asks anybody', async (ctx) => {
+t('join reports an invalid token before it contacts any site', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   await assert.rejects(join_(directory, 'hello'), /invalid join token: expected the prefix/)
@@ -194,11 +198,11 @@ t('join says what is wrong with a token, before it asks anybody', async (ctx) =>
   assert.equal(sponsor.requests, [])
 })
 
-t('join passes on why the sponsor refuses, and changes nothing', async (ctx) => {
+t("join reports the sponsor's reason for a refusal, and changes nothing", async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const first = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
-  // As a mail may bring it.
+  // The token is wrapped, as it may be in an email.
   await join_(first, `\n${token.replace(/.{72}/g, '$&\r\n ')}\n`)
   const second = await newSite(ctx, 'site-c.example')
   await assert.rejects(
@@ -218,7 +222,7 @@ t('join passes on why the sponsor refuses, and changes nothing', async (ctx) => 
   assert.equal((await join_(second, sponsor.invite())).members.length, 3)
 })
 
-t('join names the addresses of a sponsor that does not answer', async (ctx) => {
+t('join lists the addresses of a sponsor that does not respond', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
@@ -232,7 +236,7 @@ t('join names the addresses of a sponsor that does not answer', async (ctx) => {
   assert.equal(ledgerHead(await tablesOf(directory)), undefined)
 })
 
-t('join believes nothing that does not verify', async (ctx) => {
+t('join rejects any response that does not verify', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const other = await startSponsor(ctx, 'site-x.example')
   const foreign = await newSite(ctx, 'site-y.example')
@@ -284,7 +288,7 @@ t('join believes nothing that does not verify', async (ctx) => {
   await join_(directory, token)
 })
 
-t('join does not work beside a running node', async (ctx) => {
+t('join fails while the daemon is running', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const lock = acquireLock(directory)
@@ -293,12 +297,13 @@ t('join does not work beside a running node', async (ctx) => {
   await join_(directory, sponsor.invite())
 })
 
-t('join that is killed at any moment can be repeated', async (ctx) => {
+t('join can be repeated after it was killed at any point', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const program = new URL('programs/join.ts', import.meta.url).pathname
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
-  // Killed when the request is on its way: the sponsor admits, and the joiner never hears of it.
+  // The joiner is killed while its request is in flight: the sponsor admits it, but it never
+  // receives the response.
   const child = spawn(process.execPath, [program, directory, token], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })

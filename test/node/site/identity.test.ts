@@ -1,4 +1,5 @@
-// Key files: made once, private, and read only when nobody else can have read them.
+// Tests key files: they are created once, are private, and are read only if no other user could
+// have read them.
 
 import {
   chmodSync,
@@ -27,7 +28,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('identity')
 
-t('makes one key a use, each private, and reads the same back', (ctx) => {
+t('creates one private key file per use, and reads the same keys back', (ctx) => {
   const directory = ctx.tmp()
   const umask = process.umask(0)
   ctx.after(() => process.umask(umask))
@@ -39,14 +40,14 @@ t('makes one key a use, each private, and reads the same back', (ctx) => {
     assert.match(readFileSync(path, 'utf8'), /^[0-9a-f]{64}\n$/)
   }
   assert.equal(statSync(join(directory, 'keys')).mode & 0o777, 0o700)
-  assert.equal(readdirSync(join(directory, 'keys')).length, 5, 'no drafts are left')
+  assert.equal(readdirSync(join(directory, 'keys')).length, 5, 'no temporary files are left')
   assert.equal(readKeys(directory, keyUses), keys)
   const running = readKeys(directory, runningKeyUses)
   assert.equal(siteKeysOf(running).network, toHex(keys.network.publicKey))
 })
 
-t('has mode 0600 under any umask', (ctx) => {
-  // A folder made under that umask could be used by root alone.
+t('a key file has mode 0600 under any umask', (ctx) => {
+  // Only root could use a directory that was created under that umask.
   const path = join(ctx.tmp(), 'a.key')
   const umask = process.umask(0o777)
   ctx.after(() => process.umask(umask))
@@ -54,7 +55,7 @@ t('has mode 0600 under any umask', (ctx) => {
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
 
-t('never overwrites', (ctx) => {
+t('never overwrites an existing key file', (ctx) => {
   const path = join(ctx.tmp(), 'a.key')
   const made = generateKey(path)
   assert.throws(() => generateKey(path), /already exists; keys are never overwritten/)
@@ -78,7 +79,7 @@ t('refuses a key that others can read or write', (ctx) => {
   assert.ok(readKey(path))
 })
 
-t('refuses a key of another owner', (ctx) => {
+t('rejects a key file that another user owns', (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can give a file away')
   const path = join(ctx.tmp(), 'a.key')
   generateKey(path)
@@ -86,7 +87,7 @@ t('refuses a key of another owner', (ctx) => {
   assert.throws(() => readKey(path), /expected owner 0, got 12345; chown 0/)
 })
 
-t('refuses what is not a key, and shows nothing of it', (ctx) => {
+t('rejects a file that is not a key, without revealing its content', (ctx) => {
   const directory = ctx.tmp()
   const seed = '9f'.repeat(32)
   const bad = [

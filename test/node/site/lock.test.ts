@@ -1,4 +1,4 @@
-// The lock of a data directory, held by real processes.
+// Tests the lock of a data directory, with real processes.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
@@ -62,7 +62,7 @@ t('is taken over after kill -9, and after a release', async (ctx) => {
   assert.equal(readdirSync(join(directory, lockName)).length, 1)
 })
 
-t('goes to one only of many that find it stale', async (ctx) => {
+t('only one of many processes acquires a stale lock', async (ctx) => {
   const directory = ctx.tmp()
   const dead = start(ctx, directory)
   await eventually(() => dead.said() === 'locked\n', { unless: exitOf(dead.child) })
@@ -79,7 +79,7 @@ t('goes to one only of many that find it stale', async (ctx) => {
   }
 })
 
-t('is not fooled by a number that another process has now, or by another boot', async (ctx) => {
+t('treats the lock as stale if its process id was reused, or after a reboot', async (ctx) => {
   const directory = ctx.tmp()
   const holder = start(ctx, directory)
   await eventually(() => holder.said() === 'locked\n', { unless: exitOf(holder.child) })
@@ -95,7 +95,7 @@ t('is not fooled by a number that another process has now, or by another boot', 
   assert.throws(() => acquireLock(directory), /already/)
 })
 
-t('a holder on another machine counts while it touches its file', (ctx) => {
+t('a lock held on another machine is valid while its holder keeps touching the file', (ctx) => {
   const directory = ctx.tmp()
   const lock = acquireLock(directory)
   const folder = join(directory, lockName)
@@ -106,7 +106,7 @@ t('a holder on another machine counts while it touches its file', (ctx) => {
     writeFileSync(path, JSON.stringify({ ...said, startTicks: '1', ...changes }))
   hold({ machine: 'other 12ab', bootId: 'another' })
   assert.throws(() => acquireLock(directory), /on machine other or in a container/)
-  // Another container here: one boot, another process namespace.
+  // Another container on this machine: the same boot, but another PID namespace.
   hold({ bootId: `${String(said['bootId']).split(' ')[0]} pid:[1]` })
   assert.throws(() => acquireLock(directory), /in a container there/)
   const longAgo = Date.now() / 1000 - 600
@@ -114,12 +114,12 @@ t('a holder on another machine counts while it touches its file', (ctx) => {
   acquireLock(directory).release()
   rmSync(folder, { recursive: true })
   mkdirSync(folder)
-  // This machine, started again.
+  // This machine after a reboot.
   hold({ bootId: 'another' })
   acquireLock(directory).release()
 })
 
-t('survives a torn lock, and says so when the directory cannot be locked', (ctx) => {
+t('recovers from a torn lock file, and reports a directory that cannot be locked', (ctx) => {
   const directory = ctx.tmp()
   mkdirSync(join(directory, lockName))
   writeFileSync(join(directory, lockName, '7'), '')

@@ -23,7 +23,7 @@ t('a mount point is filled in place', async (ctx) => {
   assert.equal(statSync(directory).ino, ino)
 })
 
-t('a failure leaves nothing, also after some files were moved', async (ctx) => {
+t('a failure leaves nothing behind, even after some files were moved', async (ctx) => {
   const [empty, fresh] = [ctx.tmp(), join(ctx.tmp(), 'fresh')]
   for (const directory of [empty, fresh]) {
     await assert.rejects(
@@ -50,7 +50,7 @@ t('the files of a killed attempt are replaced, and no others', async (ctx) => {
   ])
 })
 
-t('a second attempt at the same time is refused', async (ctx) => {
+t('a concurrent second attempt is refused', async (ctx) => {
   const directory = ctx.tmp()
   await fillDirectory(directory, occupied, async (building) => {
     await build(building)

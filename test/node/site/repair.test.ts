@@ -1,5 +1,6 @@
-// `ledger recover` and `ledger rotate` on data directories: keys and notes before the ledger, the
-// ledger before the mark, nothing signed twice wherever it was interrupted.
+// Tests `ledger recover` and `ledger rotate` on data directories. Keys and notes are written before
+// the ledger, and the ledger before the high-water mark. Nothing is signed twice, wherever a run is
+// interrupted.
 
 import {
   cpSync,
@@ -60,61 +61,67 @@ async function mark(directory: string): Promise<void> {
   await read(directory, (view) => raiseMark(join(directory, markName), markOf(openHead(view))))
 }
 
-t('begins a new epoch with new keys, the mark on it, and can be run again', async (ctx) => {
-  const directory = await founded(ctx)
-  await mark(directory)
-  const before = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
-  const done = await recover({ directory })
-  assert.equal([done.epoch, done.entries, done.jobsEnded], [2, 2, 0])
-  const ring = join(directory, 'keys', 'e2')
-  assert.equal(done.keys, ring)
-  for (const name of ['statement.key', 'log.key', 'witness.key', 'renewal']) {
-    assert.equal(statSync(join(ring, name)).mode & 0o777, 0o600, name)
-  }
-  const named = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  assert.equal(named.epoch, 2)
-  assert.equal(named.keys.network, before.network)
-  for (const use of ['statement', 'log', 'witness'] as const) {
-    assert.ok(named.keys[use] !== before[use], use)
-    assert.equal(toHex(readNamedKeys(directory, named.keys)[use].publicKey), named.keys[use])
-  }
-  assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
-  assert.equal((await recover({ directory })).epoch, 3)
-  const renewals = await read(directory, (view) => view.get('members', site)!.renewals)
-  assert.equal(
-    renewals,
-    readRings(directory).map(({ note }) => note),
-  )
-})
+t(
+  'recover starts a new epoch with new keys, moves the mark to it, and can be repeated',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    await mark(directory)
+    const before = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
+    const done = await recover({ directory })
+    assert.equal([done.epoch, done.entries, done.jobsEnded], [2, 2, 0])
+    const ring = join(directory, 'keys', 'e2')
+    assert.equal(done.keys, ring)
+    for (const name of ['statement.key', 'log.key', 'witness.key', 'renewal']) {
+      assert.equal(statSync(join(ring, name)).mode & 0o777, 0o600, name)
+    }
+    const named = await read(directory, (view) => view.get('ledgerMembers', site)!)
+    assert.equal(named.epoch, 2)
+    assert.equal(named.keys.network, before.network)
+    for (const use of ['statement', 'log', 'witness'] as const) {
+      assert.ok(named.keys[use] !== before[use], use)
+      assert.equal(toHex(readNamedKeys(directory, named.keys)[use].publicKey), named.keys[use])
+    }
+    assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
+    assert.equal((await recover({ directory })).epoch, 3)
+    const renewals = await read(directory, (view) => view.get('members', site)!.renewals)
+    assert.equal(
+      renewals,
+      readRings(directory).map(({ note }) => note),
+    )
+  },
+)
 
-t('an older database takes in the epochs opened since, and signs none twice', async (ctx) => {
-  const directory = await founded(ctx)
-  const db = join(directory, 'db')
-  cpSync(db, `${db}.old`, { recursive: true })
-  await recover({ directory })
-  const second = readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8')
-  rmSync(db, { recursive: true })
-  renameSync(`${db}.old`, db)
-  await assert.rejects(
-    read(directory, () => 0),
-    /was restored from a backup[^]*gridnode ledger recover/,
-  )
-  assert.equal((await recover({ directory })).epoch, 3)
-  assert.equal(readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8'), second)
-  const third = parseStatement(readFileSync(join(directory, 'keys', 'e3', 'renewal'), 'utf8'))
-  const said = assert.accepted(third).statement
-  assert.ok(said.kind === 'genesis')
-  assert.equal(said.previous, assert.accepted(parseStatement(second)).sid)
-})
+t(
+  'an older database imports the epochs opened since, and no epoch is signed twice',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const db = join(directory, 'db')
+    cpSync(db, `${db}.old`, { recursive: true })
+    await recover({ directory })
+    const second = readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8')
+    rmSync(db, { recursive: true })
+    renameSync(`${db}.old`, db)
+    await assert.rejects(
+      read(directory, () => 0),
+      /was restored from a backup[^]*gridnode ledger recover/,
+    )
+    assert.equal((await recover({ directory })).epoch, 3)
+    assert.equal(readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8'), second)
+    const third = parseStatement(readFileSync(join(directory, 'keys', 'e3', 'renewal'), 'utf8'))
+    const said = assert.accepted(third).statement
+    assert.ok(said.kind === 'genesis')
+    assert.equal(said.previous, assert.accepted(parseStatement(second)).sid)
+  },
+)
 
-t('keys that an interrupted run has made are used, a note it has signed is kept', async (ctx) => {
+t('reuses the keys and the signed note of an interrupted run', async (ctx) => {
   const directory = await founded(ctx)
   await recover({ directory })
   const ring = join(directory, 'keys', 'e3')
   const copy = `${directory}.copy`
   cpSync(directory, copy, { recursive: true })
   await recover({ directory })
-  // Interrupted before the note: the keys are there.
+  // Interrupted after the keys were created, but before the note.
   cpSync(ring, join(copy, 'keys', 'e3'), { recursive: true })
   rmSync(join(copy, 'keys', 'e3', 'renewal'))
   assert.equal((await recover({ directory: copy })).epoch, 3)
@@ -122,16 +129,19 @@ t('keys that an interrupted run has made are used, a note it has signed is kept'
   assert.equal(of(copy), of(directory))
 })
 
-t('interrupted behind the note, the next run goes on behind it', async (ctx) => {
-  const directory = await founded(ctx)
-  const copy = `${directory}.copy`
-  cpSync(directory, copy, { recursive: true })
-  await recover({ directory })
-  cpSync(join(directory, 'keys', 'e2'), join(copy, 'keys', 'e2'), { recursive: true })
-  assert.equal((await recover({ directory: copy })).epoch, 3)
-})
+t(
+  'after an interruption that follows the note, the next run opens the following epoch',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const copy = `${directory}.copy`
+    cpSync(directory, copy, { recursive: true })
+    await recover({ directory })
+    cpSync(join(directory, 'keys', 'e2'), join(copy, 'keys', 'e2'), { recursive: true })
+    assert.equal((await recover({ directory: copy })).epoch, 3)
+  },
+)
 
-t('a ledger that does not know the newest keys is older than they are', async (ctx) => {
+t('a ledger that lacks the newest keys is rejected as outdated', async (ctx) => {
   const directory = await founded(ctx)
   const first = await read(directory, (view) => view.get('ledgerMembers', site)!)
   requireNewestKeys(directory, first)
@@ -143,7 +153,7 @@ t('a ledger that does not know the newest keys is older than they are', async (c
   assert.throws(() => requireNewestKeys(directory, second), /the database has no record of it/)
 })
 
-t('needs the root key, a stopped node and a database', async (ctx) => {
+t('recover requires the root key, a stopped daemon and a database', async (ctx) => {
   const directory = await founded(ctx)
   const lock = acquireLock(directory)
   await assert.rejects(recover({ directory }), /a daemon is already running on/)
@@ -156,10 +166,10 @@ t('needs the root key, a stopped node and a database', async (ctx) => {
   renameSync(join(directory, 'db'), join(directory, 'db.away'))
   await assert.rejects(recover({ directory }), /recover --from DIR/)
   await assert.rejects(recover({ directory, from: directory }), /cannot read .*checkpoint/)
-  assert.ok(!existsSync(join(directory, 'db')), 'nothing was begun')
+  assert.ok(!existsSync(join(directory, 'db')), 'no database was created')
 })
 
-t('a lost database is built again from an export', async (ctx) => {
+t('a lost database is rebuilt from an export', async (ctx) => {
   const directory = await founded(ctx)
   await recover({ directory })
   const exported = join(directory, 'exported')
@@ -176,7 +186,8 @@ t('a lost database is built again from an export', async (ctx) => {
   cpSync(exported, damaged, { recursive: true })
   const bundle = join(damaged, 'tile', 'entries', '000.p', '3')
   const bytes = readFileSync(bundle)
-  // Another letter of a signature: still a statement, and not the one that was logged.
+  // Changes one character of a signature. The result is still a statement, but not the one that was
+  // logged.
   const at = bytes.length - 20
   bytes.write(bytes.toString('latin1', at, at + 1) === 'A' ? 'B' : 'A', at)
   writeFileSync(bundle, bytes)
@@ -208,7 +219,7 @@ t('rotate replaces two keys within the epoch, once for each run', async (ctx) =>
   assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e2.1'))
 })
 
-t('rotate says what to do when it cannot list all that this site has spoken to', async (ctx) => {
+t("rotate fails with advice if it cannot list all of this site's counterparties", async (ctx) => {
   const directory = await founded(ctx)
   const store = await openStore(join(directory, 'db'))
   const view = draft<CoreTables>(await store.loadAll())
@@ -222,7 +233,7 @@ t('rotate says what to do when it cannot list all that this site has spoken to',
   await assert.rejects(rotate({ directory }), /gridnode ledger recover/)
 })
 
-t('a rotation that was interrupted behind its note is finished by the next', async (ctx) => {
+t('a rotation that was interrupted after its note is completed by the next run', async (ctx) => {
   const directory = await founded(ctx)
   const copy = `${directory}.copy`
   cpSync(directory, copy, { recursive: true })
@@ -233,7 +244,7 @@ t('a rotation that was interrupted behind its note is finished by the next', asy
   assert.equal(await of(copy), await of(directory))
 })
 
-t('a change of keys that the database has lost counts again in the epoch after', async (ctx) => {
+t('a key rotation that the database has lost takes effect again in the next epoch', async (ctx) => {
   const directory = await founded(ctx)
   const db = join(directory, 'db')
   cpSync(db, `${db}.old`, { recursive: true })
@@ -241,7 +252,7 @@ t('a change of keys that the database has lost counts again in the epoch after',
   await rotate({ directory })
   rmSync(db, { recursive: true })
   renameSync(`${db}.old`, db)
-  // The first change, too, is lost with its note: the second stands behind a gap.
+  // The note of the first rotation is also lost, so the second rotation follows a gap.
   rmSync(join(directory, 'keys', 'e1.1', 'renewal'))
   await recover({ directory })
   const member = await read(directory, (view) => view.get('ledgerMembers', site)!)

@@ -1,4 +1,4 @@
-// `restore` on data directories: what it refuses, what it keeps, and that it can be repeated.
+// Tests `restore` on data directories: what it refuses, what it keeps, and that it can be repeated.
 
 import {
   chmodSync,
@@ -42,7 +42,7 @@ async function backedUp(ctx: Context) {
   return { directory, backup, rootKey: { path } }
 }
 
-/** Makes the checks of a starting daemon. */
+/** Performs the checks of a starting daemon. */
 async function epochAtStart(directory: string): Promise<number> {
   const store = await openStore(join(directory, 'db'))
   try {
@@ -112,20 +112,23 @@ t('replaces a damaged database, keeps it, and signs no epoch twice', async (ctx)
   assert.equal(await epochAtStart(directory), 4)
 })
 
-t('does not start after an interruption at any move, and can be repeated', async (ctx) => {
-  const own = await backedUp(ctx)
-  const whole = ctx.tmp()
-  await restore({ ...own, directory: whole })
-  const order = ['keys', 'gridnode.toml', markName, 'db.commits']
-  for (const count of [0, 1, 2, 3, 4]) {
-    const directory = ctx.tmp()
-    cpSync(whole, join(directory, '.restoring'), { recursive: true })
-    for (const name of order.slice(0, count)) {
-      renameSync(join(directory, '.restoring', name), join(directory, name))
+t(
+  'after an interruption at any move, the site cannot start and restore can be repeated',
+  async (ctx) => {
+    const own = await backedUp(ctx)
+    const whole = ctx.tmp()
+    await restore({ ...own, directory: whole })
+    const order = ['keys', 'gridnode.toml', markName, 'db.commits']
+    for (const count of [0, 1, 2, 3, 4]) {
+      const directory = ctx.tmp()
+      cpSync(whole, join(directory, '.restoring'), { recursive: true })
+      for (const name of order.slice(0, count)) {
+        renameSync(join(directory, '.restoring', name), join(directory, name))
+      }
+      if (count >= 3) await assert.rejects(epochAtStart(directory), /gridnode ledger recover/)
+      const { epoch } = await restore({ ...own, directory })
+      assert.equal([epoch, await epochAtStart(directory)], count === 0 ? [2, 2] : [3, 3])
+      assert.ok(!existsSync(join(directory, '.restoring')))
     }
-    if (count >= 3) await assert.rejects(epochAtStart(directory), /gridnode ledger recover/)
-    const { epoch } = await restore({ ...own, directory })
-    assert.equal([epoch, await epochAtStart(directory)], count === 0 ? [2, 2] : [3, 3])
-    assert.ok(!existsSync(join(directory, '.restoring')))
-  }
-})
+  },
+)

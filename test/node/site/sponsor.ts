@@ -1,5 +1,5 @@
-// A sponsor for tests of joining: the data directory of a founder, its real core stepped in memory,
-// and a real network that answers requests to join.
+// A sponsor for the join tests: a founder's data directory, its real core stepped in memory, and a
+// real network that responds to join requests.
 
 import { join } from 'node:path'
 import { startNetwork } from '../../../node/net/network.ts'
@@ -29,9 +29,9 @@ export interface Sponsor {
   readonly federation: FederationId
   readonly tables: Tables
   readonly addresses: readonly string[]
-  /** Requests that came, as they came. */
+  /** The requests received, unmodified. */
   readonly requests: string[]
-  /** Replaces the answer to the next requests; undefined puts the real one back. */
+  /** Replaces the response to subsequent requests; undefined restores the real one. */
   meddle: ((answer: string) => string) | undefined
   invite(changes?: Partial<JoinToken>): string
   stop(): Promise<void>
@@ -73,7 +73,7 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
       requests.push(request)
       const told = dispatch({ kind: 'joinRequested', encoded: request })
       if (told?.kind === 'joined') return sponsor.meddle?.(told.encoded) ?? told.encoded
-      if (told?.kind !== 'refused') throw new Error('the core gave no answer')
+      if (told?.kind !== 'refused') throw new Error('the core produced no response')
       const { code, detail } = told
       throw Object.assign(new Error(detail), { code: code.replaceAll('_', '-') })
     },

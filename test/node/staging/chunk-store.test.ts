@@ -1,4 +1,5 @@
-// Chunks on disk: true or absent, within the quota, kept as long as somebody needs them.
+// Tests the chunk store on disk: a chunk is intact or absent, the quota holds, and a chunk is kept
+// while an owner retains it.
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -54,7 +55,7 @@ function filesIn(directory: string): string[] {
     .map((entry) => entry.name)
 }
 
-t('keeps chunks over a restart and sweeps what a crash left', async (ctx) => {
+t('keeps chunks across a restart, and removes the partial files of a crash', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory)
   const hash = await put(store, 'hello')
@@ -72,22 +73,25 @@ t('keeps chunks over a restart and sweeps what a crash left', async (ctx) => {
   assert.equal(await again.read(sha256Hex('none')), undefined)
 })
 
-t('takes only bytes of the hash, of at most a chunk', async (ctx) => {
-  const store = await open(ctx, ctx.tmp())
-  const tooLong = randomBytes(limits.chunkBytes + 1)
-  const wrong: [Hash, Uint8Array][] = [
-    [sha256Hex('a'), Buffer.from('b')],
-    [sha256Hex(''), new Uint8Array(0)],
-    [sha256Hex(tooLong), tooLong],
-  ]
-  for (const [hash, bytes] of wrong) {
-    const error = await assert.rejects(store.put(hash, bytes), /expected 1 to/)
-    assert.equal(codeOf(error), 'CHUNK_MISMATCH')
-  }
-  assert.equal(store.usage().chunks, 0)
-})
+t(
+  'rejects content that does not match its hash, is empty, or exceeds the chunk size',
+  async (ctx) => {
+    const store = await open(ctx, ctx.tmp())
+    const tooLong = randomBytes(limits.chunkBytes + 1)
+    const wrong: [Hash, Uint8Array][] = [
+      [sha256Hex('a'), Buffer.from('b')],
+      [sha256Hex(''), new Uint8Array(0)],
+      [sha256Hex(tooLong), tooLong],
+    ]
+    for (const [hash, bytes] of wrong) {
+      const error = await assert.rejects(store.put(hash, bytes), /expected 1 to/)
+      assert.equal(codeOf(error), 'CHUNK_MISMATCH')
+    }
+    assert.equal(store.usage().chunks, 0)
+  },
+)
 
-t('finds, removes and replaces what is corrupt', async (ctx) => {
+t('detects, removes and replaces corrupt chunks', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory)
   const flipped = await put(store, large('flipped'))
@@ -100,7 +104,11 @@ t('finds, removes and replaces what is corrupt', async (ctx) => {
     [torn, 5_000],
     [sound, 5_000],
   ])
-  assert.equal([...(await store.missing(lengths)).keys()], [torn], 'lengths alone show this much')
+  assert.equal(
+    [...(await store.missing(lengths)).keys()],
+    [torn],
+    'the length alone reveals a truncated chunk',
+  )
   assert.equal(await store.read(flipped), undefined)
   assert.equal([...(await store.missing(lengths)).keys()].toSorted(), [flipped, torn].toSorted())
   await put(store, large('torn'))
@@ -111,7 +119,7 @@ t('finds, removes and replaces what is corrupt', async (ctx) => {
   assert.equal(store.usage().corrupt, 2)
 })
 
-t('finds what has changed in a large chunk that was checked a moment ago', async (ctx) => {
+t('detects a change in a large chunk that was just verified', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory)
   const bytes = randomBytes(MiB)
@@ -126,7 +134,7 @@ t('finds what has changed in a large chunk that was checked a moment ago', async
   assert.equal(store.usage().corrupt, 2)
 })
 
-t('a full quota refuses with the way out, and leaves nothing half-done', async (ctx) => {
+t('a write above the quota fails with advice, and leaves no partial file', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory, { bytesMax: 10 * MiB })
   const source = join(ctx.tmp(), 'big')
@@ -142,7 +150,7 @@ t('a full quota refuses with the way out, and leaves nothing half-done', async (
   assert.equal((await open(ctx, directory)).usage().bytes, store.usage().bytes)
 })
 
-t('what nobody needs makes room, what somebody retains does not', async (ctx) => {
+t('evicts unreferenced chunks to free space, but not retained ones', async (ctx) => {
   let now = Date.now()
   const store = await open(ctx, ctx.tmp(), { bytesMax: 8 * MiB, graceMs: 60_000, now: () => now })
   const kept = await put(store, randomBytes(3 * MiB))
@@ -155,7 +163,7 @@ t('what nobody needs makes room, what somebody retains does not', async (ctx) =>
   assert.ok(await store.read(kept))
 })
 
-t('writes together stay within the quota', async (ctx) => {
+t('concurrent writes stay within the quota', async (ctx) => {
   const store = await open(ctx, ctx.tmp(), { bytesMax: 5 * MiB })
   const puts = Array.from({ length: 12 }, () => put(store, randomBytes(MiB)))
   const results = await Promise.allSettled(puts)
@@ -163,7 +171,7 @@ t('writes together stay within the quota', async (ctx) => {
   assert.equal(store.usage().bytes, 5 * MiB)
 })
 
-t('garbage is what no owner retains and nobody asked about lately', async (ctx) => {
+t('garbage collection removes chunks that are neither retained nor recently used', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
   const store = await open(ctx, directory, { graceMs: 60_000, now: () => now })
@@ -190,7 +198,7 @@ t('garbage is what no owner retains and nobody asked about lately', async (ctx) 
   assert.equal(again.usage().bytes, 0)
 })
 
-t('garbage collection spares what is used while it runs', async (ctx) => {
+t('garbage collection spares chunks that are used while it runs', async (ctx) => {
   let now = Date.now()
   const store = await open(ctx, ctx.tmp(), { graceMs: 1_000, now: () => now })
   const hashes: Hash[] = []
@@ -202,7 +210,8 @@ t('garbage collection spares what is used while it runs', async (ctx) => {
     const [, ...found] = await Promise.all([store.gc(), ...used.map((hash) => store.has(hash))])
     const present = used.filter((_, index) => found[index])
     now += 1
-    for (const hash of present) assert.ok(await store.read(hash), 'said to be here, then removed')
+    for (const hash of present)
+      assert.ok(await store.read(hash), 'a chunk was reported as present and then removed')
     for (const index of hashes.keys()) await put(store, `chunk ${index}`)
   }
 })
@@ -271,7 +280,7 @@ t('adds files of every size, with the executable bit', async (ctx) => {
   }
 })
 
-t('neither links, fifos nor directories are added', async (ctx) => {
+t('rejects links, FIFOs and directories', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, ctx.tmp())
   symlinkSync('/etc/passwd', join(directory, 'link'))
@@ -282,7 +291,7 @@ t('neither links, fifos nor directories are added', async (ctx) => {
   await assert.rejects(store.addFile(join(directory, 'dir'), 'dir'), /not a regular file/)
 })
 
-t('a full disk is a full spool', () => {
+t('a full disk is reported as SPOOL_FULL', () => {
   const error = writeError(
     Object.assign(new Error('no space'), { code: 'ENOSPC' }),
     '/spool',
@@ -311,7 +320,7 @@ t('concurrent writes leave the reserve of a small disk free, and no partial file
   }
 })
 
-/** A tmpfs of 10 MiB, where the machine lets us mount one. */
+/** Mounts a tmpfs of 10 MiB, if the machine permits it. */
 function mountSmallDisk(ctx: Context): string {
   const directory = ctx.tmp()
   try {
@@ -325,7 +334,7 @@ function mountSmallDisk(ctx: Context): string {
   return directory
 }
 
-t('300 MiB pass through in bounded memory', async (ctx) => {
+t('processes a file of 300 MiB in bounded memory', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory)
   const source = join(ctx.tmp(), 'sparse')

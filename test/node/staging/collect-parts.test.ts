@@ -1,4 +1,5 @@
-// Thousands of results of one task: the same tree as the thorough way, part by part.
+// Tests that collecting thousands of results of one task in parts produces the same tree as the
+// general path.
 
 import { mkdirSync, readdirSync, readlinkSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
@@ -39,49 +40,56 @@ async function openTask(ctx: Context) {
   return { small, directory, both, store, spool }
 }
 
-t('they are the tree that the thorough way makes, large files included', async (ctx) => {
-  const { small, directory, both, store } = await openTask(ctx)
-  const files: Record<string, string | null> = {
-    '.gridnode/stdout': 'x'.repeat(100_000),
-    '.gridnode/stderr': '',
-    'none/empty': null,
-    'large.bin': 'y'.repeat(5 * MiB),
-    'other/z': 'not wanted',
-  }
-  for (let at = 0; at < 1_500; at++) files[`out/${at % 7}/${at}.txt`] = at % 5 === 0 ? '' : `${at}`
-  plant(directory, files)
-  let parts = 0
-  const counted = {
-    ...small,
-    part: (request: Parameters<SmallFiles['part']>[0]) => {
-      parts += request.isOver ? 0 : 1
-      return small.part(request)
-    },
-  }
-  const { parts: collected, thorough } = await both(['out/', 'none/', '*.bin', 'absent'], counted)
-  assert.equal(collected, thorough)
-  assert.equal(collected?.manifest.files.length, 1_503)
-  assert.equal(collected?.missing, ['absent'])
-  assert.equal(parts, 3)
-  for (const { chunks } of collected!.manifest.files) {
-    for (const hash of chunks) assert.ok(await store.has(hash))
-  }
-})
-
-t('what is not plain is left as a whole, and nothing stays open', async (ctx) => {
-  const { directory, both, spool } = await openTask(ctx)
-  plant(directory, { a: '1', 'b/c': '2', '.gridnode/stdout': '' })
-  symlinkSync('../a', join(directory, 'b', 'link'))
-  const { parts, thorough } = await both(['**'])
-  assert.equal(parts, undefined)
-  assert.equal(thorough.manifest.files.length, 4)
-  const open = readdirSync('/proc/self/fd').flatMap((fd) => {
-    try {
-      return [readlinkSync(`/proc/self/fd/${fd}`)]
-    } catch {
-      return []
+t(
+  'collecting in parts produces the same tree as the general path, including large files',
+  async (ctx) => {
+    const { small, directory, both, store } = await openTask(ctx)
+    const files: Record<string, string | null> = {
+      '.gridnode/stdout': 'x'.repeat(100_000),
+      '.gridnode/stderr': '',
+      'none/empty': null,
+      'large.bin': 'y'.repeat(5 * MiB),
+      'other/z': 'not wanted',
     }
-  })
-  // The test's own handles: the spool and the task's directory.
-  assert.equal(open.filter((path) => path.startsWith(spool)).toSorted(), [spool, directory])
-})
+    for (let at = 0; at < 1_500; at++)
+      files[`out/${at % 7}/${at}.txt`] = at % 5 === 0 ? '' : `${at}`
+    plant(directory, files)
+    let parts = 0
+    const counted = {
+      ...small,
+      part: (request: Parameters<SmallFiles['part']>[0]) => {
+        parts += request.isOver ? 0 : 1
+        return small.part(request)
+      },
+    }
+    const { parts: collected, thorough } = await both(['out/', 'none/', '*.bin', 'absent'], counted)
+    assert.equal(collected, thorough)
+    assert.equal(collected?.manifest.files.length, 1_503)
+    assert.equal(collected?.missing, ['absent'])
+    assert.equal(parts, 3)
+    for (const { chunks } of collected!.manifest.files) {
+      for (const hash of chunks) assert.ok(await store.has(hash))
+    }
+  },
+)
+
+t(
+  'a directory with a link is left entirely to the general path, and no handle leaks',
+  async (ctx) => {
+    const { directory, both, spool } = await openTask(ctx)
+    plant(directory, { a: '1', 'b/c': '2', '.gridnode/stdout': '' })
+    symlinkSync('../a', join(directory, 'b', 'link'))
+    const { parts, thorough } = await both(['**'])
+    assert.equal(parts, undefined)
+    assert.equal(thorough.manifest.files.length, 4)
+    const open = readdirSync('/proc/self/fd').flatMap((fd) => {
+      try {
+        return [readlinkSync(`/proc/self/fd/${fd}`)]
+      } catch {
+        return []
+      }
+    })
+    // The test's own handles: the spool and the task's directory.
+    assert.equal(open.filter((path) => path.startsWith(spool)).toSorted(), [spool, directory])
+  },
+)

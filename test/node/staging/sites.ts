@@ -1,6 +1,6 @@
-// Two sites for staging tests: each a chunk store and job directories of its own, joined by the
-// real code of both ends without a network between them. The wire is counted and can be cut or
-// falsified.
+// Two sites for staging tests, each with its own chunk store and job directories. The real code of
+// both ends connects them, without a network. The connection counts its bytes, and can be cut or
+// corrupted.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -47,7 +47,7 @@ export async function openSite(
   return { directory, store, workspace }
 }
 
-/** Writes files (path → content) below `root`; a content of `null` makes a directory. */
+/** Writes files (path → content) below `root`. A content of `null` creates a directory. */
 export function plant(
   root: string,
   files: Readonly<Record<string, string | Uint8Array | null>>,
@@ -61,16 +61,16 @@ export function plant(
 
 export interface Wire extends ChunkSource {
   bytes: number
-  /** Each chunk asked for, in order. */
+  /** The requested chunks, in order. */
   readonly asked: Hash[]
 }
 
 export interface Mischief {
-  /** Breaks every stream after so many bytes in all. */
+  /** Breaks every stream after this many bytes in total. */
   readonly cutAfterBytes?: number
-  /** Changes a piece on its way. */
+  /** Modifies a piece in transit. */
   readonly falsify?: (piece: Uint8Array) => Uint8Array
-  /** Pieces are cut to this length. */
+  /** Pieces are split to this length. */
   readonly pieceBytes?: number
   readonly allowed?: (scope: string, hash: Hash) => boolean
   readonly before?: () => Promise<void>

@@ -1,5 +1,5 @@
-// Job directories with a few small files, seen to in a thread of their own: the same results as the
-// thorough way, and whatever is not small and plain is left to it untouched.
+// Tests the worker thread for job directories with a few small files. Its results equal those of
+// the general path, and it leaves large and special files to that path untouched.
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -46,7 +46,7 @@ const text = (path: string, content: string, mode = 0o644): SmallFile => ({
 })
 const streams = { '.gridnode/stdout': 'said\n', '.gridnode/stderr': '' }
 
-t('collects the same tree as the thorough way', async (ctx) => {
+t('collects the same tree as the general path', async (ctx) => {
   const { store } = await openSite(ctx)
   const { root, spool } = spoolIn(ctx)
   const trees: Readonly<Record<string, string | null>>[] = [
@@ -70,7 +70,7 @@ t('collects the same tree as the thorough way', async (ctx) => {
         bytesMax: MiB,
         streams: true,
       })
-      // Only the thorough way reports a file that has the name of a stream.
+      // Only the general path reports a file that has the name of a stream.
       if (thorough.problems.length > 0) {
         assert.equal([quick, thorough.problems[0]!.reason], [undefined, 'stream_name'])
         continue
@@ -82,7 +82,7 @@ t('collects the same tree as the thorough way', async (ctx) => {
   }
 })
 
-t('leaves to the thorough way what is not small and plain', (ctx) => {
+t('leaves large and special files to the general path', (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const planted: ((directory: string) => void)[] = [
     (at) => symlinkSync('/etc/passwd', join(at, 'link')),
@@ -115,7 +115,7 @@ t('leaves to the thorough way what is not small and plain', (ctx) => {
   }
 })
 
-t('lays out fresh directories only, each task with its own files', (ctx) => {
+t('populates only new directories, each task with its own files', (ctx) => {
   const { root, spool } = spoolIn(ctx)
   plant(join(spool, tranche, '1'), { before: 'somebody' })
   const files = [text('in/data', 'shared'), text('.gridnode/script', '#!/bin/sh\n', 0o700)]
@@ -135,7 +135,7 @@ t('lays out fresh directories only, each task with its own files', (ctx) => {
   assert.equal(placeSmall(root, later), [0, 1, 2], 'a link is not followed')
 })
 
-t('gives everything in it to the account', (ctx) => {
+t("makes the job's account the owner of every file and directory", (ctx) => {
   if (process.getuid?.() !== 0) return ctx.skip('only root gives files away')
   const { root, spool } = spoolIn(ctx)
   const tasks = [{ task: 0, files: [] }]
@@ -157,7 +157,7 @@ t('gives everything in it to the account', (ctx) => {
   assert.equal(statSync(join(spool, tranche)).uid, 0)
 })
 
-t('removes what is small, and nothing through a link', (ctx) => {
+t('removes small directories, and never follows a link', (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const outside = ctx.tmp()
   plant(outside, { victim: 'untouched' })
@@ -175,7 +175,7 @@ t('removes what is small, and nothing through a link', (ctx) => {
   assert.equal(readFileSync(join(outside, 'victim'), 'utf8'), 'untouched')
 })
 
-t('the thread answers for all that was asked, also when it is gone', async (ctx) => {
+t('every request to the worker thread completes, even if the thread has exited', async (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const lost: unknown[] = []
   const small = openSmallFiles(root, (cause) => lost.push(cause))
@@ -197,7 +197,7 @@ t('the thread answers for all that was asked, also when it is gone', async (ctx)
   assert.equal(lost, [])
 })
 
-t('a few chunks are left to the store until the thread runs for something else', async (ctx) => {
+t('the store handles a few chunks itself until other work starts the thread', async (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const small = openSmallFiles(root, (cause) => assert.equal(cause, undefined))
   ctx.after(() => small.close())
@@ -209,7 +209,7 @@ t('a few chunks are left to the store until the thread runs for something else',
   assert.equal((await read())?.length, 1)
 })
 
-t('says once that the thread is gone, and leaves all to the thorough way', async (ctx) => {
+t("reports the thread's exit once, and then leaves all work to the general path", async (ctx) => {
   const lost: unknown[] = []
   const small = openSmallFiles(spoolIn(ctx).root, (cause) => lost.push(cause))
   ctx.after(() => small.close())

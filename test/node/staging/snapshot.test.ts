@@ -1,4 +1,5 @@
-// From a user's files to a tree: what is taken, under which path, and what is refused by name.
+// Tests how a user's files become a tree: which files are included, under which paths, and which
+// are rejected by name.
 
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -25,7 +26,7 @@ function paths(manifest: Manifest): string[] {
   return manifest.files.map((file) => file.path)
 }
 
-t('files and directories keep their place below the base', async (ctx) => {
+t('files and directories keep their paths relative to the base', async (ctx) => {
   const [site, base, elsewhere] = [await openSite(ctx), ctx.tmp(), ctx.tmp()]
   plant(base, {
     'data/a b': '1',
@@ -53,7 +54,7 @@ t('files and directories keep their place below the base', async (ctx) => {
   assert.equal(paths(await take(site, base, [{ from: 'data', to: '' }])), ['a b', 'ü 名'])
 })
 
-t('links inside are taken as their content', async (ctx) => {
+t('links within an input directory are replaced by their content', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]
   plant(base, { 'd/real/f': 'content', 'd/sub/x': 'x' })
   symlinkSync('../real/f', join(base, 'd/sub/relative'))
@@ -68,7 +69,7 @@ t('links inside are taken as their content', async (ctx) => {
   assert.equal(manifest.files.filter((file) => file.chunks[0] === sha256Hex('content')).length, 3)
 })
 
-t('everything that cannot go along is named at once', async (ctx) => {
+t('all paths that cannot be inputs are reported in one error', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]
   plant(base, { 'd/good': '', 'out/secret': 'secret', 'd/new\nline': '', 'd/sub/x': '' })
   symlinkSync('../out/secret', join(base, 'd/leaves'))
@@ -99,7 +100,7 @@ t('everything that cannot go along is named at once', async (ctx) => {
   assert.equal(await site.store.owners(), [])
 })
 
-t('a file below a file, a reserved name: refused', async (ctx) => {
+t('rejects a path below a file, and a reserved name', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]
   plant(base, { a: '1', b: '2', '.gridnode/x': '' })
   const refused = (inputs: SnapshotInput[], pattern: RegExp): Promise<Error> =>
@@ -116,7 +117,7 @@ t('a file below a file, a reserved name: refused', async (ctx) => {
   await refused([{ from: '/dev/null' }], /is neither a file nor a directory/)
 })
 
-t('more bytes than allowed are refused before they are stored', async (ctx) => {
+t('inputs above the size limit are rejected before they are stored', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]
   plant(base, { a: randomBytes(2 * MiB), b: randomBytes(2 * MiB) })
   const inputs = [{ from: '.' }]

@@ -1,7 +1,8 @@
-// What a user gives a job: files and directories become a tree in the chunk store, at one moment.
+// Takes a point-in-time snapshot of a job's input files and directories, as a tree in the chunk
+// store.
 //
-// A path that the user names may itself be a symbolic link; inside a named directory links are
-// taken as what they lead to, provided that it lies in that directory.
+// A path that the user names may itself be a symbolic link. A link inside a named directory is
+// replaced by its target, provided that the target is in that directory.
 
 import { basename, relative, resolve } from 'node:path'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
@@ -28,7 +29,8 @@ export interface SnapshotInput {
   /** Absolute, or relative to `base`. */
   readonly from: string
   /**
-   * Where it goes in the job's directory; by default where it lies in `base`, else its own name.
+   * The path in the job's directory. The default is its path relative to `base`, or else its own
+   * name.
    */
   readonly to?: string
 }
@@ -50,7 +52,7 @@ export interface StoredTree {
   readonly manifest: Manifest
 }
 
-/** @throws PATH_REFUSED naming every path at fault, TREE_TOO_LARGE, SPOOL_FULL */
+/** @throws PATH_REFUSED, which names every invalid path; TREE_TOO_LARGE; SPOOL_FULL */
 export async function snapshot(options: SnapshotOptions): Promise<StoredTree> {
   const { store, bytesMax } = options
   const builder = openTreeBuilder({ store, bytesMax })

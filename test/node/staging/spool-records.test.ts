@@ -195,7 +195,7 @@ t('a lookup does not remove the file that is replacing a truncated one', async (
   assert.equal([(await store.read(hash))?.length, store.usage().bytes], [5_000, 5_000])
 })
 
-t('the spool of a released version is imported, also after a crash at any commit', async (ctx) => {
+t('the spool of a released version is imported, even after a crash at any commit', async (ctx) => {
   const original = ctx.tmp()
   const write = (text: string): Hash => {
     const hash = sha256Hex(text)

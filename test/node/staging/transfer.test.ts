@@ -1,4 +1,4 @@
-// Trees between two stores: complete, resumed, shared, falsified and refused.
+// Tests transfers of trees between two stores: complete, resumed, shared, corrupted and refused.
 
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +44,7 @@ function chunkFile(site: Site, hash: Hash): string {
   return join(site.directory, 'chunks', hash.slice(0, 2), hash)
 }
 
-t('brings a tree over, byte for byte, and can hand it on', async (ctx) => {
+t('transfers a tree byte for byte, and can forward it to a third site', async (ctx) => {
   const [home, host, third] = [await openSite(ctx), await openSite(ctx), await openSite(ctx)]
   const big = randomBytes(9 * MiB + 5)
   const tree = await snapshotOf(ctx, home, {
@@ -93,7 +93,7 @@ t('moves large files that were written during the fetch into the first directory
   assert.equal(readdirSync(spool), [tranche])
 })
 
-t('asks for nothing that is here, and once for what is there twice', async (ctx) => {
+t('requests no chunk that is present, and a repeated chunk only once', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const block = randomBytes(4 * MiB)
   const tree = await snapshotOf(ctx, home, { a: block, b: block, c: Buffer.concat([block, block]) })
@@ -109,7 +109,7 @@ t('asks for nothing that is here, and once for what is there twice', async (ctx)
   assert.ok(!third.asked.includes(sha256Hex(block)))
 })
 
-t('resumes after interruptions, and no chunk crosses the wire twice', async (ctx) => {
+t('resumes after interruptions, and transfers no chunk twice', async (ctx) => {
   const home = await openSite(ctx)
   const files: Record<string, Buffer> = { big: randomBytes(10 * MiB) }
   for (let i = 0; i < 40; i++) files[`small/${i}`] = randomBytes(1_000 + i)
@@ -128,7 +128,8 @@ t('resumes after interruptions, and no chunk crosses the wire twice', async (ctx
     } catch (error) {
       assert.equal(codeOf(error), 'TRANSFER_INTERRUPTED')
     }
-    for (const hash of wire.asked) assert.ok(!before.has(hash), 'asked for a chunk it had')
+    for (const hash of wire.asked)
+      assert.ok(!before.has(hash), 'requested a chunk that was already present')
     asked.push(...wire.asked)
     wireBytes += wire.bytes
     if (done) break
@@ -137,7 +138,7 @@ t('resumes after interruptions, and no chunk crosses the wire twice', async (ctx
   }
   assert.ok(lost > 3, `was interrupted ${lost} times`)
   assert.equal((await heldBy(host, tree)).length, chunksOf(tree.manifest).size)
-  // What was lost is at most the chunk that each cut went through.
+  // Each interruption loses at most the chunk that was in transit.
   const all = 10 * MiB + 40 * 1_100
   assert.ok(wireBytes < all + lost * (limits.chunkBytes + 40_000), `${wireBytes} on the wire`)
 })
@@ -148,7 +149,7 @@ async function heldBy(site: Site, tree: StoredTree): Promise<Hash[]> {
   return [...chunks.keys()].filter((hash) => !missing.has(hash))
 }
 
-t('a tree that is larger than was said is not fetched', async (ctx) => {
+t('a tree that is larger than declared is not fetched', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const tree = await snapshotOf(ctx, home, { large: randomBytes(MiB) })
   const bytesMax = MiB - 1
@@ -160,7 +161,7 @@ t('a tree that is larger than was said is not fetched', async (ctx) => {
   await fetchTree({ ...into(host, tree, wireTo(home.store)), bytesMax: MiB })
 })
 
-t('two fetches at once share what is on its way', async (ctx) => {
+t('two concurrent fetches share the chunks in transit', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const shared = randomBytes(6 * MiB)
   const one = await snapshotOf(ctx, home, { shared, one: 'one' })
@@ -171,28 +172,31 @@ t('two fetches at once share what is on its way', async (ctx) => {
     fetchTree(into(host, two, wire)),
     fetchTree(into(host, one, wire)),
   ])
-  assert.equal(new Set(wire.asked).size, wire.asked.length, 'a chunk was asked for twice')
+  assert.equal(new Set(wire.asked).size, wire.asked.length, 'a chunk was requested twice')
   assert.equal((await heldBy(host, two)).length, chunksOf(two.manifest).size)
 })
 
-t('when the fetch that asked first fails, the one that waited asks its own source', async (ctx) => {
-  const [home, host] = [await openSite(ctx), await openSite(ctx)]
-  const tree = await snapshotOf(ctx, home, { big: randomBytes(5 * MiB) })
-  const [asked, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-  const before = (): Promise<void> => {
-    asked.resolve()
-    return gate.promise
-  }
-  const first = fetchTree(into(host, tree, wireTo(home.store, { cutAfterBytes: 0, before })))
-  await asked.promise
-  const second = fetchTree(into(host, tree, wireTo(home.store)))
-  gate.resolve()
-  await assert.rejects(first, /the line went dead.*will resume it/)
-  await second
-  assert.equal((await heldBy(host, tree)).length, 2)
-})
+t(
+  'if the first fetch of a chunk fails, a waiting fetch requests it from its own source',
+  async (ctx) => {
+    const [home, host] = [await openSite(ctx), await openSite(ctx)]
+    const tree = await snapshotOf(ctx, home, { big: randomBytes(5 * MiB) })
+    const [asked, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const before = (): Promise<void> => {
+      asked.resolve()
+      return gate.promise
+    }
+    const first = fetchTree(into(host, tree, wireTo(home.store, { cutAfterBytes: 0, before })))
+    await asked.promise
+    const second = fetchTree(into(host, tree, wireTo(home.store)))
+    gate.resolve()
+    await assert.rejects(first, /the line went dead.*will resume it/)
+    await second
+    assert.equal((await heldBy(host, tree)).length, 2)
+  },
+)
 
-t('drops wrong bytes, keeps the right ones and gives up after three tries', async (ctx) => {
+t('discards corrupt chunks, keeps valid ones, and fails after three attempts', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const tree = await snapshotOf(ctx, home, {
     bad: randomBytes(3 * MiB),
@@ -214,35 +218,41 @@ t('drops wrong bytes, keeps the right ones and gives up after three tries', asyn
   await fetchTree(into(host, tree, wireTo(home.store)))
 })
 
-t('a peer that lacks, refuses, reorders, overstates or overruns is told apart', async (ctx) => {
-  const [home, host] = [await openSite(ctx), await openSite(ctx)]
-  const tree = await snapshotOf(ctx, home, { f: 'content' })
-  const code = async (wire: Wire): Promise<string> =>
-    fetchTree(into(host, tree, wire)).then(() => '', codeOf)
-  assert.equal(await code(wireTo(home.store, { allowed: () => false })), 'CHUNK_REFUSED')
-  assert.equal(await code(wireTo(host.store)), 'CHUNK_ABSENT')
-  const answer = (...pieces: Uint8Array[]): Wire => ({
-    bytes: 0,
-    asked: [],
-    async *fetch() {
-      yield* pieces
-    },
-  })
-  const other = sha256Hex('other')
-  assert.equal(await code(answer(encodeFrameHead(other, 5), Buffer.from('other'))), 'FRAME_BROKEN')
-  assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 2 ** 31))), 'FRAME_BROKEN')
-  assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 0))), 'FRAME_BROKEN')
-  assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 9))), 'TRANSFER_INTERRUPTED')
-  assert.equal(await code(answer()), 'TRANSFER_INTERRUPTED')
-  const root = await home.store.read(tree.treeHash)
-  assert.ok(root)
-  const whole = [encodeFrameHead(tree.treeHash, root.length), root]
-  assert.equal(await code(answer(...whole, Buffer.from('x'))), 'FRAME_BROKEN')
-  const usage = host.store.usage()
-  assert.ok(usage.chunks <= 1, 'nothing but the true root was kept')
-})
+t(
+  'missing, refused, reordered, oversized and surplus data fail with specific codes',
+  async (ctx) => {
+    const [home, host] = [await openSite(ctx), await openSite(ctx)]
+    const tree = await snapshotOf(ctx, home, { f: 'content' })
+    const code = async (wire: Wire): Promise<string> =>
+      fetchTree(into(host, tree, wire)).then(() => '', codeOf)
+    assert.equal(await code(wireTo(home.store, { allowed: () => false })), 'CHUNK_REFUSED')
+    assert.equal(await code(wireTo(host.store)), 'CHUNK_ABSENT')
+    const answer = (...pieces: Uint8Array[]): Wire => ({
+      bytes: 0,
+      asked: [],
+      async *fetch() {
+        yield* pieces
+      },
+    })
+    const other = sha256Hex('other')
+    assert.equal(
+      await code(answer(encodeFrameHead(other, 5), Buffer.from('other'))),
+      'FRAME_BROKEN',
+    )
+    assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 2 ** 31))), 'FRAME_BROKEN')
+    assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 0))), 'FRAME_BROKEN')
+    assert.equal(await code(answer(encodeFrameHead(tree.treeHash, 9))), 'TRANSFER_INTERRUPTED')
+    assert.equal(await code(answer()), 'TRANSFER_INTERRUPTED')
+    const root = await home.store.read(tree.treeHash)
+    assert.ok(root)
+    const whole = [encodeFrameHead(tree.treeHash, root.length), root]
+    assert.equal(await code(answer(...whole, Buffer.from('x'))), 'FRAME_BROKEN')
+    const usage = host.store.usage()
+    assert.ok(usage.chunks <= 1, 'only the valid root was stored')
+  },
+)
 
-t('a tree hash that names something else is refused', async (ctx) => {
+t('rejects a tree hash that does not refer to a valid tree', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const tree = await snapshotOf(ctx, home, { f: 'not a root' })
   const [fileHash] = chunksOf(tree.manifest).keys()
@@ -260,27 +270,30 @@ t('a tree hash that names something else is refused', async (ctx) => {
   }
 })
 
-t('a corrupt chunk at the sender is absent, a corrupt root here is fetched anew', async (ctx) => {
-  const [home, host] = [await openSite(ctx), await openSite(ctx)]
-  const tree = await snapshotOf(ctx, home, { f: 'some content'.repeat(500) })
-  await fetchTree(into(host, tree, wireTo(home.store)))
-  await host.store.close()
-  const database = await openStore(join(host.directory, 'db'))
-  await database.commit([{ table: 'spoolContents', key: tree.treeHash, value: 'AAAA' }])
-  await database.close()
-  const store = await openSpool(ctx, { directory: host.directory })
-  const wire = wireTo(home.store)
-  await fetchManifest(into({ ...host, store }, tree, wire))
-  assert.equal(wire.asked, [tree.treeHash])
-  const [hash] = chunksOf(tree.manifest).keys()
-  assert.ok(hash)
-  writeFileSync(chunkFile(home, hash), 'some c0ntent'.repeat(500))
-  const third = await openSite(ctx)
-  await assert.rejects(fetchTree(into(third, tree, wireTo(home.store))), /does not have chunk/)
-  assert.equal(home.store.usage().corrupt, 1)
-})
+t(
+  'a corrupt chunk at the sender counts as absent, and a corrupt local root is refetched',
+  async (ctx) => {
+    const [home, host] = [await openSite(ctx), await openSite(ctx)]
+    const tree = await snapshotOf(ctx, home, { f: 'some content'.repeat(500) })
+    await fetchTree(into(host, tree, wireTo(home.store)))
+    await host.store.close()
+    const database = await openStore(join(host.directory, 'db'))
+    await database.commit([{ table: 'spoolContents', key: tree.treeHash, value: 'AAAA' }])
+    await database.close()
+    const store = await openSpool(ctx, { directory: host.directory })
+    const wire = wireTo(home.store)
+    await fetchManifest(into({ ...host, store }, tree, wire))
+    assert.equal(wire.asked, [tree.treeHash])
+    const [hash] = chunksOf(tree.manifest).keys()
+    assert.ok(hash)
+    writeFileSync(chunkFile(home, hash), 'some c0ntent'.repeat(500))
+    const third = await openSite(ctx)
+    await assert.rejects(fetchTree(into(third, tree, wireTo(home.store))), /does not have chunk/)
+    assert.equal(home.store.usage().corrupt, 1)
+  },
+)
 
-t('the signal ends a fetch whose source hangs', async (ctx) => {
+t('the abort signal ends a fetch whose source hangs', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const tree = await snapshotOf(ctx, home, { f: 'x' })
   const abort = new AbortController()

@@ -1,4 +1,5 @@
-// Chunks that need no second check: for ten minutes, while their file is the same.
+// Tests the cache of verified chunks. An entry is valid for ten minutes, while its file is
+// unchanged.
 
 import { openCheckedChunks } from '../../../node/staging/spool/verified-chunks.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -7,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('staging/checked-chunks')
 const file = { ino: 7, mtimeMs: 1_000, ctimeMs: 1_001 }
 
-t('a chunk is checked while its file is the same, for ten minutes', () => {
+t('a chunk counts as verified for ten minutes, while its file is unchanged', () => {
   let nowMs = 5_000
   const checked = openCheckedChunks(() => nowMs)
   const hash = sha256Hex('a')
@@ -22,7 +23,7 @@ t('a chunk is checked while its file is the same, for ten minutes', () => {
   assert.equal(checked.has(hash, file), false)
 })
 
-t('of many it forgets the oldest', () => {
+t('evicts the oldest entry at its size limit', () => {
   const checked = openCheckedChunks(() => 0)
   for (let at = 0; at <= 10_000; at++) checked.add(sha256Hex(String(at)), file)
   assert.equal(checked.has(sha256Hex('0'), file), false)

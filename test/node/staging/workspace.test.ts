@@ -1,4 +1,4 @@
-// Job directories: placing, collecting, peeking and removing, with hostile jobs in between.
+// Tests job directories: placing, collecting, peeking and removing, including after hostile jobs.
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -76,7 +76,7 @@ t('places a tree and collects it again as the same manifest', async (ctx) => {
   assert.equal((await collect(site, directory, '**')).treeHash, collected.treeHash)
 })
 
-t('a second placing goes through nothing that a job has planted', async (ctx) => {
+t('placing a tree again follows no link that a job has created', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { victim: 'untouched', 'dir/file': 'untouched', linked: 'untouched' })
@@ -110,7 +110,7 @@ t('a second placing goes through nothing that a job has planted', async (ctx) =>
   assert.equal(readdirSync(outside).toSorted(), ['dir', 'linked', 'victim'])
 })
 
-t('a missing or corrupt chunk fails the placing and leaves no fresh directory', async (ctx) => {
+t('placement fails on a missing or corrupt chunk, and leaves no new directory', async (ctx) => {
   const site = await openSite(ctx)
   const manifest = await manifestOf(ctx, site, { a: 'first', b: randomBytes(5 * MiB) })
   const hash = manifest.files[1]?.chunks[1]
@@ -127,7 +127,7 @@ t('a missing or corrupt chunk fails the placing and leaves no fresh directory', 
   assert.equal([...(await site.store.missing(chunksOf(manifest))).keys()], [hash])
 })
 
-t('no room on the disk is told before anything is written', async (ctx) => {
+t('insufficient disk space is reported before anything is written', async (ctx) => {
   const site = await openSite(ctx)
   const spool = ctx.tmp()
   const manifest = await manifestOf(ctx, site, { a: 'a' })
@@ -145,40 +145,43 @@ t('no room on the disk is told before anything is written', async (ctx) => {
   assert.equal(readdirSync(spool), [])
 })
 
-t('collects what the patterns take and names what took nothing', async (ctx) => {
-  const site = await openSite(ctx)
-  const directory = site.workspace.directory(tranche, 0)
-  await site.workspace.place(await manifestOf(ctx, site, {}), directory)
-  plant(directory, {
-    'out/a.txt': 'a',
-    'out/b.png': 'b',
-    'out/deep/c.txt': 'c',
-    'logs/x': null,
-    '.hidden': 'h',
-    '.gridnode/stdout': 'out',
-  })
-  const some = await collect(
-    site,
-    directory,
-    'out/**/*.txt',
-    'logs/',
-    'absent',
-    'out/a.txt',
-    '*.none',
-  )
-  assert.equal(filesOf(some), ['out/a.txt', 'out/deep/c.txt'])
-  assert.equal(some.manifest.directories, ['logs/x'])
-  assert.equal(some.missing, ['absent', '*.none'])
-  assert.equal(filesOf(await collect(site, directory, '**')), [
-    '.hidden',
-    'out/a.txt',
-    'out/b.png',
-    'out/deep/c.txt',
-  ])
-  assert.equal(await collect(site, directory).then(filesOf), [])
-})
+t(
+  'collects the files that match the patterns, and reports patterns without a match',
+  async (ctx) => {
+    const site = await openSite(ctx)
+    const directory = site.workspace.directory(tranche, 0)
+    await site.workspace.place(await manifestOf(ctx, site, {}), directory)
+    plant(directory, {
+      'out/a.txt': 'a',
+      'out/b.png': 'b',
+      'out/deep/c.txt': 'c',
+      'logs/x': null,
+      '.hidden': 'h',
+      '.gridnode/stdout': 'out',
+    })
+    const some = await collect(
+      site,
+      directory,
+      'out/**/*.txt',
+      'logs/',
+      'absent',
+      'out/a.txt',
+      '*.none',
+    )
+    assert.equal(filesOf(some), ['out/a.txt', 'out/deep/c.txt'])
+    assert.equal(some.manifest.directories, ['logs/x'])
+    assert.equal(some.missing, ['absent', '*.none'])
+    assert.equal(filesOf(await collect(site, directory, '**')), [
+      '.hidden',
+      'out/a.txt',
+      'out/b.png',
+      'out/deep/c.txt',
+    ])
+    assert.equal(await collect(site, directory).then(filesOf), [])
+  },
+)
 
-t('a hostile job gets nothing from outside collected', async (ctx) => {
+t('a hostile job cannot have files outside its directory collected', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { secret: 'secret' })
@@ -242,7 +245,7 @@ t('a link into another mount namespace does not collect what is mounted there', 
   assert.ok(collected.problems.some(({ path, reason }) => path === 'file' && reason === 'link'))
 })
 
-t('outputs are bounded in bytes, also when they only pretend', async (ctx) => {
+t('the size limit on outputs also applies to sparse files', async (ctx) => {
   const site = await openSite(ctx)
   const directory = site.workspace.directory(tranche, 0)
   await site.workspace.place(await manifestOf(ctx, site, {}), directory)
@@ -260,7 +263,7 @@ t('outputs are bounded in bytes, also when they only pretend', async (ctx) => {
   )
 })
 
-t('peeks at the output as it grows, and at nothing else', async (ctx) => {
+t('a peek reads the growing output, and no other file', async (ctx) => {
   const site = await openSite(ctx)
   const directory = site.workspace.directory(tranche, 0)
   await site.workspace.place(await manifestOf(ctx, site, {}), directory)
@@ -287,7 +290,7 @@ t('peeks at the output as it grows, and at nothing else', async (ctx) => {
   await assert.rejects(peek(0), /no longer the job's output file/)
 })
 
-t('removes whatever a job has built, and only that', async (ctx) => {
+t('removes everything that a job has created, and nothing else', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { 'keep/me': 'kept' })
@@ -302,7 +305,7 @@ t('removes whatever a job has built, and only that', async (ctx) => {
   chmodSync(join(directory, 'ro/deep'), 0o555)
   chmodSync(join(directory, 'ro'), 0o500)
   chmodSync(join(directory, 'locked'), 0)
-  // Deeper than any path can say: the shell goes down a name at a time.
+  // The tree is deeper than the maximum path length, so the shell descends one name at a time.
   const name = 'n'.repeat(100)
   const down = `mkdir ${name}; cd -P ${name}; i=$((i+1))`
   execFileSync('sh', ['-c', `i=0; while [ $i -lt 120 ]; do ${down}; done`], { cwd: directory })

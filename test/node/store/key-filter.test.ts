@@ -1,4 +1,4 @@
-// Tests the filter that answers reads of absent keys, alone and in the store.
+// Tests the filter that short-circuits reads of absent keys, alone and in the store.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
-// The ledger on a real database: exported as files that verify, and the high-water mark that keeps
-// a database that went back in time from speaking.
+// Tests the ledger on a real database: its export as files that verify, and the high-water mark
+// that keeps a rolled-back database from issuing statements.
 
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
@@ -28,9 +28,12 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('ledger on the disk')
+const t = suite('ledger on disk')
 
-/** A founder whose ledger lies in a real database, with `count` more entries in commits of ten. */
+/**
+ * Creates a founder whose ledger is in a real database, with `count` more entries in commits of
+ * ten.
+ */
 async function stored(directory: string, count: number): Promise<{ at: TestSite; store: Store }> {
   const [at] = federation('home.example') as [TestSite]
   const store = await openStore(directory)
@@ -67,7 +70,7 @@ async function failureOf(work: Promise<unknown>): Promise<StoreError> {
   throw new Error('expected a failure')
 }
 
-t('entries from a database restart, export and verify', async (ctx) => {
+t('entries survive a restart, and their export verifies', async (ctx) => {
   const folder = ctx.tmp()
   const { at, store } = await stored(join(folder, 'store'), 300)
   await store.close()
@@ -97,7 +100,7 @@ t('entries from a database restart, export and verify', async (ctx) => {
   )
 })
 
-t('an export never replaces what is there, and leaves nothing half done', async (ctx) => {
+t('an export never replaces an existing directory, and leaves no partial result', async (ctx) => {
   const folder = ctx.tmp()
   const [at] = federation('home.example') as [TestSite]
   say(at, tariffInput({ task: 0, core: 1, gib: 0 }))
@@ -120,14 +123,14 @@ t('an export never replaces what is there, and leaves nothing half done', async 
   assert.equal(readdirSync(folder), ['export'])
 })
 
-t('an older export of the same log is continued, and is whole at every moment', async (ctx) => {
+t('an older export of the same log is extended, and is consistent at every moment', async (ctx) => {
   const folder = ctx.tmp()
   const target = join(folder, 'export')
   const { at, store } = await stored(join(folder, 'store'), 280)
   ctx.after(() => store.close())
   await exportLedger(store, at.log, target)
   const before = readFileSync(join(target, 'checkpoint'))
-  // Somebody may have read that checkpoint, and ask for its tiles only now.
+  // A reader may have fetched that checkpoint, and request its tiles only now.
   await grow(at, store, 5)
   await exportLedger(store, at.log, target)
   const partial = (): string[] => readdirSync(join(target, 'tile/0/001.p')).toSorted()
@@ -135,7 +138,7 @@ t('an older export of the same log is continued, and is whole at every moment', 
   writeFileSync(join(target, 'checkpoint'), before)
   assert.equal((await verifyLogs([directoryFiles(target)])).verdict, 'holds')
   await grow(at, store, 235)
-  // Interrupted after any number of files, it is still the older one, and goes on from there.
+  // After an interruption at any file, the export is still the older one, and resumes from there.
   const stop = new AbortController()
   const onFile = ({ files }: { readonly files: number }): void => {
     if (files === 2) stop.abort(new Error('stopped by the user'))
@@ -158,11 +161,11 @@ t('an older export of the same log is continued, and is whole at every moment', 
     ['tile/1/000.p/1'],
     'a partial tile stays until it is full',
   )
-  // Once more without news: the checkpoint alone is written.
+  // Without new entries, only the checkpoint is written.
   assert.equal((await exportLedger(store, at.log, target)).files, 1)
 })
 
-/** Paths and contents. */
+/** Returns the paths and contents. */
 function filesIn(directory: string): readonly (readonly [string, string])[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -171,31 +174,34 @@ function filesIn(directory: string): readonly (readonly [string, string])[] {
     .map((path) => [relative(directory, path), readFileSync(path, 'base64')])
 }
 
-t('what is no older export of this log is refused and left as it is', async (ctx) => {
-  const folder = ctx.tmp()
-  const target = join(folder, 'export')
-  const [at, other] = federation('home.example', 'other.example') as [TestSite, TestSite]
-  const small = structuredClone(at.tables)
-  say(at, tariffInput({ task: 0, core: 1, gib: 0 }))
-  const refusal = async (site: TestSite, key = site.log): Promise<string> => {
-    const before = filesIn(target)
-    const failure = await failureOf(exportLedger(readingStore(site), key, target))
-    assert.equal(failure.code, 'EXPORT_REFUSED')
-    assert.equal(filesIn(target), before)
-    return failure.message
-  }
-  await exportLedger(readingStore(at), at.log, target)
-  assert.match(await refusal(other), /is an export of home\.example/)
-  assert.match(await refusal(at, other.log), /is not signed by the key of this log/)
-  assert.match(await refusal({ ...at, tables: small }), /more than the \d+ of this ledger/)
-  const branch = { ...at, tables: small }
-  say(branch, tariffInput({ task: 0, core: 2, gib: 0 }))
-  assert.match(await refusal(branch), /its entries differ from the first/)
-  writeFileSync(join(target, 'checkpoint'), 'no checkpoint')
-  assert.match(await refusal(at), /its checkpoint cannot be read/)
-})
+t(
+  'a target that is not an older export of this log is rejected and left unchanged',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const target = join(folder, 'export')
+    const [at, other] = federation('home.example', 'other.example') as [TestSite, TestSite]
+    const small = structuredClone(at.tables)
+    say(at, tariffInput({ task: 0, core: 1, gib: 0 }))
+    const refusal = async (site: TestSite, key = site.log): Promise<string> => {
+      const before = filesIn(target)
+      const failure = await failureOf(exportLedger(readingStore(site), key, target))
+      assert.equal(failure.code, 'EXPORT_REFUSED')
+      assert.equal(filesIn(target), before)
+      return failure.message
+    }
+    await exportLedger(readingStore(at), at.log, target)
+    assert.match(await refusal(other), /is an export of home\.example/)
+    assert.match(await refusal(at, other.log), /is not signed by the key of this log/)
+    assert.match(await refusal({ ...at, tables: small }), /more than the \d+ of this ledger/)
+    const branch = { ...at, tables: small }
+    say(branch, tariffInput({ task: 0, core: 2, gib: 0 }))
+    assert.match(await refusal(branch), /its entries differ from the first/)
+    writeFileSync(join(target, 'checkpoint'), 'no checkpoint')
+    assert.match(await refusal(at), /its checkpoint cannot be read/)
+  },
+)
 
-t('a checkpoint that was signed elsewhere is written as it is', async (ctx) => {
+t('a checkpoint that was signed elsewhere is written unchanged', async (ctx) => {
   const target = join(ctx.tmp(), 'export')
   const [at] = federation('home.example') as [TestSite]
   const head = at.tables.get('ledgerHead')?.get('head') as LedgerHead
@@ -224,7 +230,7 @@ t('a leftover of an interrupted export is replaced', async (ctx) => {
   assert.equal(readdirSync(folder), ['export'])
 })
 
-t('a database at or beyond its mark goes on; one behind it is quarantined', async (ctx) => {
+t('a database at or beyond its mark continues, and one behind it is quarantined', async (ctx) => {
   const folder = ctx.tmp()
   const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) =>
     join(folder, name),
@@ -267,7 +273,7 @@ t('a database at or beyond its mark goes on; one behind it is quarantined', asyn
   assert.match(forked.message, /the first 10 entries of the database differ/)
 })
 
-t('every byte of the mark matters', async (ctx) => {
+t('corruption of any byte of the mark is detected', async (ctx) => {
   const path = join(ctx.tmp(), 'mark')
   const [at] = federation('home.example') as [TestSite]
   const mark = markOf(at.tables.get('ledgerHead')?.get('head') as LedgerHead)

@@ -1,5 +1,5 @@
-// The store on a real directory: what was committed is there, as a whole, after a restart; damage
-// is found and never becomes other data.
+// Tests the store on a real directory. Every commit survives a restart in full, and corruption is
+// detected and never read as other data.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ function put(table: string, key: string, value: unknown): Write {
   return { table, key, value }
 }
 
-t('commits are there after a restart; cold tables stay on the disk', async (ctx) => {
+t('commits survive a restart, and cold tables are not loaded into memory', async (ctx) => {
   const directory = join(ctx.tmp(), 'store')
   const first = await openStore(directory)
   await first.commit([
@@ -50,7 +50,7 @@ t('commits are there after a restart; cold tables stay on the disk', async (ctx)
   assert.equal(await second.get('ledgerEntries', '000000000001'), undefined)
 })
 
-t('a range gives the keys from one up to another, in byte order', async (ctx) => {
+t('a range returns the keys between its bounds, in byte order', async (ctx) => {
   const store = await openStore(join(ctx.tmp(), 'store'))
   ctx.after(() => store.close())
   await store.commit(['c', 'a', 'b', 'd'].map((key) => put('ledgerEntries', key, `leaf ${key}`)))
@@ -63,7 +63,7 @@ t('a range gives the keys from one up to another, in byte order', async (ctx) =>
   ])
 })
 
-t('commits called together happen in order', async (ctx) => {
+t('concurrent commits are applied in call order', async (ctx) => {
   const store = await openStore(join(ctx.tmp(), 'store'))
   ctx.after(() => store.close())
   const all = Array.from({ length: 50 }, (_, at) => store.commit([put('timers', 'k', at)]))
@@ -71,7 +71,7 @@ t('commits called together happen in order', async (ctx) => {
   assert.equal(await store.get('timers', 'k'), 49)
 })
 
-t('a second opener is told that the directory is in use', async (ctx) => {
+t('a second open fails because the directory is in use', async (ctx) => {
   const directory = join(ctx.tmp(), 'store')
   const store = await openStore(directory)
   ctx.after(() => store.close())
@@ -80,7 +80,7 @@ t('a second opener is told that the directory is in use', async (ctx) => {
   assert.match(error.message, /another gridnode process has it open/)
 })
 
-t('a directory that cannot be made is reported with its path', async (ctx) => {
+t('a directory that cannot be created is reported with its path', async (ctx) => {
   const file = join(ctx.tmp(), 'file')
   writeFileSync(file, '')
   const error = await failureOf(openStore(join(file, 'store')))
@@ -88,7 +88,7 @@ t('a directory that cannot be made is reported with its path', async (ctx) => {
   assert.match(error.message, /opening the database .*file\/store: ENOTDIR/)
 })
 
-t('the messages of a full disk and of damage get their codes', () => {
+t('maps the errors for a full disk and for corruption to their codes', () => {
   const full = new Error('IO error: /d/000005.log: No space left on device')
   assert.equal(storeError(full, 'writing').code, 'DISK_FULL')
   const quota = Object.assign(new Error('x'), { code: 'EDQUOT' })
@@ -96,7 +96,7 @@ t('the messages of a full disk and of damage get their codes', () => {
   assert.equal(storeError(new Error('Corruption: bad block'), 'reading').code, 'CORRUPT')
 })
 
-t('a full disk fails the commit, and what was there before is still there', async (ctx) => {
+t('a full disk fails the commit, and earlier data is preserved', async (ctx) => {
   const mount = join(ctx.tmp(), 'small')
   mkdirSync(mount)
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=4m', 'tmpfs', mount])
@@ -117,7 +117,7 @@ t('a full disk fails the commit, and what was there before is still there', asyn
   await store.close()
 })
 
-t('a foreign or a newer database is not touched', async (ctx) => {
+t('a foreign or newer database is rejected and left unchanged', async (ctx) => {
   const { Level } = await import('level')
   const directory = join(ctx.tmp(), 'store')
   const foreign = new Level(directory)
@@ -172,7 +172,7 @@ async function flipAll(folder: string, source: string, states: readonly Tables[]
   assert.ok(found > 20, `flips were found as damage (${found})`)
 }
 
-t('every stored table has one number of its own', () => {
+t('every stored table has a unique number', () => {
   const numbers = storedTables.map(namespaceOf)
   assert.equal(new Set(numbers).size, numbers.length)
   for (const table of volatileTables) assert.ok(!isStored(table))
@@ -180,7 +180,7 @@ t('every stored table has one number of its own', () => {
   assert.throws(() => namespaceOf('unheard'), /has a number in the keyspace/)
 })
 
-/** Ten commits of some size; the state after each. */
+/** Writes ten sizable commits, and returns the state after each. */
 async function writeHistory(directory: string): Promise<Tables[]> {
   const store = await openStore(directory)
   const tables: Tables = new Map()
@@ -243,7 +243,7 @@ function same(left: Tables, right: Tables): boolean {
   return flat(left) === flat(right)
 }
 
-/** Text of the same length that does not compress away. */
+/** Returns incompressible text of the same length. */
 function randomised(text: string, seed: number): string {
   let state = seed + 1
   return text.replace(/./g, () => {

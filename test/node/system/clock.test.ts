@@ -1,11 +1,11 @@
-// Waiting: sleeps, repeats and deadlines end when they should, and only once.
+// Tests that sleeps, repeating timers and deadlines end on time, and only once.
 
 import { clock } from '../../../node/system/clock.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
 const t = suite('clock')
 
-t('a sleep ends by itself, or by its signal with the reason given', async () => {
+t("a sleep ends after its duration, or rejects with its signal's abort reason", async () => {
   const before = clock.monotonicMs()
   await clock.sleep(5)
   // A timer may fire within a millisecond of its time.
@@ -17,7 +17,7 @@ t('a sleep ends by itself, or by its signal with the reason given', async () => 
   await assert.rejects(clock.sleep(3_600_000, stop.signal), /woken/)
 })
 
-t('what repeats stops when told, and what was stopped never happens', async () => {
+t('a stopped repeating timer ends, and a stopped one-time timer never fires', async () => {
   let beats = 0
   let late = false
   const never = clock.after(20, () => (late = true))
@@ -32,8 +32,8 @@ t('what repeats stops when told, and what was stopped never happens', async () =
   assert.equal(late, false)
 })
 
-t('a deadline fires by itself', async () => {
+t('a deadline aborts its signal when it expires', async () => {
   const deadline = clock.deadline(1)
-  // The deadline keeps no process alive, so something else must.
+  // The deadline does not keep the process alive, so something else must.
   await eventually(() => deadline.aborted)
 })

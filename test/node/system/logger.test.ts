@@ -1,4 +1,5 @@
-// The structured log: shape of its lines, secrets, bounds and rate.
+// Tests the structured log: the line format, the redaction of secrets, and the size and rate
+// limits.
 
 import { createLogger, type LoggerOptions } from '../../../node/system/logger.ts'
 import { isoTime } from '../../../protocol/base/iso-time.ts'
@@ -20,7 +21,7 @@ function open(options: Partial<LoggerOptions> = {}) {
 
 const t = suite('report')
 
-t('writes one JSON line an event', () => {
+t('writes one JSON line per event', () => {
   const { lines, logger } = open()
   logger.with({ part: 'net' }).info('a peer\nis up', {
     site: 'site-b',
@@ -53,7 +54,7 @@ t('writes readable lines without control characters', () => {
   ])
 })
 
-t('keeps secrets', () => {
+t('redacts secrets', () => {
   const { lines, logger } = open()
   const seed = 'ab'.repeat(32)
   logger.conceal(seed)
@@ -69,7 +70,7 @@ t('keeps secrets', () => {
   assert.match(text, 'the seed [secret]')
 })
 
-t('bounds lines, fields and depth', () => {
+t('limits the size of lines and fields, and their nesting depth', () => {
   const { lines, logger } = open()
   const loop: Record<string, unknown> = {}
   loop['loop'] = loop
@@ -81,7 +82,7 @@ t('bounds lines, fields and depth', () => {
   assert.equal(JSON.parse(lines[1] ?? '').not, 'NaN')
 })
 
-t('leaves out what is too much, and says how much that was', () => {
+t('drops lines above the rate limit, and reports their number', () => {
   const { lines, time, logger } = open({ linesPerSecondMax: 10 })
   for (let i = 0; i < 50; i++) logger.info(`line ${i}`)
   assert.equal(lines.length, 10)
@@ -95,7 +96,7 @@ t('leaves out what is too much, and says how much that was', () => {
   assert.equal(logger.counters(), { debug: 0, info: 51, warn: 0, error: 0, left_out: 40 })
 })
 
-t('never waits for the reader and never throws', () => {
+t('never blocks on its sink, and never throws', () => {
   const stuck = open({ sink: { write: () => true, writableLength: 2 ** 30 } })
   stuck.logger.error('x')
   assert.equal(stuck.logger.counters()['left_out'], 1)
@@ -110,7 +111,7 @@ t('never waits for the reader and never throws', () => {
   assert.equal(broken.logger.counters()['left_out'], 1)
 })
 
-t('tells the time as the platform does', () => {
+t('formats timestamps as Date.toISOString does', () => {
   for (let day = 0; day < 200_000; day += 37) {
     const epochMs = day * 86_400_000 + ((day * 7_919_131) % 86_400_000)
     assert.equal(isoTime(epochMs), new Date(epochMs).toISOString())

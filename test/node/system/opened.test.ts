@@ -1,4 +1,5 @@
-// The phases of startup close what they have opened, in reverse order, also after a failure.
+// Tests that the startup phases close what they have opened, in reverse order, even after a
+// failure.
 
 import type { Logger } from '../../../node/system/logger.ts'
 import { openPhase, type Opened } from '../../../node/system/opened.ts'

@@ -1,5 +1,5 @@
-// Files that prove a login: only what nobody but its owner could have written counts, and nothing
-// is followed or waited for.
+// Tests the files that prove a login. A file is valid only if no other user could have written it.
+// Links are not followed, and reads never block.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -17,9 +17,9 @@ import { readLoginProof } from '../../../node/users/login-proof.ts'
 import { isSshSigned } from '../../../node/users/ssh-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('a login')
+const t = suite('login proofs')
 
-t('[NAME-2] is proven by a plain file that only its owner can write to, once', async (ctx) => {
+t('[NAME-2] a regular file that only its owner can write proves a login, once', async (ctx) => {
   const folder = ctx.tmp()
   const path = join(folder, 'nonce')
   const plain = join(folder, 'plain')
@@ -28,7 +28,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   const { username: user, uid: account } = userInfo()
   const found = await readLoginProof(path)
   assert.equal(found, { ok: true, value: { user, account, text: 'mine' } })
-  assert.ok(!existsSync(path), 'it is gone, and proves nothing again')
+  assert.ok(!existsSync(path), 'the file is removed, so it cannot be reused')
   const tries: readonly (readonly [string, () => void])[] = [
     ['no such file', () => undefined],
     ['got a symbolic link', () => symlinkSync(plain, path)],
@@ -59,7 +59,7 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
   assert.match(hidden.refusal, 'this file system hides file owners; use an SSH key')
 })
 
-t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
+t('[NAME-3] a missing ssh-keygen is reported', async (ctx) => {
   const path = process.env['PATH']
   ctx.after(() => {
     process.env['PATH'] = path

@@ -1,13 +1,13 @@
-// What people choose for the web console is kept at their site.
+// Tests that users' preferences for the web console are stored at their site.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readPreferences, setPreference } from '../../../node/users/preferences.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('choices for the console')
+const t = suite('console preferences')
 
-t('each person has their own, and room for few', (ctx) => {
+t('each user has separate preferences, up to a limit', (ctx) => {
   const site = ctx.tmp()
   assert.equal(readPreferences(site, 'ada'), {})
   assert.ok(setPreference(site, 'ada', { name: 'colours', value: 'dark' }).ok)
@@ -21,8 +21,8 @@ t('each person has their own, and room for few', (ctx) => {
   assert.ok(!setPreference(site, 'ada', { name: 'one more', value: 'x' }).ok)
   assert.ok(
     setPreference(site, 'ada', { name: 'columns', value: 'age' }).ok,
-    'what is there can change',
+    'an existing preference can still be changed',
   )
   writeFileSync(join(site, 'own-choices/ada.json'), '{"colours":')
-  assert.equal(readPreferences(site, 'ada'), {}, 'a damaged file keeps nobody out')
+  assert.equal(readPreferences(site, 'ada'), {}, 'a corrupt file is treated as empty')
 })

@@ -1,4 +1,4 @@
-// What the administrator sees of projects: who has spent how much, in the period that counts.
+// Tests the administrator's view of projects: each user's spending in the current period.
 
 import { allowanceRow, withNearlySpent } from '../../../node/users/allowance-row.ts'
 import { projectRows } from '../../../node/users/project-rows.ts'
@@ -22,7 +22,7 @@ import { jobWith } from '../../sim/actors/users.ts'
 
 const t = suite('projects')
 
-t('are shown with their people, those who have spent most first', async () => {
+t('projects are listed with their users, highest spending first', async () => {
   const allowance: Allowance = {
     gets: microcredits(100n),
     period: 'quarter',
@@ -92,7 +92,7 @@ t('are shown with their people, those who have spent most first', async () => {
   assert.equal([spentBy.size, spentBy.get('ada'), spentBy.get('bob')], [2, '90', undefined])
 })
 
-t('of another authority have left what their slices have, whatever one person may spend', () => {
+t("the remainder of another authority's project is that of its slices, not a user's limit", () => {
   const of = 'site-b.example' as SiteName
   const projects = new Map([['climate', { people: [], of }]])
   const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
@@ -118,7 +118,7 @@ t('of another authority have left what their slices have, whatever one person ma
   assert.equal(row!.allowance?.left, '70')
 })
 
-t('of another authority show what this month has cost, also after their slice has ended', () => {
+t("another authority's project shows this month's cost, even after its slice has ended", () => {
   const of = 'site-b.example' as SiteName
   const projects = new Map([['climate', { people: [], of }]])
   const [, home] = federation(1, [{ people: { people: new Map(), projects } }])

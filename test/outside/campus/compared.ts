@@ -1,5 +1,5 @@
-// Runs the same work of a user at the Slurm site twice: with the site's own commands, and with those
-// of gridnode at another site. Each run has its own directory.
+// Runs the same workload of a user at the Slurm site twice: with the site's own commands, and with
+// those of gridnode at another site. Each run has its own directory.
 
 import type { Campus, Flavour, SiteId, User } from '../../campus/campus.ts'
 import type { Ran } from '../../e2e/command.ts'

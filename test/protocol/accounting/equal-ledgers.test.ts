@@ -1,5 +1,6 @@
-// The history of a log against the books that the ledger's rules keep: two sites say sensible and
-// senseless things over links that delay, and at every step both tell the same sums.
+// Compares the history of a log with the accounts that the ledger's rules maintain. Two sites issue
+// valid and invalid statements over links with delays, and both must give the same totals at every
+// step.
 
 import { openHistory } from '../../../protocol/accounting/history.ts'
 import type { Sid } from '../../../protocol/base/ids.ts'
@@ -23,9 +24,9 @@ import {
   type TestSite,
 } from '../rules/ledger/sites.ts'
 
-const t = suite('history and books')
+const t = suite('history and ledger accounts')
 
-/** Numbers that look random and are the same in each run. */
+/** Returns pseudorandom numbers that are the same in every run. */
 function seededRandom(seed: number): (below: number) => number {
   let state = seed
   return (below) => {
@@ -34,7 +35,10 @@ function seededRandom(seed: number): (below: number) => number {
   }
 }
 
-/** What the entries that `follow` has not seen yet add, and whether the sums are the book's. */
+/**
+ * Returns a check that applies the new entries to the history, and compares its totals with the
+ * ledger's.
+ */
 function follow(at: TestSite): () => void {
   const history = openHistory(at.name)
   let index = 0
@@ -51,8 +55,8 @@ function follow(at: TestSite): () => void {
       const { posted, settled, held, claimed } = account(view(at), creditor, debtor)
       const sums = told.get(key)
       assert.equal([sums?.accepted ?? 0n, sums?.settled ?? 0n], [posted, settled], key)
-      // The book's `held` has all that is reserved; what a forgiving host gave up is in `claimed`
-      // there until the hold ends.
+      // The ledger's `held` includes all reserved credit. An amount that a host has forgiven stays
+      // in its `claimed` until the hold ends.
       const open = (sums?.claimed ?? 0n) + (sums?.disputed ?? 0n)
       assert.ok(open <= claimed, `${key}: ${open} claimed, at most ${claimed}`)
       assert.ok((sums?.held ?? 0n) + open <= held, key)
@@ -151,7 +155,7 @@ function inputFor(deal: Deal, roll: (below: number) => number): [TestSite, State
   }
 }
 
-t('at every step of random walks the sums are those of the books', () => {
+t("the history's totals equal the ledger's at every step of random walks", () => {
   const said = new Map<string, number>()
   for (let seed = 1; seed <= 16; seed++) {
     const roll = seededRandom(seed)
@@ -195,5 +199,5 @@ t('at every step of random walks the sums are those of the books', () => {
     'settle agree',
     'settle forgive',
   ])
-    assert.ok((said.get(kind) ?? 0) >= 5, `${kind} was said ${said.get(kind) ?? 0} times`)
+    assert.ok((said.get(kind) ?? 0) >= 5, `${kind} was issued ${said.get(kind) ?? 0} times`)
 })

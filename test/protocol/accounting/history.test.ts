@@ -1,4 +1,5 @@
-// What a log tells: amounts that move, holds that end, sums of pairs, in any order of words.
+// Tests what is derived from a log: transferred amounts, closed holds and the totals of each pair
+// of sites, for any order of statements.
 
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
@@ -30,7 +31,7 @@ function claimed(walk: Walk): { hold: Sid; usage: Sid } {
   return { hold, usage: walk.usage(hold, 600, { final: 1 }) }
 }
 
-t('a hold is asked, held, claimed twice and paid', () => {
+t('tracks the totals of a hold that is requested, confirmed, claimed twice and paid', () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, host, 1_000)
   assert.equal(walk.history.sums(), [])
@@ -56,7 +57,7 @@ t('a hold is asked, held, claimed twice and paid', () => {
   assert.equal(walk.history.openHolds(), [])
 })
 
-t('what is declined or void leaves nothing', () => {
+t('a declined or voided hold leaves no balance', () => {
   const walk = walkOf(host)
   const declined = walk.hold(home, host, 1_000)
   walk.say(host, home, { kind: 'declined', hold: declined, reason: 'full' })
@@ -67,7 +68,7 @@ t('what is declined or void leaves nothing', () => {
   assert.equal([walk.history.sums(), walk.history.openHolds()], [[], []])
 })
 
-t('a dispute accepts the rest at once; an agreed proposal or a ruling ends it', () => {
+t('a dispute accepts the uncontested part, and an agreement or a ruling ends it', () => {
   for (const end of ['agree', 'ruling', 'forgive'] as const) {
     const walk = walkOf(home)
     const { hold, usage } = claimed(walk)
@@ -106,7 +107,7 @@ t('a dispute accepts the rest at once; an agreed proposal or a ruling ends it', 
   }
 })
 
-t('words that cross come to the same in either order', () => {
+t('crossing statements give the same result in either order', () => {
   const results = ['accept first', 'forgive first'].map((order) => {
     const walk = walkOf(host)
     const { hold, usage } = claimed(walk)
@@ -121,7 +122,7 @@ t('words that cross come to the same in either order', () => {
   assert.equal(results[0]?.['accepted'], 600n)
 })
 
-t('a clause and a proposal move nothing', () => {
+t('a clause and a proposal transfer no credit', () => {
   const walk = walkOf(host)
   const { hold, usage } = claimed(walk)
   walk.say(host, home, {
@@ -137,7 +138,7 @@ t('a clause and a proposal move nothing', () => {
   assert.equal(sums(walk)['claimed'], 600n)
 })
 
-t('settlements count once they are agreed, and once only', () => {
+t('a settlement counts only after it is agreed, and only once', () => {
   const walk = walkOf(home)
   const { hold, usage } = claimed(walk)
   walk.accept(hold, usage, 600, { final: 1 })
@@ -175,7 +176,7 @@ t('settlements count once they are agreed, and once only', () => {
   )
 })
 
-t('what an allocation pays is accepted and owed by nobody', () => {
+t('an amount that an allocation pays is accepted, but creates no debt', () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, host, 1_000, { grant: hashOf('grant') })
   walk.held(hold)
@@ -183,7 +184,7 @@ t('what an allocation pays is accepted and owed by nobody', () => {
   assert.equal([moved(walk), walk.history.sums()], [[600n], []])
 })
 
-t('evidence, limits and the newest word are kept', () => {
+t('keeps evidence, credit limits and the time of the newest statement', () => {
   const walk = walkOf(home)
   walk.say(home, host, { kind: 'credit', limit: credits(5) }, start + 1)
   walk.say(home, host, { kind: 'credit', limit: credits(7) }, start + 2)
@@ -204,7 +205,7 @@ t('evidence, limits and the newest word are kept', () => {
   )
 })
 
-t('what refers to nothing known changes nothing', () => {
+t('a statement with an unknown reference changes nothing', () => {
   const walk = walkOf(home)
   const ghost = hashOf('ghost')
   const words: readonly (readonly [SiteName, SiteName, object])[] = [

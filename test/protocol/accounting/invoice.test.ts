@@ -1,4 +1,5 @@
-// Invoices: opening + invoiced - settled = closing for every period, and each direction by itself.
+// Tests invoices: opening + invoiced - settled = closing, for every period and for each direction
+// separately.
 
 import {
   contractText,
@@ -20,7 +21,10 @@ function invoiceOf(walk: Walk, period: Period, pair = { us, them }): Invoice {
   return must(writer.result(walk.history))
 }
 
-/** At 1: they pay 100 in a part, at 2 the rest of 300; at 3 we pay 50; at 4 they settle 120. */
+/**
+ * At time 1 the peer pays 100 of 300, and at 2 the rest. At 3 this site pays 50. At 4 the peer
+ * settles 120.
+ */
 function world(): Walk {
   const walk = walkOf(us)
   const theirs = walk.hold(them, us, 1_000)
@@ -52,7 +56,7 @@ function world(): Walk {
   return walk
 }
 
-t('each acceptance is a line with the usage it is for', () => {
+t('each acceptance is an invoice line with its usage', () => {
   const { lines, settlements, runs, owedToUs, owedByUs, ...rest } = invoiceOf(world(), all)
   assert.equal(
     lines.map(({ creditor, amount, used, final, accepted, usage }) => [
@@ -86,7 +90,7 @@ t('each acceptance is a line with the usage it is for', () => {
   assert.equal([rest.openingBalance, rest.closingBalance], [0n, 130n])
 })
 
-t('for every pair of borders the balances meet', () => {
+t('the opening and closing balances reconcile for every period', () => {
   const walk = world()
   for (let from = 0; from <= 6; from++) {
     for (let until = from; until <= 6; until++) {
@@ -100,14 +104,14 @@ t('for every pair of borders the balances meet', () => {
   }
 })
 
-t('the other side has the same account with the signs turned', () => {
+t("the other site's invoice has the same amounts with opposite signs", () => {
   const walk = world()
   const [here, there] = [invoiceOf(walk, all), invoiceOf(walk, all, { us: them, them: us })]
   assert.equal(there.closingBalance, -here.closingBalance)
   assert.equal([there.owedToUs, there.owedByUs], [here.owedByUs, here.owedToUs])
 })
 
-t('what an allocation paid is in the lines and not in the balance', () => {
+t('an amount that an allocation paid appears in the lines, but not in the balance', () => {
   const walk = walkOf(us)
   const hold = walk.hold(them, us, 1_000, { grant: hashOf('grant') })
   walk.held(hold)
@@ -119,7 +123,7 @@ t('what an allocation paid is in the lines and not in the balance', () => {
   )
 })
 
-t('what is open is told beside the balance', () => {
+t('open claims are listed separately from the balance', () => {
   const walk = walkOf(us)
   const hold = walk.hold(them, us, 1_000)
   walk.held(hold)

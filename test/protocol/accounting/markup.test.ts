@@ -1,11 +1,11 @@
-// Markup: everything that came from elsewhere is escaped, and documents are well-formed.
+// Tests markup: all external text is escaped, and documents are well-formed.
 
 import { element, escapeMarkup, render } from '../../../protocol/accounting/markup.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('markup')
 
-t('texts and attributes are escaped', () => {
+t('text and attribute values are escaped', () => {
   assert.equal(escapeMarkup('<a b="c">&\'</a>'), '&lt;a b=&quot;c&quot;&gt;&amp;&#39;&lt;/a&gt;')
   assert.equal(
     render(element('p', { title: '"><script>' }, '<b>')),
@@ -13,11 +13,11 @@ t('texts and attributes are escaped', () => {
   )
 })
 
-t('what XML does not have, and what turns a line around, is replaced', () => {
+t('characters that XML forbids and bidirectional overrides are replaced', () => {
   assert.equal(escapeMarkup('a\u0000b\u202ec\ud800d\uffff'), 'a?b?c\ufffdd?')
 })
 
-t('elements are indented, texts are not; absent attributes and children are left out', () => {
+t('indents elements but not text, and omits undefined attributes and children', () => {
   const tree = element(
     'a',
     { one: 1, two: undefined },
@@ -33,7 +33,7 @@ t('elements are indented, texts are not; absent attributes and children are left
   )
 })
 
-t('a name that is none is a mistake of the caller', () => {
+t('throws on an invalid element or attribute name', () => {
   for (const name of ['', 'a b', '1a', 'a>', 'a:b:c']) {
     assert.throws(() => render(element(name, {})), /invalid element or attribute name/)
   }

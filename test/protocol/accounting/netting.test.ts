@@ -1,4 +1,5 @@
-// Netting: circles go, positions stay, and the same debts give the same proposals.
+// Tests netting: cycles are removed, net positions are preserved, and the same debts give the same
+// proposals.
 
 import { findNetting, positionOf, type Debt } from '../../../protocol/accounting/netting.ts'
 import { assert, suite } from '../../harness.ts'
@@ -14,7 +15,7 @@ function text(debts: readonly Debt[]): string[] {
   return debts.map(({ debtor, creditor, amount }) => `${debtor}>${creditor} ${amount}`)
 }
 
-t('a circle of three is lessened by its smallest debt', () => {
+t('a cycle of three sites is reduced by its smallest debt', () => {
   const { circles, rest, cleared } = findNetting([
     debt('c', 'a', 50),
     debt('a', 'b', 30),
@@ -30,14 +31,14 @@ t('a circle of three is lessened by its smallest debt', () => {
   assert.equal(cleared, 90n)
 })
 
-t('without a circle nothing is proposed', () => {
+t('nothing is proposed without a cycle', () => {
   const debts = [debt('a', 'b', 1), debt('a', 'c', 2), debt('b', 'c', 3), debt('d', 'b', 9)]
   assert.equal(findNetting(debts).circles, [])
   assert.equal(text(findNetting(debts).rest), text(debts))
   assert.equal(findNetting([]), { circles: [], rest: [], cleared: 0n })
 })
 
-t('circles that share a debt are found one after the other', () => {
+t('cycles that share a debt are found in sequence', () => {
   const debts = [
     debt('a', 'b', 10),
     debt('b', 'c', 4),
@@ -53,13 +54,13 @@ t('circles that share a debt are found one after the other', () => {
   assert.equal(text(rest), ['a>b 1', 'd>a 4'])
 })
 
-t('a debt of nothing, to oneself, or both ways is a mistake of the caller', () => {
+t('throws on a zero debt, a debt to oneself, or debts in both directions', () => {
   assert.throws(() => findNetting([debt('a', 'b', 0)]), /must be positive/)
   assert.throws(() => findNetting([debt('a', 'a', 1)]), /to another/)
   assert.throws(() => findNetting([debt('a', 'b', 1), debt('b', 'a', 1)]), /net/)
 })
 
-/** Numbers that look random and are the same in each run. */
+/** Returns pseudorandom numbers that are the same in every run. */
 function seededRandom(seed: number): (below: number) => number {
   let state = seed
   return (below) => {
@@ -68,7 +69,7 @@ function seededRandom(seed: number): (below: number) => number {
   }
 }
 
-t('in random webs positions stay, no debt grows, none is new, no circle is left', () => {
+t('random graphs keep their net positions, gain no debt, and end without a cycle', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const roll = seededRandom(seed)
     const names = Array.from({ length: 2 + roll(9) }, (_, at) => `s${at}`)
@@ -96,6 +97,10 @@ t('in random webs positions stay, no debt grows, none is new, no circle is left'
       circles.reduce((sum, { sites, amount }) => sum + amount * BigInt(sites.length), 0n),
     )
     assert.equal(findNetting(rest).circles, [])
-    assert.equal(findNetting(debts.toReversed()), { circles, rest, cleared }, 'order is all one')
+    assert.equal(
+      findNetting(debts.toReversed()),
+      { circles, rest, cleared },
+      'the order of the debts does not matter',
+    )
   }
 })

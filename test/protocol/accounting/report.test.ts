@@ -1,4 +1,4 @@
-// Reports: how months of usage are chosen and summed, and that CSV keeps texts texts.
+// Tests reports: how months of usage are selected and summed, and that text in CSV remains text.
 
 import { csvText } from '../../../protocol/accounting/csv.ts'
 import {
@@ -49,7 +49,7 @@ function rowsOf(records: readonly MonthOfUsage[], change: Partial<ReportQuery> =
   ])
 }
 
-t('a month without use is a row of zeros for each group', () => {
+t('a month without usage has a row of zeros for each group', () => {
   const records = [
     used({ project: 'x' }),
     used({ project: 'y', month: '2026-03', amount: 7n }),
@@ -70,7 +70,7 @@ t('a month without use is a row of zeros for each group', () => {
   ])
 })
 
-t('stored spellings of one project make one row, spelled as in the config', () => {
+t('stored spellings of one project are merged into one row, spelled as in the config', () => {
   const records = ['tg-abc', 'TG-Abc', 'Label', 'label'].map((project) => used({ project }))
   const byProject = { by: ['project'], projects: ['TG-ABC'] } as const
   assert.equal(rowsOf(records, byProject), [
@@ -80,7 +80,7 @@ t('stored spellings of one project make one row, spelled as in the config', () =
   assert.equal(rowsOf(records, { ...byProject, only: { project: 'tG-abC' } }), [['TG-ABC', 2, 10n]])
 })
 
-t('all months of the books are there, before the first use and after the last', () => {
+t("includes all of the ledger's months, even before the first usage and after the last", () => {
   const known = { from: '2025-12', until: '2026-04' }
   const records = [used({ month: '2026-02' })]
   assert.equal(rowsOf(records, { known }), [
@@ -90,17 +90,17 @@ t('all months of the books are there, before the first use and after the last', 
     ['2026-04', 0, 0n],
   ])
   assert.equal(rowsOf(records, { known, from: '2026-04', until: '2026-04' }), [['2026-04', 0, 0n]])
-  assert.equal(rowsOf(records, { known, from: '2026-05' }), [], 'these are still to come')
+  assert.equal(rowsOf(records, { known, from: '2026-05' }), [], 'these months are in the future')
   assert.equal(rowsOf(records, { known, by: ['site'] }), [['b', 1, 5n]])
 })
 
-t('jobs are summed, and records from before they were counted have none', () => {
+t('job counts are summed, and older records without one count as zero', () => {
   const records = [used({ jobs: 2 }), used({}), used({ jobs: 1, month: '2026-02' })]
   const { rows, total } = must(reportOf(records, asked))
   assert.equal([...rows.map(({ jobs }) => jobs), total.jobs], [2, 1, 3])
 })
 
-t('by job there is a row for each job and site, the dearest first, with its name', () => {
+t('a report by job has one named row per job and site, most expensive first', () => {
   const of = (job: string, change: Partial<MonthOfUsage>): MonthOfUsage =>
     used({ job, name: `n${job}`, project: 'x', ...change })
   const records = [
@@ -131,14 +131,14 @@ t('by job there is a row for each job and site, the dearest first, with its name
   )
 })
 
-t('what jobs without a row have used is the rest', () => {
+t('the usage of jobs without a row is reported as the remainder', () => {
   const total = (records: readonly MonthOfUsage[]) => must(reportOf(records, asked)).total
   const [all, part] = [total([used({}), used({ amount: 2n })]), total([used({})])]
   assert.equal([restOf(all, part)?.tasks, restOf(all, part)?.amount], [1, 2n])
   assert.equal([restOf(part, part), restOf(part, all)], [undefined, undefined])
 })
 
-t('own, others and here are told apart, and filters are exact', () => {
+t('distinguishes the scopes own, others and here, and filters match exactly', () => {
   const records = [
     used({ amount: 1n }),
     used({ site: 'a', amount: 2n }),
@@ -155,7 +155,7 @@ t('own, others and here are told apart, and filters are exact', () => {
   assert.equal(sum({ from: '2025-12' }), 11n)
 })
 
-t('the rows make the total, whatever the columns', () => {
+t('the rows sum to the total, for any choice of columns', () => {
   const word = fc.constantFrom('a', 'b', 'c')
   const record = fc.record({
     month: fc.constantFrom('2026-02', '2026-05'),
@@ -185,7 +185,7 @@ t('the rows make the total, whatever the columns', () => {
   )
 })
 
-t('more rows than anybody reads are refused', () => {
+t('a report with more than 10,000 rows is rejected', () => {
   const records = Array.from({ length: 5_001 }, (_, at) =>
     used({ user: String(at), month: at === 0 ? '2026-02' : '2026-01' }),
   )
@@ -193,7 +193,7 @@ t('more rows than anybody reads are refused', () => {
   assert.equal(refused, { ok: false, refusal: { reason: 'too_many_rows', max: 10_000 } })
 })
 
-t('in CSV no text is a formula, and numbers are numbers', () => {
+t('CSV escapes text that could be a formula, and leaves numbers unquoted', () => {
   const texts = [
     '=1+1',
     ' =1',

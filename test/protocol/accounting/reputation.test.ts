@@ -1,4 +1,5 @@
-// Reputation: what counts for whom, by how much, and that invented sites change nothing.
+// Tests reputation: which outcomes count for which site, their weights, and that fabricated sites
+// have no effect.
 
 import {
   countsAs,
@@ -28,7 +29,7 @@ const t = suite('reputation')
 const [home, host] = [site('home.example'), site('host.example')]
 const day = 86_400_000
 
-/** Who, how and how much, of all that the walk shows. */
+/** Returns the site, kind and amount of every outcome in the walk. */
 function outcomes(walk: Walk): string[] {
   const found = [
     ...walk.events.flatMap((event) => outcomesOf(walk.history.log, event)),
@@ -46,7 +47,7 @@ function finalUsage(walk: Walk): { hold: Sid; usage: Sid } {
 const onTime = start + 3_600_000
 const late = onTime + 1
 
-t('paid in time: both have kept their word; paid late: only the host', () => {
+t('a timely payment counts for both sites, and a late one only for the host', () => {
   for (const [at, expected] of [
     [onTime, ['host delivered 600', 'home paid 600']],
     [late, ['host delivered 600', 'home paid_late 600']],
@@ -58,13 +59,13 @@ t('paid in time: both have kept their word; paid late: only the host', () => {
   }
 })
 
-t('unpaid: only when the home spoke after the deadline; its silence shows nothing', () => {
+t('a claim is unpaid only if the home issued a statement after the deadline', () => {
   const walk = walkOf(host)
   const { hold, usage } = finalUsage(walk)
   walk.say(host, home, { kind: 'credit', limit: credits(1) }, late + day)
-  assert.equal(outcomes(walk), [], 'the host alone has spoken')
+  assert.equal(outcomes(walk), [], 'only the host has issued a statement')
   walk.say(home, host, { kind: 'credit', limit: credits(1) }, onTime)
-  assert.equal(outcomes(walk), [], 'the home has spoken before the deadline')
+  assert.equal(outcomes(walk), [], "the home's last statement precedes the deadline")
   walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
   assert.equal(outcomes(walk), ['home unpaid 600'])
   const [unpaid] = unpaidOutcomes(walk.history)
@@ -73,7 +74,7 @@ t('unpaid: only when the home spoke after the deadline; its silence shows nothin
   assert.equal(outcomes(walk), ['host delivered 600', 'home paid_late 600'], 'made good')
 })
 
-t('a part accepted in time does not answer for the rest', () => {
+t('a timely partial acceptance leaves the rest unpaid', () => {
   const walk = walkOf(host)
   const { hold, usage } = finalUsage(walk)
   walk.accept(hold, usage, 1, { at: start })
@@ -81,7 +82,7 @@ t('a part accepted in time does not answer for the rest', () => {
   assert.equal(outcomes(walk), ['home unpaid 599'])
 })
 
-t('an open dispute is held against nobody; a ruling is, for what it moves', () => {
+t('an open dispute counts against neither site, and a ruling by the amount it moves', () => {
   for (const [ruling, expected] of [
     [undefined, []],
     [400, ['host delivered 400', 'home paid 350', 'host overruled 200', 'home overruled 50']],
@@ -111,7 +112,7 @@ t('an open dispute is held against nobody; a ruling is, for what it moves', () =
   }
 })
 
-t('an agreement is no failure of either; what is given up tells nothing', () => {
+t('an agreement counts against neither site, and a voided hold is neutral', () => {
   const walk = walkOf(home)
   const { hold, usage } = finalUsage(walk)
   const contested = credits(600)
@@ -128,14 +129,14 @@ t('an agreement is no failure of either; what is given up tells nothing', () => 
   assert.equal(countsAs('given_up'), 'neither')
 })
 
-t('forgiven without an answer: nothing speaks for the home', () => {
+t('a claim that is forgiven without a response earns the home no outcome', () => {
   const walk = walkOf(host)
   const { hold } = finalUsage(walk)
   walk.say(host, home, { kind: 'resolve', side: 'forgive', hold, amount: credits(0) }, late)
   assert.equal(outcomes(walk), [])
 })
 
-t('work for itself is no reference', () => {
+t("a site's work for itself does not count", () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, home, 1_000)
   walk.held(hold)
@@ -143,7 +144,7 @@ t('work for itself is no reference', () => {
   assert.equal(outcomes(walk), [])
 })
 
-t('weight halves every 90 days, on straight lines between', () => {
+t('the weight halves every 90 days, with linear interpolation', () => {
   assert.equal(weighByAge(1_000n, 0), 1_000n)
   assert.equal(weighByAge(1_000n, halfLifeMs / 2), 750n)
   assert.equal(weighByAge(1_000n, halfLifeMs), 500n)
@@ -203,7 +204,7 @@ function scored(
   return score.result({ challenged: options.challenged ?? false })
 }
 
-t('a stranger has 500, a proven liar 0, an open challenge halves', () => {
+t('an unknown site scores 500 and a proven cheater 0, and an open challenge halves a score', () => {
   assert.equal(scored([]).scorePermille, 500)
   const good = [outcome(observer, 'delivered', 10_000_000n)]
   assert.equal(scored(good).scorePermille, 666)
@@ -212,7 +213,7 @@ t('a stranger has 500, a proven liar 0, an open challenge halves', () => {
   assert.equal(scored([outcome(observer, 'overruled', 10_000_000n)]).scorePermille, 333)
 })
 
-t('the score is the formula, for all small sums', () => {
+t('the score matches its formula for all small sums', () => {
   const m = priorMicrocredits
   for (let kept = 0n; kept <= 5n * m; kept += m / 2n) {
     for (let failed = 0n; failed <= 5n * m; failed += m / 2n) {
@@ -223,7 +224,7 @@ t('the score is the formula, for all small sums', () => {
   }
 })
 
-t('one hold counts for no more than its bound, whatever it was for', () => {
+t('the weight of one hold is capped, regardless of its amount', () => {
   const huge = outcome(observer, 'delivered', 1_000_000_000_000n)
   assert.equal(scored([huge]).total, { kept: credits(holdWeightMax), failed: credits(0) })
   const { hold } = huge
@@ -235,7 +236,7 @@ t('one hold counts for no more than its bound, whatever it was for', () => {
   assert.equal(scored(parts).total, { kept: credits(holdWeightMax), failed: credits(50) })
 })
 
-t('a counterparty counts up to the credit that the observer gives it, both ways', () => {
+t("a counterparty's positive and negative outcomes count up to its credit limit", () => {
   const found = [
     outcome('friend.example', 'delivered', 3_000_000n),
     outcome('friend.example', 'unpaid', 5_000_000n),
@@ -257,7 +258,7 @@ t('a counterparty counts up to the credit that the observer gives it, both ways'
   )
 })
 
-t('a thousand sybils without credit from the observer change nothing', () => {
+t('a thousand Sybil sites without credit from the observer change nothing', () => {
   const honest = [
     outcome(observer, 'delivered', 2_000_000n),
     outcome('friend.example', 'overruled', 900_000n),
@@ -271,7 +272,7 @@ t('a thousand sybils without credit from the observer change nothing', () => {
   assert.equal([after.scorePermille, after.total], [before.scorePermille, before.total])
 })
 
-t('many with little credit count for the sum of it, however much they claim', () => {
+t('many sites with little credit count only for its sum, whatever they claim', () => {
   const sybils = Array.from({ length: 100 }, (_, at) =>
     outcome(`sybil-${at}.example`, 'delivered', 10_000_000n),
   )
@@ -279,7 +280,7 @@ t('many with little credit count for the sum of it, however much they claim', ()
   assert.equal(scored(sybils, limits).total.kept, 100_000n)
 })
 
-t('what is about others, or by the subject about itself, is passed over', () => {
+t("ignores outcomes about other sites, and the subject's outcomes about itself", () => {
   const found = [
     outcome(observer, 'delivered', 1n, { site: observer }),
     outcome(subject, 'delivered', 1n),
@@ -287,7 +288,7 @@ t('what is about others, or by the subject about itself, is passed over', () => 
   assert.equal([scored(found).entries, scored(found).counterparties], [[], []])
 })
 
-t('the newest entries are told, the others counted', () => {
+t('lists the newest entries, and counts the rest', () => {
   const many = Array.from({ length: 3 * reputationEntriesMax }, (_, index) =>
     outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }),
   )
@@ -299,7 +300,7 @@ t('the newest entries are told, the others counted', () => {
   )
 })
 
-t('a date in the future makes nothing weigh more', () => {
+t("a date in the future does not increase an outcome's weight", () => {
   const later = outcome(observer, 'delivered', 500n, { endedEpochMs: start + 1_000 * day })
   assert.equal(scored([later]).total.kept, 500n)
 })

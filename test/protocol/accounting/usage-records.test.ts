@@ -1,4 +1,5 @@
-// Usage records of own jobs: what stands where, and that a record can be read in twice.
+// Tests the usage records of a site's own jobs: their fields, and that a record can be imported
+// twice.
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -28,7 +29,7 @@ const fit: JobFacts = {
   ran: { startedEpochMs: now - 300_000, endedEpochMs: now - 150_000, cores: 2 },
 }
 
-/** Elements that hold text, in their order, with their block. */
+/** Returns the elements that contain text, in order, each with its block. */
 function textsOf(xml: string): string[] {
   let block = ''
   return xml.split('\n').flatMap((line) => {
@@ -39,7 +40,7 @@ function textsOf(xml: string): string[] {
   })
 }
 
-t('a record names user and project, and its elements have their order', () => {
+t('a record names the user and project, with its elements in the required order', () => {
   const [id, ...texts] = textsOf(jobRecords([fit], now))
   assert.match(id!, /^RecordIdentity RecordId a\.example\/usage\/[0-9a-f]{64}$/)
   assert.equal(texts, [
@@ -51,7 +52,7 @@ t('a record names user and project, and its elements have their order', () => {
     'SubjectIdentity GlobalGroupId a.example',
     'SubjectIdentity Site a.example',
     'ComputeUsage CpuDuration PT800S',
-    // Four tasks side by side: less than 400 s on the clock.
+    // Four parallel tasks take less than 400 s of wall-clock time.
     'ComputeUsage WallDuration PT150S',
     'ComputeUsage StartTime 2026-03-09T23:55:00.000Z',
     'ComputeUsage EndTime 2026-03-09T23:57:30.000Z',
@@ -66,7 +67,7 @@ t('a record names user and project, and its elements have their order', () => {
   ])
 })
 
-t('records of older versions, and of money alone, lie within their month', () => {
+t('records of older versions, and those with only a charge, are dated within their month', () => {
   const timesOf = (month: string): string[] =>
     textsOf(jobRecords([{ ...fit, month, ran: undefined }], now))
       .filter((text) => /(Start|End)Time/.test(text))
@@ -76,7 +77,7 @@ t('records of older versions, and of money alone, lie within their month', () =>
   assert.equal(timesOf('2026-04'), ['2026-04-01', '2026-04-01'])
 })
 
-t('what is told again has the same identity, and each month, job and site its own', () => {
+t('a reissued record keeps its id, and each month, job and site has a distinct one', () => {
   const idOf = (change: Partial<JobFacts>): string =>
     textsOf(jobRecords([{ ...fit, ...change }], now))[0]!
   assert.equal(idOf({ amount: 1n, tasks: 9, ran: undefined }), idOf({}))
@@ -84,7 +85,7 @@ t('what is told again has the same identity, and each month, job and site its ow
   assert.equal(new Set([{}, ...others].map(idOf)).size, 5)
 })
 
-/** Four tasks of 3 s side by side. */
+/** Four parallel tasks of 3 s. */
 const usage = {
   host: 'b.example',
   home: 'a.example',

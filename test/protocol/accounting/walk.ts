@@ -1,4 +1,5 @@
-// A log for tests of what reads logs: statements by hand, numbered and named, without keys.
+// A log for the tests of log readers. Its statements are written by hand, with numbers and ids but
+// without keys.
 
 import { openHistory, type HistoryEvent } from '../../../protocol/accounting/history.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
@@ -8,9 +9,9 @@ import { credits, hashOf, offerInput, start } from '../rules/ledger/sites.ts'
 export interface Walk {
   readonly history: ReturnType<typeof openHistory>
   readonly events: HistoryEvent[]
-  /** Logs a statement; gives its sid. */
+  /** Logs a statement, and returns its sid. */
   say(from: SiteName, to: SiteName | '*', fields: object, at?: number): Sid
-  /** A contract offer and an unheld hold under it. */
+  /** Logs a contract offer and an unconfirmed hold under it. */
   hold(
     home: SiteName,
     host: SiteName,
@@ -22,7 +23,7 @@ export interface Walk {
   accept(hold: Sid, usage: Sid, amount: number, more?: { final?: 0 | 1; at?: number }): Sid
 }
 
-/** The log of `log`, from its beginning. */
+/** Starts an empty log for the site `log`. */
 export function walkOf(log: SiteName): Walk {
   const history = openHistory(log)
   const events: HistoryEvent[] = []

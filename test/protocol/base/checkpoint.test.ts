@@ -1,4 +1,5 @@
-// Checkpoints: the specification's example, one that other software signed, and one text a head.
+// Tests checkpoints: the specification's example, one that other software signed, and a single
+// encoding for each head.
 
 import { readFileSync } from 'node:fs'
 import { formatCheckpoint, parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -30,13 +31,13 @@ t('agrees with a checkpoint that other software wrote', () => {
   assert.equal(formatCheckpoint({ origin: parsed.origin, size: 8, rootHash }), text)
 })
 
-t('reads the example of the specification', () => {
+t("parses the specification's example", () => {
   const origin = 'example.com/behind-the-sofa'
   const parsed = assert.accepted(parseCheckpoint(`${origin}\n20852163\n${root}\n`))
   assert.equal([parsed.origin, parsed.size], [origin, 20_852_163])
 })
 
-t('refuses what is not three lines in their one form', () => {
+t('rejects anything but three lines in canonical form', () => {
   const wrong = [
     '',
     'o\n',
@@ -68,7 +69,7 @@ t('refuses what is not three lines in their one form', () => {
   for (const text of wrong) assert.refused(parseCheckpoint(text), 'malformed')
 })
 
-t('what is formatted is parsed back', () => {
+t('a formatted checkpoint parses to the same head', () => {
   const heads = fc.record(
     {
       origin: fc.stringMatching(/^[a-z0-9./-]{1,40}$/),
@@ -85,7 +86,7 @@ t('what is formatted is parsed back', () => {
   )
 })
 
-t('formatting what is no head is our own mistake', () => {
+t('throws when formatting an invalid head', () => {
   const head = { origin: 'o', size: 1, rootHash: sha256('') }
   assert.throws(
     () => formatCheckpoint({ ...head, origin: 'a b' }),

@@ -1,11 +1,11 @@
-// Clipped words are within their bytes, well-formed, and the beginning of what they were.
+// Tests that clipped text fits its byte limit, is well-formed, and is a prefix of the original.
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('clip')
 
-t('leaves what fits', () => {
+t('leaves text that fits unchanged', () => {
   assert.equal(clip('', 0), '')
   assert.equal(clip('abc', 3), 'abc')
   assert.equal(clip('ü', 2), 'ü')
@@ -18,7 +18,7 @@ t('cuts between characters, never within one', () => {
   assert.equal(clip('a😀b', 5), 'a😀')
 })
 
-t('gives well-formed text of bounded bytes for any text', () => {
+t('returns well-formed text within the byte limit for any input', () => {
   const pieces = ['a', 'ü', '€', '😀', '\ud83d', '\ude00', '\n', '"']
   let state = 1
   const next = (below: number): number => {

@@ -1,4 +1,4 @@
-// Cosignatures: those that other software wrote, what does not count, and what a quorum proves.
+// Tests cosignatures: those that other software wrote, invalid ones, and what a quorum proves.
 
 import { readFileSync } from 'node:fs'
 import {
@@ -79,7 +79,7 @@ t('agrees with cosignatures that other software wrote', () => {
   }
 })
 
-t('refuses what other software signed amiss', () => {
+t('rejects invalid cosignatures that other software wrote', () => {
   const known = vectors.witnesses.map((one) => ({
     name: one.name,
     publicKey: fromHex(one.public) as Uint8Array,
@@ -89,7 +89,7 @@ t('refuses what other software signed amiss', () => {
   }
 })
 
-t('every byte of a cosignature matters', () => {
+t('changing any byte invalidates a cosignature', () => {
   const [signer] = signers as [Signer]
   const line = Buffer.from(cosign(checkpoint, signer, 1_750_000_000))
   const counts = (bytes: Buffer): number => {
@@ -106,7 +106,7 @@ t('every byte of a cosignature matters', () => {
   }
 })
 
-t('it is of this text alone, and only a checkpoint is cosigned', () => {
+t('a cosignature is valid only for its own text, which must be a checkpoint', () => {
   const [signer] = signers as [Signer]
   const line = cosign(checkpoint, signer, 7)
   for (let at = 0; at < checkpoint.length - 1; at++) {
@@ -125,7 +125,7 @@ t('it is of this text alone, and only a checkpoint is cosigned', () => {
   assert.equal(openCosignatures(opened([forged], text), witnesses), [])
 })
 
-t('times have bounds', () => {
+t('a timestamp must be a whole number of seconds within range', () => {
   const [signer] = signers as [Signer]
   for (const seconds of [0, -1, 1.5, cosignatureSecondsMax + 1, Number.NaN]) {
     assert.throws(() => cosign(checkpoint, signer, seconds), /time must be in whole seconds/)
@@ -136,7 +136,7 @@ t('times have bounds', () => {
   }
 })
 
-t('strangers, plain signatures and short ones do not count', () => {
+t('ignores unknown witnesses, plain signatures and truncated cosignatures', () => {
   const [signer, other] = signers as [Signer, Signer]
   const stranger = cosign(checkpoint, signerOf('stranger'), 7)
   const plain = signNote(checkpoint, signer).slice(checkpoint.length + 1)
@@ -146,7 +146,7 @@ t('strangers, plain signatures and short ones do not count', () => {
   assert.equal(openCosignatures(opened([stranger, plain, short, renamed]), witnesses), [])
 })
 
-t('a witness counts once: its first line, and its key under whatever names', () => {
+t('a witness counts once, by its first line, even if its key has several names', () => {
   const [signer] = signers as [Signer]
   const twice = opened([cosign(checkpoint, signer, 7), cosign(checkpoint, signer, 9)])
   assert.equal(
@@ -162,7 +162,7 @@ t('a witness counts once: its first line, and its key under whatever names', () 
   )
 })
 
-t('a quorum is met by so many different witnesses of the policy', () => {
+t("a quorum requires the configured number of the policy's distinct witnesses", () => {
   const rule = { witnesses, quorum: 3 }
   const times = [30, 10, 40, 20]
   const all = signers.map((signer, at) => cosign(checkpoint, signer, times[at]!))
@@ -187,7 +187,7 @@ t('a quorum is met by so many different witnesses of the policy', () => {
   assert.equal(quorumTime([...cosignatures, ...cosignatures], rule).cosigned, 2)
 })
 
-t('liars within the bound move neither time past the honest ones', () => {
+t('a tolerated number of dishonest witnesses moves neither time beyond the honest ones', () => {
   always(
     fc.property(
       fc.integer({ min: 1, max: 13 }),
@@ -216,7 +216,7 @@ t('liars within the bound move neither time past the honest ones', () => {
   )
 })
 
-t('lines are added to a note once each, up to sixteen', () => {
+t('signature lines are added to a note once each, up to sixteen', () => {
   const log = signerOf(vectors.log.origin)
   const note = signNote(checkpoint, log)
   const lines = signers.map((signer) => cosign(checkpoint, signer, 7))

@@ -1,6 +1,7 @@
-// One rule set for signatures: RFC 8032's vectors, and every way in which verifiers are known to
-// differ (torsion in the key, in R or in both; small orders; encodings that are not canonical;
-// S ≥ L), made here with point arithmetic and held against OpenSSL and @noble with the R check.
+// Tests the single rule set for signatures with the vectors of RFC 8032, and with every case in
+// which verifiers are known to differ: torsion in the key, in R or in both; small orders;
+// noncanonical encodings; S ≥ L. The cases are built with point arithmetic, and compared with
+// OpenSSL and with @noble plus the R check.
 
 import { createHash, createPublicKey, verify as opensslVerify } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -35,7 +36,7 @@ interface Vector {
 const file = new URL('../../vectors/base/ed25519.json', import.meta.url)
 const { vectors } = JSON.parse(readFileSync(file, 'utf8')) as { vectors: readonly Vector[] }
 
-t('signs and verifies as RFC 8032 does', () => {
+t('signs and verifies the vectors of RFC 8032', () => {
   for (const vector of vectors) {
     const key = keyPairFromSeed(bytesOf(vector.secret))
     assert.equal(toHex(key.publicKey), vector.public)
@@ -46,7 +47,7 @@ t('signs and verifies as RFC 8032 does', () => {
   }
 })
 
-t('any changed bit of key, message or signature breaks it', () => {
+t('changing any bit of the key, message or signature fails verification', () => {
   const key = keyPairFromSeed(sha256('a key'))
   const message = Buffer.from('a message')
   const signature = sign(key, message)
@@ -57,7 +58,7 @@ t('any changed bit of key, message or signature breaks it', () => {
   }
 })
 
-t('wrong lengths are refused, not thrown', () => {
+t('inputs of the wrong length fail verification without throwing', () => {
   const key = keyPairFromSeed(sha256('a key'))
   const signature = sign(key, new Uint8Array())
   for (const length of [0, 1, 31, 33, 63, 65, 128]) {
@@ -84,7 +85,7 @@ t('agrees with noble on honest signatures', () => {
   )
 })
 
-t('torsion in the key or in R: only the pair without any is a signature', () => {
+t('a signature is valid only if neither the key nor R has torsion', () => {
   const secret = scalar('secret')
   for (const [inKey, inR, round] of triples(8, 8, 2)) {
     const { publicKey, message, signature } = crafted({ secret, inKey, inR, round })
@@ -93,7 +94,8 @@ t('torsion in the key or in R: only the pair without any is a signature', () => 
     assert.equal(verify(publicKey, message, signature), expected, name)
     assert.equal(oracle(publicKey, message, signature), expected, name)
     assert.equal(checkPublicKey(publicKey).ok, inKey === 0, name)
-    // The equation with the cofactor holds for each; the one without when the torsion parts cancel.
+    // The cofactored equation holds in every case; the cofactorless one holds when the torsion
+    // parts cancel.
     assert.ok(ed.verify(signature, message, publicKey, { zip215: true }), name)
     const k = challenge(signature.subarray(0, 32), publicKey, message)
     const cancels = (inR + Number(k % 8n) * inKey) % 8 === 0
@@ -101,7 +103,7 @@ t('torsion in the key or in R: only the pair without any is a signature', () => 
   }
 })
 
-t('keys of small order, in every encoding, sign nothing', () => {
+t('rejects keys of small order in every encoding', () => {
   const zero = Buffer.alloc(32)
   const message = Buffer.from('anything at all')
   const known = smallOrderEncodings()
@@ -116,7 +118,7 @@ t('keys of small order, in every encoding, sign nothing', () => {
   }
 })
 
-t('R of small order is refused, the identity above all', () => {
+t('rejects an R of small order, including the identity', () => {
   const secret = scalar('secret')
   const publicKey = base.multiply(secret).toBytes()
   const message = Buffer.from('a message')
@@ -129,13 +131,13 @@ t('R of small order is refused, the identity above all', () => {
   const identity = Buffer.from(ed.Point.ZERO.toBytes())
   const s = littleEndian(modulo(challenge(identity, publicKey, message) * secret))
   const signature = Buffer.concat([identity, s])
-  // The equation holds, so OpenSSL and Go accept it; only rule 4 stands against it (and in some
-  // versions of Node a check of its own).
+  // The equation holds, so OpenSSL and Go accept it. Only rule 4 rejects it (as does a separate
+  // check in some versions of Node.js).
   assert.ok(ed.verify(signature, message, publicKey, { zip215: false }))
   assert.ok(!verify(publicKey, message, signature))
 })
 
-t('S has one value: S + L and anything above is refused', () => {
+t('rejects a noncanonical S, from S + L upward', () => {
   const secret = scalar('secret')
   for (let round = 0; round < 4; round++) {
     const { publicKey, message, signature } = crafted({ secret, inKey: 0, inR: 0, round })
@@ -149,7 +151,7 @@ t('S has one value: S + L and anything above is refused', () => {
   }
 })
 
-t('every y that is not canonical is refused, as a key and as R', () => {
+t('rejects every noncanonical y, as a key and as R', () => {
   const good = keyPairFromSeed(sha256('a key'))
   const message = Buffer.from('a message')
   const signature = sign(good, message)
@@ -163,7 +165,7 @@ t('every y that is not canonical is refused, as a key and as R', () => {
   }
 })
 
-t('says why a key is refused', () => {
+t('reports why a key is rejected', () => {
   const detail = (key: Uint8Array): string => assert.refused(checkPublicKey(key), 'bad_key').detail
   assert.match(detail(littleEndian(1n)), /identity/)
   assert.match(detail(littleEndian(1n + (1n << 255n))), /not the canonical/)
@@ -173,7 +175,7 @@ t('says why a key is refused', () => {
   assert.match(detail(base.add(torsion(1)).toBytes()), /prime order/)
 })
 
-t('random changes to crafted signatures never part us from noble', () => {
+t('agrees with noble on random changes to crafted signatures', () => {
   const secret = scalar('secret')
   const cases = fc.record({
     inKey: fc.nat(1),
@@ -193,7 +195,7 @@ t('random changes to crafted signatures never part us from noble', () => {
   )
 })
 
-t.slow('more keys than the cache holds change no answer', () => {
+t.slow('results are unchanged when there are more keys than the cache holds', () => {
   const key = keyPairFromSeed(sha256('a key'))
   const message = Buffer.from('a message')
   const signature = sign(key, message)
@@ -210,7 +212,7 @@ t('hashes strings as UTF-8 and parts as their concatenation', () => {
   assert.ok(!Buffer.isBuffer(sha256('a')) && !Buffer.isBuffer(sha256('a', 'b')))
 })
 
-t('hexadecimal and base64 have one text for one value', () => {
+t('hexadecimal and base64 have exactly one encoding for each value', () => {
   always(
     fc.property(bytes(0, 40), (value) => {
       assert.equal(fromHex(toHex(value)), value)
@@ -234,7 +236,10 @@ function bytesOf(hexText: string): Uint8Array {
   return value
 }
 
-/** The rules by another road: noble's equation with the cofactor, and R free of torsion. */
+/**
+ * An independent implementation of the rules: noble's cofactored equation, and an R without
+ * torsion.
+ */
 function oracle(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   try {
     const r = ed.Point.fromBytes(signature.subarray(0, 32))
@@ -246,13 +251,15 @@ function oracle(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Arra
   }
 }
 
-/** OpenSSL without any check of ours. */
+/** Verifies with OpenSSL alone, without gridnode's checks. */
 function openssl(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   const jwk = { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(publicKey).toString('base64url') }
   return opensslVerify(null, message, createPublicKey({ key: jwk, format: 'jwk' }), signature)
 }
 
-/** A signature made with torsion added to the key and to R; S is right but for the torsion. */
+/**
+ * Creates a signature with torsion added to the key and to R. S is correct except for the torsion.
+ */
 function crafted(how: { secret: bigint; inKey: number; inR: number; round: number }) {
   const publicKey = base.multiply(how.secret).add(torsion(how.inKey)).toBytes()
   const message = Buffer.from(`message ${how.round} ${how.inKey} ${how.inR}`)
@@ -277,13 +284,15 @@ function eighth(): ed.Point {
       const small = point.multiplyUnsafe(order - 1n).add(point)
       if (!small.double().double().is0()) eighthFound = small
     } catch {
-      // Half of all y are on no point of the curve.
+      // Half of all y values are not on the curve.
     }
   }
   return eighthFound
 }
 
-/** All encodings, canonical or not, that lenient decoders take for one of the eight points. */
+/**
+ * Returns all encodings, canonical or not, that lenient decoders accept as one of the eight points.
+ */
 function smallOrderEncodings(): Buffer[] {
   const found = new Map<string, Buffer>()
   for (let times = 0; times < 8; times++) {

@@ -1,14 +1,14 @@
-// The earliest of many timers, and records of one kind, against a look at all of them.
+// Compares the lookups of the earliest timer, and of the records of one kind, with a full scan.
 
 import { smallest } from '../../../protocol/base/earliest.ts'
 import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('looks at a part of a table')
+const t = suite('partial table lookups')
 const minus = (value: number): number => -value
 const isOdd = (value: number): boolean => value % 2 === 1
 
-t('finds what a look at all records finds, whatever changes', () => {
+t('lookups match a full scan after any sequence of changes', () => {
   const tables: Tables = new Map([['timers', new Map<string, unknown>()]])
   const records = tables.get('timers') as Map<string, number>
   let seed = 7

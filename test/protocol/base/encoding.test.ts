@@ -1,5 +1,5 @@
-// Canonical JSON: listed texts, an obvious second reader that knows only the canonical grammar, and
-// texts that were changed a little, on which the two must agree.
+// Tests canonical JSON with listed vectors, and against a simple reference parser that accepts only
+// the canonical grammar. Both parsers must agree on slightly mutated input.
 
 import { readFileSync } from 'node:fs'
 import { decode, encode, fromUtf8, type Value } from '../../../protocol/base/encoding.ts'
@@ -29,14 +29,14 @@ const values: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) => ({
 
 const t = suite('encoding')
 
-t('accepts the listed texts and gives them back', () => {
+t('accepts the valid vectors, and re-encodes them identically', () => {
   for (const text of vectors.accepted) {
     assert.equal(encode(assert.accepted(decode(text, bound))), text)
     assert.ok(obvious(text), text)
   }
 })
 
-t('refuses the listed texts and says why', () => {
+t('rejects the invalid vectors, with the reason', () => {
   for (const [text, detail] of vectors.refused) {
     const refusal = assert.refused(decode(text, bound), 'malformed')
     assert.ok(refusal.detail.includes(detail), `${text}: ${refusal.detail}`)
@@ -44,7 +44,7 @@ t('refuses the listed texts and says why', () => {
   }
 })
 
-t('what is encoded decodes to the same value', () => {
+t('an encoded value decodes to the same value', () => {
   always(
     fc.property(values, (value) => {
       const text = encode(value)
@@ -66,7 +66,7 @@ t('the order of keys in memory does not matter', () => {
   )
 })
 
-t('a text changed a little is read as the second reader reads it', () => {
+t('agrees with the reference parser on slightly mutated input', () => {
   const pieces = [
     '"',
     ',',
@@ -110,7 +110,7 @@ t('a text changed a little is read as the second reader reads it', () => {
   )
 })
 
-t('bounds: bytes of the text, depth, length of a string', () => {
+t('enforces the limits on size, depth and string length', () => {
   assert.accepted(decode('"éé"', { bytesMax: 6 }))
   const refusal = assert.refused(decode('"éé"', { bytesMax: 5 }), 'malformed')
   assert.match(refusal.detail, 'more than 5 bytes')
@@ -131,14 +131,14 @@ t('bounds: bytes of the text, depth, length of a string', () => {
   assert.match(refused.detail, /nesting deeper/)
 })
 
-t('bytes that are not UTF-8 are no text', () => {
+t('rejects bytes that are not UTF-8', () => {
   assert.equal(fromUtf8(Buffer.from('\ufeffé😀\0')), '\ufeffé😀\0')
   assert.equal(fromUtf8(new Uint8Array()), '')
   const wrong = [[0xff], [0xc3], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80], [0x80]]
   for (const bytes of wrong) assert.equal(fromUtf8(Uint8Array.from(bytes)), undefined)
 })
 
-t('encoding what has no canonical text is our own mistake', () => {
+t('throws when encoding a value that has no canonical form', () => {
   const cycle: Value[] = []
   cycle.push(cycle)
   const wrong: readonly (readonly [unknown, RegExp])[] = [
@@ -159,7 +159,7 @@ t('encoding what has no canonical text is our own mistake', () => {
   for (const [value, pattern] of wrong) assert.throws(() => encode(value as Value), pattern)
 })
 
-/** Reads the canonical grammar letter by letter and nothing else. */
+/** The reference parser, which reads only the canonical grammar, one character at a time. */
 function obvious(text: string): boolean {
   let at = 0
   const take = (expected: string): boolean => {

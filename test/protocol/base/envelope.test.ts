@@ -1,5 +1,5 @@
-// Sealed documents: one text for one statement, a domain line that no other signed text has, and a
-// statement written by other software from the format alone.
+// Tests sealed documents: one encoding for each statement, a domain line that no other signed text
+// has, and a statement that other software wrote from the format description alone.
 
 import { readFileSync } from 'node:fs'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -38,7 +38,7 @@ t('agrees with a statement that other software wrote', () => {
   assert.ok(verifySealed(sealed, { name, publicKey: key.publicKey }))
 })
 
-t('holds under its author alone', () => {
+t("a statement verifies only under its author's name and key", () => {
   const { note } = seal('usage', { a: 1 }, signer)
   const sealed = assert.accepted(parseSealed(note, bound))
   assert.ok(verifySealed(sealed, { name: signer.name, publicKey: signer.key.publicKey }))
@@ -48,7 +48,7 @@ t('holds under its author alone', () => {
   assert.ok(!verifySealed(changed, { name: signer.name, publicKey: signer.key.publicKey }))
 })
 
-t('the sid names the text, whoever signed it; kind and body are both in it', () => {
+t('the sid depends on the kind and the body, but not on the signer', () => {
   const one = seal('usage', { a: 1 }, signer)
   assert.equal(one.sid, seal('usage', { a: 1 }, other).sid)
   assert.equal(one.sid, sha256Hex('gridnode/v1/usage\n{"a":1}\n'))
@@ -56,7 +56,7 @@ t('the sid names the text, whoever signed it; kind and body are both in it', () 
   assert.notEqual(one.sid, seal('usage', { a: 2 }, signer).sid)
 })
 
-t('refuses what is not exactly a statement', () => {
+t('rejects a note that is not a well-formed statement', () => {
   const { note } = seal('usage', { a: 1 }, signer)
   const line = note.slice(note.indexOf('— '))
   const checkpoint = formatCheckpoint({ origin: 'a', size: 0, rootHash: sha256('') })
@@ -83,14 +83,14 @@ t('refuses what is not exactly a statement', () => {
   }
 })
 
-t('the bound counts the whole note', () => {
+t('the size limit applies to the whole note', () => {
   const { note } = seal('usage', { a: 'é'.repeat(100) }, signer)
   const bytes = Buffer.byteLength(note)
   assert.accepted(parseSealed(note, { bytesMax: bytes }))
   assert.refused(parseSealed(note, { bytesMax: bytes - 1 }), 'malformed')
 })
 
-t('sealing what has no form is our own mistake', () => {
+t('throws when sealing an invalid kind or body', () => {
   assert.throws(() => seal('Usage', {}, signer), /a kind must be/)
   assert.throws(() => seal('usage', { a: 0.5 }, signer), /safe integer/)
 })

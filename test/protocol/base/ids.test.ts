@@ -1,5 +1,5 @@
-// Names that travel: what each parser takes and refuses, the ids that are cut from a sid, and the
-// one order.
+// Tests the names that sites exchange: what each parser accepts and rejects, the ids that are
+// derived from a sid, and their ordering.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import {
@@ -17,7 +17,10 @@ import { seededRandom } from '../../sim/random.ts'
 
 const t = suite('ids')
 
-/** A site name by its words: labels of [a-z0-9-] between dots, no dash at an end, 63 in all. */
+/**
+ * The literal definition of a site name: labels of [a-z0-9-] separated by dots, with no dash at
+ * either end, and at most 63 characters in total.
+ */
 function slowIsSiteName(text: string): boolean {
   if (text.length < 1 || text.length > 63) return false
   return text
@@ -31,7 +34,7 @@ function slowIsSiteName(text: string): boolean {
     )
 }
 
-t('of all short texts exactly the site names are taken', () => {
+t('accepts exactly the valid site names among all short strings', () => {
   const letters = ['a', '0', '-', '.', 'A', '_']
   let texts = ['']
   for (let length = 0; length <= 5; length++) {
@@ -43,7 +46,7 @@ t('of all short texts exactly the site names are taken', () => {
   }
 })
 
-t('long random texts are site names by the same words', () => {
+t('agrees with the definition of a site name on long random strings', () => {
   const random = seededRandom(1, 'names')
   let taken = 0
   for (let round = 0; round < 5_000; round++) {
@@ -57,7 +60,7 @@ t('long random texts are site names by the same words', () => {
   assert.ok(taken > 100, `${taken} names were taken`)
 })
 
-t('site names have 1 to 63 characters of one script and one case', () => {
+t('site names have 1 to 63 lowercase ASCII characters', () => {
   for (const name of ['a', '0', 'site-a.example', 'a--b.c', 'x'.repeat(63)]) {
     assert.equal(parseSiteName(name), name)
   }
@@ -85,14 +88,14 @@ t('site names have 1 to 63 characters of one script and one case', () => {
   for (const text of wrong) assert.equal(parseSiteName(text), undefined, JSON.stringify(text))
 })
 
-t('a text that is nearly a name is refused at once', () => {
+t('rejects an almost valid name without excessive backtracking', () => {
   for (const text of [`${'a'.repeat(62)}-`, `${'a-'.repeat(31)}-`, `${'a.'.repeat(31)}-`]) {
     assert.equal(parseSiteName(text), undefined)
   }
   assert.equal(parseSiteName(`${'a-'.repeat(500_000)}!`), undefined)
 })
 
-t('ids are lower-case hexadecimal digits of one length', () => {
+t('ids are lowercase hexadecimal strings of a fixed length', () => {
   const parsers: readonly (readonly [(text: string) => string | undefined, number])[] = [
     [parseHash, 64],
     [parseJobId, 12],
@@ -118,7 +121,7 @@ t('ids are lower-case hexadecimal digits of one length', () => {
   }
 })
 
-t("contracts and tranches are named by the beginning of their statement's sid", () => {
+t("contract and tranche ids are a prefix of their statement's sid", () => {
   const sid = sha256Hex('a statement')
   assert.equal(contractIdOf(sid), sid.slice(0, 16))
   assert.equal(trancheIdOf(sid), sid.slice(0, 16))
@@ -126,7 +129,7 @@ t("contracts and tranches are named by the beginning of their statement's sid", 
   assert.equal(parseTrancheId(trancheIdOf(sid)), sid.slice(0, 16))
 })
 
-t('the order of ids and names is that of their bytes', () => {
+t('ids and names are ordered bytewise', () => {
   const random = seededRandom(1, 'order')
   const draw = (): string =>
     Array.from({ length: random.int(4) }, () =>

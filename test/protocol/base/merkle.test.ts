@@ -1,5 +1,5 @@
-// The fast tree against known vectors and against RFC 6962 written down literally (MTH, PATH, PROOF
-// over lists of leaves), for every size, every leaf and every pair of sizes up to a bound.
+// Compares the optimized tree with known vectors and with a literal implementation of RFC 6962
+// (MTH, PATH and PROOF over lists of leaves), for every size, leaf and pair of sizes up to a limit.
 
 import { readFileSync } from 'node:fs'
 import { fromHex, sha256, toHex } from '../../../protocol/base/crypto.ts'
@@ -23,7 +23,7 @@ const sizeMax = 130
 
 interface Tree {
   readonly nodeAt: NodeAt
-  /** By size, from 0. */
+  /** Indexed by size, from 0. */
   readonly frontiers: readonly Frontier[]
 }
 
@@ -43,7 +43,7 @@ function grow(leaves: readonly Uint8Array[]): Tree {
   return { nodeAt, frontiers }
 }
 
-/** RFC 6962, 2.1 as it stands there, with the hashes of ranges remembered. */
+/** A literal implementation of RFC 6962, 2.1, with memoized range hashes. */
 function literal(leaves: readonly Uint8Array[]) {
   const known = new Map<string, Uint8Array>()
   const k = (n: number): number => {
@@ -114,7 +114,7 @@ t('agrees with the Certificate Transparency vectors', () => {
   }
 })
 
-t('a frontier holds one peak for each bit, and can be read back from the stored nodes', () => {
+t('a frontier has one peak per set bit, and can be rebuilt from the stored nodes', () => {
   for (const [size, frontier] of tree.frontiers.entries()) {
     assert.equal(frontier.size, size)
     assert.equal(frontier.peaks.length, size.toString(2).replaceAll('0', '').length)
@@ -123,14 +123,14 @@ t('a frontier holds one peak for each bit, and can be read back from the stored 
   }
 })
 
-t('appending leaves the older frontier as it was', () => {
+t('appending does not modify the older frontier', () => {
   const before = tree.frontiers[7] as Frontier
   const copy = structuredClone(before)
   append(before, Buffer.from('other'))
   assert.equal(before, copy)
 })
 
-t('proves every leaf of every size, and the proof fits nothing else', () => {
+t('proves the inclusion of every leaf at every size, and of no altered claim', () => {
   for (let size = 1; size <= sizeMax; size++) {
     for (let index = 0; index < size; index++) {
       const proof = inclusionProof(index, size, tree.nodeAt)
@@ -157,7 +157,7 @@ t('proves every leaf of every size, and the proof fits nothing else', () => {
   }
 })
 
-t('proves every pair of sizes consistent, and the proof fits nothing else', () => {
+t('proves the consistency of every pair of sizes, and of no altered claim', () => {
   for (let to = 0; to <= sizeMax; to++) {
     for (let from = 0; from <= to; from++) {
       const proof = consistencyProof(from, to, tree.nodeAt)
@@ -178,7 +178,7 @@ t('proves every pair of sizes consistent, and the proof fits nothing else', () =
   }
 })
 
-t('a fork cannot be shown to be an extension', () => {
+t('a fork has no valid consistency proof', () => {
   const forked = grow(leaves.map((leaf, at) => (at === 40 ? Buffer.from('other') : leaf)))
   for (let from = 41; from < sizeMax; from++) {
     const proof = consistencyProof(from, sizeMax, forked.nodeAt)
@@ -187,7 +187,7 @@ t('a fork cannot be shown to be an extension', () => {
   }
 })
 
-t('counts beyond 32 bits', () => {
+t('supports tree sizes beyond 32 bits', () => {
   const levels = [leafHash(Buffer.from('the same leaf everywhere'))]
   for (let level = 1; level <= 53; level++) {
     const below = levels[level - 1] as Uint8Array
@@ -210,7 +210,7 @@ t('counts beyond 32 bits', () => {
   }
 })
 
-t('claims that cannot be are refused, not thrown', () => {
+t('impossible claims fail verification without throwing', () => {
   const hash = sha256('x')
   for (const [index, size] of [
     [0, 0],
@@ -238,7 +238,7 @@ t('claims that cannot be are refused, not thrown', () => {
   assert.ok(!verifyConsistency({ from: 1, to: 1, fromRoot: short, toRoot: short, proof: [] }))
 })
 
-t('asking for a proof that cannot be is our own mistake', () => {
+t('throws when an impossible proof is requested', () => {
   assert.throws(() => inclusionProof(3, 3, tree.nodeAt), /the leaf must be in the tree/)
   assert.throws(() => consistencyProof(4, 3, tree.nodeAt), /the older tree must not be larger/)
 })

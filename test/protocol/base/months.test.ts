@@ -1,4 +1,4 @@
-// Months of the calendar, against those of the runtime.
+// Compares the month arithmetic with the runtime's calendar.
 
 import { dateTimeText, monthAfter, monthOf } from '../../../protocol/base/months.ts'
 import { assert, suite } from '../../harness.ts'
@@ -6,7 +6,7 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('months')
 
-t('are those of the calendar, at every edge', () => {
+t('months match the calendar at every boundary', () => {
   for (let month = 0; month < 12 * 500; month++) {
     const first = Date.UTC(1970, month, 1)
     const name = new Date(first).toISOString().slice(0, 7)
@@ -24,7 +24,7 @@ t('are those of the calendar, at every edge', () => {
   )
 })
 
-t('end with the year 9999', () => {
+t('months are capped at the year 9999', () => {
   assert.equal(monthOf(Number.MAX_SAFE_INTEGER), '9999-12')
   assert.equal(monthAfter('2026-01', -1), '2025-12')
 })

@@ -1,11 +1,11 @@
-// Names of jobs against patterns.
+// Tests the matching of job names against patterns.
 
 import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('name patterns')
 
-t('a star stands for any characters, a question mark for one, all else for itself', () => {
+t('* matches any characters, ? matches one, and all others match themselves', () => {
   const like = [
     ['align', 'align'],
     ['al*', 'align'],
@@ -35,6 +35,6 @@ t('a star stands for any characters, a question mark for one, all else for itsel
   )
 })
 
-t('many stars take no longer', () => {
+t('a pattern with many stars causes no excessive backtracking', () => {
   assert.equal(matchesNamePattern('*a'.repeat(60) + '*b', 'a'.repeat(128)), false)
 })

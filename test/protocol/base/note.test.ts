@@ -1,5 +1,5 @@
-// Signed notes: the example that Go's package gives, notes written from the specification by other
-// software, and everything the specification says a note must not be.
+// Tests signed notes: the example from Go's package, notes that other software wrote from the
+// specification, and every form that the specification forbids.
 
 import { readFileSync } from 'node:fs'
 import { fromHex, keyPairFromSeed, sha256, toBase64 } from '../../../protocol/base/crypto.ts'
@@ -41,7 +41,7 @@ const text = 'first line\n\nthird line\n'
 
 const t = suite('note')
 
-t('agrees with the example of Go', () => {
+t("agrees with the example from Go's package", () => {
   const { name, text: said, key_id, signature_line, public: key } = vectors.note
   const verifier = { name, publicKey: fromHex(key) as Uint8Array }
   assert.equal(keyId(name, verifier.publicKey), key_id)
@@ -64,7 +64,7 @@ t('agrees with notes that other software wrote', () => {
   }
 })
 
-t('what is signed is read back and holds under its key alone', () => {
+t("a signed note round-trips, and verifies only under its signer's name and key", () => {
   const open = opened(signNote(text, alice))
   assert.equal(open.text, text)
   assert.equal(open.signatures.length, 1)
@@ -75,7 +75,7 @@ t('what is signed is read back and holds under its key alone', () => {
   assert.ok(!verifyNote({ ...open, text: `${text}\n` }, verifierOf(alice)))
 })
 
-t('signatures of unknown keys are ignored, in any number up to sixteen', () => {
+t('signatures of unknown keys are ignored, up to sixteen signatures in total', () => {
   const lineOf = (signer: Signer): string => signNote(text, signer).slice(text.length + 1)
   const strangers = Array.from({ length: 15 }, (_, at) => lineOf(signerOf(`stranger-${at}`)))
   const note = `${text}\n${strangers.join('')}${lineOf(alice)}`
@@ -87,7 +87,7 @@ t('signatures of unknown keys are ignored, in any number up to sixteen', () => {
   assert.match(refusalOf(`${note}${lineOf(bob)}`), 'more than 16 signatures')
 })
 
-t('of two signatures under one name and key id the first decides', () => {
+t('the first of two signatures with the same name and key id decides', () => {
   const signed = opened(signNote(text, alice)).signatures[0]
   assert.ok(signed)
   const wrong = { ...signed, signature: new Uint8Array(64).fill(1) }
@@ -95,7 +95,7 @@ t('of two signatures under one name and key id the first decides', () => {
   assert.ok(!verifyNote({ text, signatures: [wrong, signed] }, verifierOf(alice)))
 })
 
-t('a cosignature has a key id of its own, so it is no signature of the note', () => {
+t("a cosignature has a different key id, so it does not count as the note's signature", () => {
   const { name, publicKey } = verifierOf(alice)
   const own = keyId(name, publicKey, noteAlgorithm.cosignature)
   assert.notEqual(own, keyId(name, publicKey))
@@ -104,7 +104,7 @@ t('a cosignature has a key id of its own, so it is no signature of the note', ()
   assert.ok(!verifyNote(opened(note), verifierOf(alice)))
 })
 
-t('refuses what is not a note', () => {
+t('rejects malformed notes', () => {
   const line = `— a ${toBase64(sha256('x'))}\n`
   const wrong: readonly (readonly [string, string])[] = [
     ['', 'no empty line'],
@@ -142,7 +142,7 @@ t('refuses what is not a note', () => {
   assert.refused(parseNote(note, { bytesMax: Buffer.byteLength(note) - 1 }), 'malformed')
 })
 
-t('the last empty line divides; a signature in the text is text', () => {
+t('the last empty line separates the signatures, so an earlier signature is text', () => {
   const inner = signNote('inner\n', alice)
   const open = opened(signNote(inner, bob))
   assert.equal(open.text, inner)
@@ -150,7 +150,7 @@ t('the last empty line divides; a signature in the text is text', () => {
   assert.ok(!verifyNote(open, verifierOf(alice)))
 })
 
-t('names of keys', () => {
+t('a key name must be nonempty, without spaces, plus signs or invalid characters', () => {
   for (const name of ['a', 'site-a.example/gridnode/s1', 'é', '—', 'a\u007f']) {
     assert.ok(isKeyName(name), name)
   }
@@ -158,7 +158,7 @@ t('names of keys', () => {
   for (const name of wrong) assert.ok(!isKeyName(name), JSON.stringify(name))
 })
 
-t('signing what is no note text is our own mistake', () => {
+t('throws when signing an invalid text or with an invalid key name', () => {
   for (const bad of ['', 'no newline', 'tab\t\n', 'half \ud800\n']) {
     assert.throws(() => signNote(bad, alice), /note text must end in a newline/)
   }
@@ -168,7 +168,7 @@ t('signing what is no note text is our own mistake', () => {
   )
 })
 
-t('any text comes back as it was signed, and any bytes are parsed or refused', () => {
+t('any signed text round-trips, and arbitrary bytes are parsed or rejected', () => {
   const line = fc
     .string({ unit: 'grapheme', maxLength: 10 })
     .filter((part) => !/\p{Cc}/u.test(part))

@@ -1,5 +1,5 @@
-// Ranges against plain sets: every operation over thousands of small random cases of a fixed seed,
-// the canonical text enumerated, and the bounds where numbers are large.
+// Compares ranges with plain sets: every operation on thousands of small random cases from a fixed
+// seed, an enumeration of the canonical format, and the limits for large numbers.
 
 import {
   addRanges,
@@ -25,7 +25,7 @@ const t = suite('ranges')
 
 const ascending = (set: Iterable<number>): number[] => [...set].toSorted((a, b) => a - b)
 
-/** The canonical ranges of a set, one number after the other. */
+/** Computes the canonical ranges of a set, one number at a time. */
 function slowRanges(set: ReadonlySet<number>): [number, number][] {
   const found: [number, number][] = []
   for (const value of ascending(set)) {
@@ -40,7 +40,10 @@ interface Drawn {
   readonly ranges: Ranges
 }
 
-/** Sparse and dense, empty and full sets; frozen, so that no operation changes its arguments. */
+/**
+ * Draws sparse, dense, empty and full sets. They are frozen, so that no operation can modify its
+ * arguments.
+ */
 function draws(name: string): () => Drawn {
   const random = seededRandom(seed, name)
   return () => {
@@ -58,7 +61,7 @@ function each(name: string, check: (draw: () => Drawn, at: string) => void): voi
   for (let round = 0; round < cases; round++) check(draw, `${name}, seed ${seed}, round ${round}`)
 }
 
-t('size, members and values are those of the set', () => {
+t('size, membership and values match those of the set', () => {
   each('read', (draw, at) => {
     const { set, ranges } = draw()
     assert.equal(rangesSize(ranges), set.size, at)
@@ -69,7 +72,7 @@ t('size, members and values are those of the set', () => {
   })
 })
 
-t('adding is the union', () => {
+t('addRanges returns the union', () => {
   each('add', (draw, at) => {
     const [left, right] = [draw(), draw()]
     const both = slowRanges(new Set([...left.set, ...right.set]))
@@ -79,7 +82,7 @@ t('adding is the union', () => {
   })
 })
 
-t('subtracting leaves what is only on the left', () => {
+t('subtractRanges returns the difference', () => {
   each('subtract', (draw, at) => {
     const [left, right] = [draw(), draw()]
     const rest = new Set([...left.set].filter((value) => !right.set.has(value)))
@@ -89,7 +92,7 @@ t('subtracting leaves what is only on the left', () => {
   })
 })
 
-t('taking gives the smallest and the rest', () => {
+t('takeRanges returns the smallest values and the rest', () => {
   each('take', (draw, at) => {
     const { set, ranges } = draw()
     const values = ascending(set)
@@ -102,7 +105,7 @@ t('taking gives the smallest and the rest', () => {
   })
 })
 
-t('any numbers in any order, repeated too, become canonical ranges', () => {
+t('unordered and repeated numbers become canonical ranges', () => {
   const random = seededRandom(seed, 'of')
   for (let round = 0; round < cases; round++) {
     const values = Array.from({ length: random.int(20) }, () => random.int(24))
@@ -112,7 +115,7 @@ t('any numbers in any order, repeated too, become canonical ranges', () => {
   }
 })
 
-t("format and parse are each other's way back", () => {
+t('formatting and parsing are inverses', () => {
   each('text', (draw, at) => {
     const { set, ranges } = draw()
     const text = formatRanges(ranges)
@@ -122,7 +125,7 @@ t("format and parse are each other's way back", () => {
   })
 })
 
-t('of all short texts exactly those that a set is written as are read', () => {
+t('parses exactly the canonical forms among all short strings', () => {
   const written = new Set<string>()
   for (let bits = 0; bits < 2 ** 10; bits++) {
     const members = Array.from({ length: 10 }, (_, value) => value)
@@ -150,7 +153,7 @@ t('of all short texts exactly those that a set is written as are read', () => {
   assert.ok(read > 40, `${read} texts were read`)
 })
 
-t('what is not canonical is not read', () => {
+t('rejects noncanonical input', () => {
   const wrong = [
     ' ',
     ' 1',

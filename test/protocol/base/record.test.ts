@@ -1,4 +1,5 @@
-// Records of our own store: whatever goes in comes out the same, and what could not is refused.
+// Tests the encoding of stored records: every value round-trips, and a value that would not is
+// rejected.
 
 import { pack, unpack } from '../../../protocol/base/record.ts'
 import { assert, suite } from '../../harness.ts'
@@ -6,7 +7,7 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('record')
 
-t('brings back what it was given', () => {
+t('known values round-trip', () => {
   const known: readonly unknown[] = [
     null,
     true,
@@ -33,7 +34,7 @@ t('brings back what it was given', () => {
   for (const value of known) assert.equal(unpack(pack(value)), value)
 })
 
-t('brings back any value that a record may hold', () => {
+t('any value that a record may hold round-trips', () => {
   const keys = fc
     .oneof(fc.string({ maxLength: 4 }), fc.constantFrom('$', '$n', '$b', '$$n'))
     .filter((key) => key !== '__proto__')
@@ -59,18 +60,18 @@ t('brings back any value that a record may hold', () => {
   )
 })
 
-// JSON.parse of Node 24.21 gives the later keys as the backslash that it has read before.
-t('a key with an escape comes back as itself, whatever was read before', () => {
+// JSON.parse in Node.js 24.21 returns the later keys as the backslash that it parsed earlier.
+t('a key with an escape round-trips, regardless of what was parsed before', () => {
   const values = ['\\', '"', '\n'].map((key) => ({ first: 1, [key]: 2 }))
   assert.equal(values.map(pack).map(unpack), values)
 })
 
-t('bytes come back as plain byte arrays', () => {
+t('bytes are decoded as plain byte arrays', () => {
   assert.equal(unpack(pack(Buffer.from('ab'))), Uint8Array.of(97, 98))
   assert.equal(unpack(pack(new Uint8Array([1, 2, 3, 4]).subarray(1, 3))), Uint8Array.of(2, 3))
 })
 
-t('refuses what would come back as something else', () => {
+t('rejects values that would not round-trip', () => {
   const cycle: Record<string, unknown> = {}
   cycle.itself = cycle
   const wrong: readonly unknown[] = [
@@ -99,7 +100,7 @@ t('refuses what would come back as something else', () => {
   }
 })
 
-t('a text that was never packed is a damaged store', () => {
+t('throws when unpacking text that pack could not have produced', () => {
   for (const text of ['{"$x":1}', '{"$b":"A"}', '{"$n":"x"}', '{"$n":"1","a":2}', '[{"$":1}]']) {
     assert.throws(() => unpack(text), /stored key is not escaped|stored bytes|BigInt/)
   }

@@ -1,5 +1,5 @@
-// Strict decoding: what each shape takes, what it refuses and where it says the fault is; and the
-// way back for every value that was taken.
+// Tests strict decoding: what each shape accepts and rejects, where it locates an error, and that
+// every accepted value can be encoded again.
 
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -54,7 +54,7 @@ const good = {
 
 const t = suite('shape')
 
-t('gives typed values: ids, bigints, optional members absent', () => {
+t('returns typed values: ids, bigints, and absent optional members', () => {
   const value: Order = assert.accepted(shaped(order, good))
   const price: Microcredits = value.price
   const site: SiteName = value.site
@@ -72,7 +72,7 @@ t('narrows unions by their tag, whether the variant lists it or not', () => {
   assert.equal(say(assert.accepted(shaped(ended, { kind: 'lost', why: 'power' }))), 'power')
 })
 
-t('passes over what a later version says more, in open records alone', () => {
+t('ignores unknown fields of later versions, but only in open records', () => {
   const inner = record({ at: literal(1) })
   const shape = union('kind', {
     open: openRecord({ one: inner, other: opened(inner) }),
@@ -94,7 +94,7 @@ t('passes over what a later version says more, in open records alone', () => {
   }
 })
 
-t('names the place of the fault and what was expected there', () => {
+t('an error names its path and the expected value', () => {
   const faults: readonly (readonly [Shape<unknown>, unknown, string])[] = [
     [order, 1, 'document: expected a record, got 1'],
     [order, [], 'document: expected a record, got a list'],
@@ -135,7 +135,7 @@ t('members inherited from a prototype are not members', () => {
   assert.equal(assert.accepted(shaped(named, {})), {})
 })
 
-t('ids and hexadecimal have one form', () => {
+t('ids and hexadecimal strings have one canonical form', () => {
   const h = 'ab'.repeat(32)
   const cases: readonly (readonly [Shape<unknown>, string, readonly string[]])[] = [
     [hash(), h, [h.toUpperCase(), h.slice(1), `${h}0`, `${h}\n`]],
@@ -162,7 +162,7 @@ t('the result shares nothing with the input', () => {
   assert.equal(value.lines[0]?.tags, ['b'])
 })
 
-t('unshape is the way back', () => {
+t('unshape is the inverse of decoding', () => {
   const line = fc.record(
     {
       kind: fc.constantFrom('cpu', 'gpu'),

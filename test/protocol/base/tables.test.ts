@@ -1,5 +1,5 @@
-// Drafts and tentative views against plain maps: random writes, removals, looks and nestings of a
-// fixed seed, after each of which everything that can be seen is what the maps say.
+// Compares drafts and tentative views with plain maps, under random writes, removals, reads and
+// nesting from a fixed seed. After each operation, the visible records must match the maps.
 
 import {
   applyWrites,
@@ -19,7 +19,7 @@ interface Rows {
   leaves: number
 }
 type Name = keyof Rows
-/** What a view shows, by `table/key`. */
+/** The visible records of a view, by `table/key`. */
 type Model = Map<string, number>
 
 const seed = 1
@@ -46,7 +46,7 @@ function modelOf(tables: Tables): Model {
   return model
 }
 
-/** Everything that the view shows is what the model says, each record once. */
+/** Asserts that the view matches the model, and lists each record once. */
 function shows(view: View<Rows>, model: Model, at: string): void {
   let count = 0
   for (const table of names) {
@@ -59,7 +59,7 @@ function shows(view: View<Rows>, model: Model, at: string): void {
   assert.equal(count, model.size, `${at}: as many records`)
 }
 
-/** One random write or removal, in both. */
+/** Applies one random write or removal to both the view and the model. */
 function change(view: View<Rows>, model: Model, random: Random): string {
   const [table, key] = [random.pick(names), random.pick(keys)]
   if (random.bernoulli(400)) {
@@ -81,7 +81,7 @@ function filled(random: Random): Model {
   return model
 }
 
-/** The writes, one by one, make the first model the second. */
+/** Returns the model that results from applying the writes in order. */
 function replayed(from: Model, writes: readonly Write[]): Model {
   const model = new Map(from)
   for (const { table, key, value } of writes) {
@@ -91,7 +91,7 @@ function replayed(from: Model, writes: readonly Write[]): Model {
   return model
 }
 
-t('a draft shows its own writes over the tables, which stay as they are', () => {
+t('a draft overlays its writes on the tables without modifying them', () => {
   for (let round = 0; round < 500; round++) {
     const random = seededRandom(seed, `draft ${round}`)
     const before = filled(random)
@@ -107,16 +107,16 @@ t('a draft shows its own writes over the tables, which stay as they are', () => 
     assert.equal(modelOf(tables), before, 'the tables stay untouched')
     const writes = trial.writes()
     assert.equal(new Set(writes.map(({ table, key }) => `${table}/${key}`)), touched)
-    assert.equal(writes.length, touched.size, 'each key once')
+    assert.equal(writes.length, touched.size, 'each key is written once')
     assert.equal(replayed(before, writes), model)
     applyWrites(tables, writes, none)
-    assert.equal(modelOf(tables), model, 'applied, the tables are what the draft showed')
+    assert.equal(modelOf(tables), model, 'after the writes are applied, the tables match the draft')
     applyWrites(tables, writes, none)
-    assert.equal(modelOf(tables), model, 'applied again, nothing changes')
+    assert.equal(modelOf(tables), model, 'applying the writes again changes nothing')
   }
 })
 
-t('writes come table by table, each key in the order of its first writing', () => {
+t('writes are grouped by table, with keys in the order of their first write', () => {
   const trial = draft<Rows>(new Map())
   trial.put('roots', 'b', 1)
   trial.put('fruits', 'z', 2)
@@ -131,7 +131,7 @@ t('writes come table by table, each key in the order of its first writing', () =
   assert.equal(draft<Rows>(new Map()).writes(), [])
 })
 
-t('what a draft gave as its writes is not changed by what is written later', () => {
+t('a list of writes is not affected by later writes to the draft', () => {
   const trial = draft<Rows>(new Map())
   trial.put('roots', 'a', 1)
   const writes = trial.writes()
@@ -140,19 +140,19 @@ t('what a draft gave as its writes is not changed by what is written later', () 
   assert.equal(writes, [{ table: 'roots', key: 'a', value: 1 }])
 })
 
-t('cold tables are written and never kept', () => {
+t('cold tables are written but not kept in memory', () => {
   const tables: Tables = new Map()
   const trial = draft<Rows>(tables)
   trial.put('leaves', 'a', 1)
   trial.put('roots', 'a', 2)
   trial.remove('leaves', 'b')
-  assert.equal(trial.get('leaves', 'a'), 1, 'the draft itself shows them')
+  assert.equal(trial.get('leaves', 'a'), 1, 'the draft itself returns them')
   assert.equal(trial.writes().length, 3)
   applyWrites(tables, trial.writes(), new Set(['leaves']))
   assert.equal(tables, new Map([['roots', new Map([['a', 2]])]]))
 })
 
-/** Looks into nested tentative views while they are written, kept and let go. */
+/** Checks nested tentative views while they are written, kept and discarded. */
 function nest(outer: View<Rows>, model: Model, random: Random, depth: number, at: string): void {
   const { view, keep } = tentative(outer)
   const own = new Map(model)
@@ -171,7 +171,7 @@ function nest(outer: View<Rows>, model: Model, random: Random, depth: number, at
   shows(outer, model, `${at}, kept, from outside`)
 }
 
-t('tentative writes are all kept or none, however deep they are nested', () => {
+t('tentative writes are kept entirely or not at all, at any nesting depth', () => {
   for (let round = 0; round < 600; round++) {
     const random = seededRandom(seed, `tentative ${round}`)
     const before = filled(random)
@@ -187,7 +187,7 @@ t('tentative writes are all kept or none, however deep they are nested', () => {
   }
 })
 
-t('what is let go leaves no write behind', () => {
+t('a discarded tentative view leaves no writes, even from a kept inner view', () => {
   const tables = tablesOf(new Map([['roots/a', 1]]))
   const trial = draft<Rows>(tables)
   const dropped = tentative<Rows>(trial)
@@ -201,7 +201,7 @@ t('what is let go leaves no write behind', () => {
   shows(trial, new Map([['roots/a', 1]]), 'nothing happened')
 })
 
-t('a record may be removed while all are looked at', () => {
+t('a record may be removed during iteration', () => {
   const tables = tablesOf(
     new Map([
       ['roots/a', 1],

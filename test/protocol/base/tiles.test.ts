@@ -1,5 +1,5 @@
-// Tiles: the paths and figures of the specification, growth compared with writing everything anew,
-// and a tree rebuilt from nothing but its files.
+// Tests tiles: the paths and counts of the specification, incremental growth against a full
+// rewrite, and rebuilding a tree from its files alone.
 
 import { sha256 } from '../../../protocol/base/crypto.ts'
 import {
@@ -27,7 +27,7 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('tiles')
 
-t('paths are those of the specification', () => {
+t('tile paths match the specification', () => {
   const known: readonly (readonly [Tile, string])[] = [
     [{ level: 0, index: 0, width: 256 }, 'tile/0/000'],
     [{ level: 0, index: 1_234_067, width: 256 }, 'tile/0/x001/x234/067'],
@@ -42,7 +42,7 @@ t('paths are those of the specification', () => {
   }
 })
 
-t('a path has one spelling', () => {
+t('rejects noncanonical tile paths', () => {
   const wrong = [
     '',
     'tile',
@@ -88,7 +88,7 @@ t('a path has one spelling', () => {
   )
 })
 
-t('a tree of 70,000 has the tiles that the specification counts', () => {
+t('a tree of 70,000 entries has the tile counts of the specification', () => {
   const tiles = tilesFor({ from: 0, size: 70_000 })
   const widths = (level: Tile['level']): number[] =>
     tiles.filter((tile) => tile.level === level).map(({ width }) => width)
@@ -106,7 +106,7 @@ t('a tree of 70,000 has the tiles that the specification counts', () => {
   assert.equal(tilesFor({ from: 0, size: 0 }), [])
 })
 
-t('growing writes exactly the files that were not there', () => {
+t('growing a tree writes exactly the missing files', () => {
   const sizes = [
     0, 1, 2, 255, 256, 257, 511, 512, 65_535, 65_536, 65_537, 65_792, 131_071, 131_072, 140_000,
   ]
@@ -168,7 +168,7 @@ t('a tree can be rebuilt from its files', () => {
   assert.equal(levels, [[], [], []])
 })
 
-t('bundles give back their entries, and nothing else is a bundle', () => {
+t('bundles round-trip their entries, and malformed bundles are rejected', () => {
   const entry = fc.uint8Array({ maxLength: 40 }).map((bytes) => new Uint8Array(bytes))
   always(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 8 }), (entries) => {

@@ -1,4 +1,5 @@
-// Receipts: those that other software wrote, one text for each proof, and no byte that may change.
+// Tests receipts: those that other software wrote, one encoding for each proof, and the detection
+// of any changed byte.
 
 import { readFileSync } from 'node:fs'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -60,7 +61,7 @@ t('agrees with receipts that other software wrote', () => {
   }
 })
 
-t('refuses what other software wrote amiss, each for its reason', () => {
+t('rejects invalid receipts that other software wrote, each with its reason', () => {
   for (const { reason, what, index, receipt } of vectors.invalid_receipts) {
     const leaf = Buffer.from(vectors.proofs[index]!.leaf)
     const proof = parseTlogProof(receipt)
@@ -69,7 +70,7 @@ t('refuses what other software wrote amiss, each for its reason', () => {
   }
 })
 
-/** A receipt for entry `index` of a log of `size`, with the log's signature alone. */
+/** Returns a receipt for entry `index` of a log of `size`, with only the log's signature. */
 function receiptOf(size: number, index: number): { leaf: Uint8Array; text: string } {
   let frontier: Frontier = emptyFrontier
   const nodes = new Map<string, Uint8Array>()
@@ -89,7 +90,7 @@ function receiptOf(size: number, index: number): { leaf: Uint8Array; text: strin
   return { leaf: Buffer.from(`leaf ${index}`), text: formatTlogProof({ index, hashes, note }) }
 }
 
-t('a receipt for every entry of logs of many sizes', () => {
+t('the receipt of every entry verifies, in logs of many sizes', () => {
   for (let size = 1; size <= 33; size++) {
     for (let index = 0; index < size; index++) {
       const { leaf, text } = receiptOf(size, index)
@@ -100,7 +101,7 @@ t('a receipt for every entry of logs of many sizes', () => {
   }
 })
 
-t('no byte of a receipt may change, and none be cut off or added', () => {
+t('changing, removing or adding any byte invalidates a receipt', () => {
   const { leaf, text } = receiptOf(11, 6)
   const holds = (bytes: Uint8Array): boolean => {
     const proof = parseTlogProof(Buffer.from(bytes).toString())
@@ -120,7 +121,7 @@ t('no byte of a receipt may change, and none be cut off or added', () => {
   for (const more of ['\n', ' ', 'x', '\0']) assert.ok(!holds(Buffer.from(`${text}${more}`)), more)
 })
 
-t('each refusal', () => {
+t('each kind of invalid receipt has its own reason code', () => {
   const { leaf, text } = receiptOf(11, 6)
   const proof = assert.accepted(parseTlogProof(text))
   const other = keyPairFromSeed(sha256('other')).publicKey
@@ -139,7 +140,7 @@ t('each refusal', () => {
   assert.throws(() => formatTlogProof({ ...proof, index: -1 }), /an index must be a safe integer/)
 })
 
-t('only the one form is parsed', () => {
+t('parses only the canonical format', () => {
   const { text } = receiptOf(11, 6)
   const hash = toBase64(sha256('x'))
   const wrong: readonly (readonly [string, string])[] = [

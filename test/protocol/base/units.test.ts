@@ -1,5 +1,5 @@
-// Quantities: the texts that people and statements write them as, the way back from each, what is
-// malformed, and who gains by every rounding.
+// Tests quantities: their formats for users and in statements, the parsing of each, malformed
+// input, and which party each rounding favors.
 
 import {
   decimalCredits,
@@ -26,7 +26,7 @@ const t = suite('units')
 const random = seededRandom(1, 'units')
 const large = Number.MAX_SAFE_INTEGER
 
-/** Of any magnitude, 0 to 2^`bits` - 1. */
+/** Returns a random number of any magnitude from 0 to 2^`bits` - 1. */
 function bigUpTo(bits: number): bigint {
   let value = 0n
   for (let bit = random.int(bits + 1); bit > 0; bit--) value = value * 2n + BigInt(random.int(2))
@@ -37,7 +37,7 @@ function refusesAll(parse: (text: string) => unknown, wrong: readonly string[]):
   for (const text of wrong) assert.equal(parse(text), undefined, JSON.stringify(text))
 }
 
-t('amounts travel as one text each, from 0 to below 2^63', () => {
+t('each amount from 0 to below 2^63 has exactly one wire format', () => {
   assert.equal(microcreditsMax, 9_223_372_036_854_775_807n)
   for (const value of [0n, 1n, 9n, 10n, microcreditsMax]) {
     assert.equal(parseAmount(String(value)), value)
@@ -69,7 +69,7 @@ t('amounts travel as one text each, from 0 to below 2^63', () => {
   ])
 })
 
-t('microcredits beyond 2^63 either way are our own mistake', () => {
+t('throws on microcredits whose magnitude is 2^63 or more', () => {
   for (const value of [microcreditsMax, -microcreditsMax, 0n]) {
     assert.equal(microcredits(value), value)
   }
@@ -78,7 +78,7 @@ t('microcredits beyond 2^63 either way are our own mistake', () => {
   assert.equal(zeroMicrocredits, 0n)
 })
 
-t('credits as people write them', () => {
+t('parses credits in the formats that users write', () => {
   const written: readonly (readonly [string, bigint])[] = [
     ['0', 0n],
     ['12', 12_000_000n],
@@ -145,7 +145,7 @@ t('credits are shown to the last microcredit, with two to six decimals', () => {
   assert.equal(microcreditsPerCredit, 1_000_000n)
 })
 
-t('mulDivDown and mulDivUp enclose the fraction and are one apart unless it is whole', () => {
+t('mulDivDown and mulDivUp bracket the quotient, and differ by one unless it is exact', () => {
   const check = (value: bigint, numerator: bigint, denominator: bigint): void => {
     const down = mulDivDown(value, numerator, denominator)
     const up = mulDivUp(value, numerator, denominator)
@@ -165,7 +165,7 @@ t('mulDivDown and mulDivUp enclose the fraction and are one apart unless it is w
   for (let round = 0; round < 2_000; round++) check(bigUpTo(63), bigUpTo(40), bigUpTo(40) + 1n)
 })
 
-t('the divisions take no negatives and nothing by zero', () => {
+t('the divisions throw on negative operands and on a zero divisor', () => {
   for (const [divide, name] of [
     [mulDivDown, /mulDivDown/],
     [mulDivUp, /mulDivUp/],
@@ -207,7 +207,7 @@ t('divUp rounds up over all safe integers', () => {
   }
 })
 
-t('durations as people write them', () => {
+t('parses durations in the formats that users write', () => {
   const written: readonly (readonly [string, number])[] = [
     ['0s', 0],
     ['90s', 90],
@@ -250,7 +250,7 @@ t('durations as people write them', () => {
   assert.equal(parseDurationSeconds(`${'1s'.repeat(100_000)}!`), undefined)
 })
 
-t('durations are shown in their two largest parts, never longer than they are', () => {
+t('durations are shown in their two largest units, rounded down', () => {
   const shown: readonly (readonly [number, string])[] = [
     [0, '0s'],
     [59, '59s'],
@@ -274,7 +274,7 @@ t('durations are shown in their two largest parts, never longer than they are', 
   }
 })
 
-t('bytes as people and schedulers write them', () => {
+t('parses byte sizes in the formats that users and schedulers write', () => {
   const written: readonly (readonly [string, number])[] = [
     ['0B', 0],
     ['512MiB', 512 * 2 ** 20],

@@ -93,7 +93,7 @@ function open(fields: Partial<JobDocument> = {}) {
       one.out.length = 0
     }
   }
-  /** Lets hours pass quickly. */
+  /** Advances the clock by hours in large steps. */
   const skip = (ms: number): void => {
     for (const until = world.nowMs + ms; world.nowMs < until;) {
       world.nowMs += Math.min(15_000, until - world.nowMs) - 1_000

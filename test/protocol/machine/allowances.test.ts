@@ -1,5 +1,6 @@
-// Allowances between a home and a host: what is placed with what is left, who waits and is told
-// why, and that the sums always are what the ledger and the open tranches add up to.
+// Tests allowances between a home and a host: which tasks are placed with the remaining credit,
+// which users wait and the reason that they get, and that the totals always equal the ledger plus
+// the open tranches.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -59,7 +60,7 @@ const placed = (home: Site, { id }: SignedJob): number =>
     .reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
 const noteOf = (home: Site, { id }: SignedJob): string => view(home).get('jobs', id)!.note
 
-/** What one task may cost at the host, from a job without any limit. */
+/** Returns the maximum cost of one task at the host, from a job without any limit. */
 function capOf(): Microcredits {
   const [world, home] = federation(2)
   submitJob(world, home!, away())
@@ -67,7 +68,7 @@ function capOf(): Microcredits {
 }
 const cap = capOf()
 
-/** The sums as they were kept, and as they are counted anew. */
+/** Returns the stored totals, and the same totals recomputed. */
 function spendings(world: Parameters<typeof within>[0], home: Site): readonly unknown[] {
   const now = (): unknown =>
     [...view(home).entries('spending')]
@@ -94,14 +95,14 @@ t(
     runAll(world, host!)
     takeAll(world, home!)
     pass(world, 120_000)
-    assert.equal(placed(home!, job) > 2, true, 'tasks cost less than they might')
+    assert.equal(placed(home!, job) > 2, true, 'tasks cost less than their cap')
     const [now, anew] = spendings(world, home!)
     assert.equal(now, anew)
     assert.ok(left()! < cap * 2n)
   },
 )
 
-t('[ALLOW-5] who has nothing left waits without losing patience, and reads why', () => {
+t('[ALLOW-5] a job without remaining allowance waits without expiring, and shows why', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const [first, job] = [away(), away({ start_within_seconds: 60 })]
   submitJob(world, home!, first)
@@ -176,7 +177,7 @@ t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => 
   )
 })
 
-t('an allowance that never covers a task keeps nobody waiting for ever', () => {
+t('a job does not wait forever for an allowance that can never cover its task', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const job = away({ start_within_seconds: 60 })
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
@@ -201,7 +202,7 @@ t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   assert.equal(view(home!).get('jobs', job.id)!.state.kind, 'ended')
 })
 
-t('[ALLOW-1] a project pays for jobs that name it, and has a limit for each person', () => {
+t('[ALLOW-1] a project pays for the jobs that name it, with a limit for each user', () => {
   const physics = { people: ['ada'], allowance: allowance(cap * 10n), each: cap }
   const rules = withPeople(allowance(0n), { projects: new Map([['physics', physics]]) })
   const [world, home] = federation(2, rules)
@@ -250,7 +251,7 @@ t('[SLICE-4] the slices of a project pay for it however the sites spell it', () 
   assert.equal(placed(home!, job), 1)
 })
 
-t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', () => {
+t('[ALLOW-4] users pay a fraction of the price at their home, from the same allowance', () => {
   const world = (gets: bigint) =>
     federation(
       1,
@@ -274,7 +275,7 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   const sums = [...view(home!).entries('usageMonths')].map(([, { user, amount }]) => [user, amount])
   assert.equal(sums, [[job.document.user, paid]])
   pass(now, 120_000)
-  assert.equal(placed(home!, job), 2, 'what was not used is free again')
+  assert.equal(placed(home!, job), 2, 'the unused credit is available again')
 
   const [, poor] = world(ownCap - 1n)
   assert.match(
@@ -286,7 +287,7 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])
 })
 
-t('[ALLOW-4] work at home has its price, and its limit, when a round outlives a restart', () => {
+t('[ALLOW-4] work at the home is priced and limited even if its round spans a restart', () => {
   const ownCap = (1_000n + 60_000n) / 2n
   const rules = withPeople(allowance(ownCap * 3n), { ownWorkPermille: 500 })
   const [world, home, host] = federation(2, rules)
@@ -300,55 +301,58 @@ t('[ALLOW-4] work at home has its price, and its limit, when a round outlives a 
   restart(world, home!)
   carry(world)
   pass(world, 30_000)
-  assert.equal(placed(home!, job), 2, 'one is paid for the job before')
+  assert.equal(placed(home!, job), 2, "the earlier job uses one task's share of the allowance")
   const prices = [...view(home!).entries('homeContracts')].map(
     ([, { ownPrice }]) => ownPrice?.factorPermille,
   )
   assert.equal(prices, [500, 500])
 })
 
-t('[ALLOW-3] names count beyond any number of records; those of past years go', () => {
-  const [world, home] = federation(1, withPeople(allowance(1_000_000n)))
-  const record: UsageMonth = {
-    month: '2024-01',
-    home: home!.name,
-    site: home!.name,
-    user: 'bob',
-    project: '',
-    queue: '',
-    tasks: 1,
-    core_s: 1,
-    gib_s: 0,
-    failed: 0,
-    amount: microcredits(1n),
-  }
-  home!.tables.set(
-    'usageMonths',
-    new Map(Array.from({ length: 200_000 }, (_, at) => [`2024-01/${at}`, record])),
-  )
-  const job = away({ place: 'home' })
-  submitJob(world, home!, job)
-  within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(7n)))
-  const { user } = job.document
-  const spent = (): bigint => {
-    within(world, home!, countSpending)
-    return within(world, home!, (turn) => allowanceFor(turn, { user })!.standing.spent)
-  }
-  assert.equal(spent(), 7n)
-  const few = home!.tables.get('usageMonths')!
-  const many = new Map(few)
-  for (let at = 200_000; at < 400_000; at++) many.set(`2024-01/${at}`, record)
-  home!.tables.set('usageMonths', many)
-  within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(5n)))
-  assert.equal(spent(), 12n, 'who has a record keeps it')
-  home!.tables.set('usageMonths', few)
-  within(world, home!, purgeUsage)
-  const left = [...view(home!).entries('usageMonths')].map(([, one]) => one)
-  assert.equal(left.length, 190_002)
-  assert.equal(left.find((one) => one.user === '*')?.amount, 10_000n)
-})
+t(
+  '[ALLOW-3] spending is tracked by name beyond the record limit, and old records are merged',
+  () => {
+    const [world, home] = federation(1, withPeople(allowance(1_000_000n)))
+    const record: UsageMonth = {
+      month: '2024-01',
+      home: home!.name,
+      site: home!.name,
+      user: 'bob',
+      project: '',
+      queue: '',
+      tasks: 1,
+      core_s: 1,
+      gib_s: 0,
+      failed: 0,
+      amount: microcredits(1n),
+    }
+    home!.tables.set(
+      'usageMonths',
+      new Map(Array.from({ length: 200_000 }, (_, at) => [`2024-01/${at}`, record])),
+    )
+    const job = away({ place: 'home' })
+    submitJob(world, home!, job)
+    within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(7n)))
+    const { user } = job.document
+    const spent = (): bigint => {
+      within(world, home!, countSpending)
+      return within(world, home!, (turn) => allowanceFor(turn, { user })!.standing.spent)
+    }
+    assert.equal(spent(), 7n)
+    const few = home!.tables.get('usageMonths')!
+    const many = new Map(few)
+    for (let at = 200_000; at < 400_000; at++) many.set(`2024-01/${at}`, record)
+    home!.tables.set('usageMonths', many)
+    within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(5n)))
+    assert.equal(spent(), 12n, 'a user with an existing record keeps it')
+    home!.tables.set('usageMonths', few)
+    within(world, home!, purgeUsage)
+    const left = [...view(home!).entries('usageMonths')].map(([, one]) => one)
+    assert.equal(left.length, 190_002)
+    assert.equal(left.find((one) => one.user === '*')?.amount, 10_000n)
+  },
+)
 
-t('[ALLOW-6] [ALLOW-7] slow allows so much more, warn does not stop', () => {
+t('[ALLOW-6] [ALLOW-7] "slow" permits a limited overrun, and "warn" does not stop jobs', () => {
   const none = { spent: microcredits(0n), held: microcredits(0n) }
   const used = (spent: bigint) => ({ ...none, spent: microcredits(spent) })
   const payer = (beyond: OverrunPolicy) => ({
@@ -367,7 +371,7 @@ t('[ALLOW-6] [ALLOW-7] slow allows so much more, warn does not stop', () => {
   assert.equal(allowanceStatusOf(payer('stop'), used(120n)).left, 0n)
 })
 
-t('[ALLOW-7] nine tenths of an allowance, or of what one person has of it, are told', () => {
+t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it", () => {
   const of = (spent: bigint) => ({ spent: microcredits(spent), held: microcredits(50n) })
   const payer = { name: 'physics', isProject: true, allowance: allowance(100n) }
   const withEach = { ...payer, each: microcredits(10n) }
@@ -378,7 +382,7 @@ t('[ALLOW-7] nine tenths of an allowance, or of what one person has of it, are t
   assert.equal(nearlySpentOf({ ...payer, allowance: allowance(0n, 'warn') }, of(1n)), undefined)
 })
 
-t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delays nobody', () => {
+t('[ALLOW-5] [ALLOW-6] a slowed user starts last, and a stopped user delays no other', () => {
   const rules = withPeople(allowance(0n), {
     people: new Map([
       ['bob', allowance(0n, 'slow', cap * 100n)],
@@ -388,7 +392,7 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
   const [world, home] = federation(2, rules)
   const of = (user: string, change = {}): SignedJob =>
     away({ user, nonce: user.padStart(32, '0').replace(/[^0-9a-f]/g, '0'), ...change })
-  // Twelve places at the host: eight cores, and half as many in its queue.
+  // The host has twelve slots: eight cores, and half as many queue slots.
   const [stopped, slow] = [of('ada'), of('bob', { tasks: '1-2', array: 1 })]
   const other = of('cat', { tasks: '1-20', array: 1 })
   submitJob(world, home!, stopped)
@@ -405,7 +409,7 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
   assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 1])
 })
 
-t('periods are those of the calendar', () => {
+t('allowance periods follow the calendar', () => {
   assert.equal(monthsOfPeriod('month', startMs), ['2025-06'])
   assert.equal(monthsOfPeriod('quarter', startMs), ['2025-04', '2025-05', '2025-06'])
   assert.equal(
@@ -418,7 +422,7 @@ t('periods are those of the calendar', () => {
   }
 })
 
-t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () => {
+t("[SLICE-2] [SLICE-3] slices never total more than the project's allowance", () => {
   const people = ['ada@a.example', 'bob@b.example']
   const project = { people, allowance: allowance(900n) }
   const [a, b] = ['a.example', 'b.example'] as SiteName[]
@@ -436,9 +440,17 @@ t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () =>
     if (next) slices.push({ grantee, amount: next.amount, startsEpochMs: nowMs })
     return next?.amount ?? 0n
   }
-  assert.equal([ask(a!, 10n), ask(b!, 10n), ask(a!, 10n)], [300n, 200n, 0n], 'one an hour')
+  assert.equal(
+    [ask(a!, 10n), ask(b!, 10n), ask(a!, 10n)],
+    [300n, 200n, 0n],
+    'at most one slice per hour',
+  )
   nowMs += 3_600_001
-  assert.equal([ask(a!, 350n), ask(b!, 350n)], [350n, 0n], 'a task, if there is so much')
+  assert.equal(
+    [ask(a!, 350n), ask(b!, 350n)],
+    [350n, 0n],
+    'a slice covers one task, if enough credit remains',
+  )
   nowMs += 3_600_001
   assert.equal([ask(a!, 49n), ask(b!, 1n)], [49n, 1n])
   const first = nextSlice(
@@ -451,7 +463,7 @@ t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () =>
       nowMs,
     },
   )
-  assert.equal(first?.amount, 333_330_000n, 'no millionths of a credit')
+  assert.equal(first?.amount, 333_330_000n, 'the amount is rounded')
 })
 
 function makeAuthority(world: World, site: Site, witness = site): void {
@@ -464,7 +476,7 @@ function makeAuthority(world: World, site: Site, witness = site): void {
   carry(world)
 }
 
-t('[SLICE-1] what one person may spend of slices, and who goes last, the authority says', () => {
+t('[SLICE-1] the authority sets the per-user limit on slices, and which users go last', () => {
   const climate = { people: [], of: 'site-a.example' as SiteName }
   const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
   const [world, authority, home, host] = federation(3, [{}, rules])
@@ -492,7 +504,7 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   const work = (change = {}): SignedJob => away({ project: 'climate', ...change })
   const first = work()
   submitJob(world, home!, first)
-  assert.equal(placed(home!, first), 1, 'nothing limits one person yet')
+  assert.equal(placed(home!, first), 1, 'there is no per-user limit yet')
   hear({ each: { amount: microcredits(cap * 2n), period: 'month' } })
   const [own, byAllocation] = [work({ tasks: '1-3', array: 1 }), away({ allocation: 'climate' })]
   submitJob(world, home!, own)
@@ -508,7 +520,7 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   assert.equal(goesLast(), true)
 })
 
-t('[SLICE-1] a task that costs more than the whole project gets does not wait for ever', () => {
+t("[SLICE-1] a task that costs more than the project's allowance does not wait forever", () => {
   const climate = { people: [], of: 'site-a.example' as SiteName }
   const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
   const endOf = (most: bigint): string => {
@@ -527,32 +539,35 @@ t('[SLICE-1] a task that costs more than the whole project gets does not wait fo
   assert.equal([endOf(cap), endOf(cap - 1n)], ['open', 'ended'])
 })
 
-t('[SLICE-3] a slice leaves what people of the authority hold since it was asked for', () => {
-  const gets = cap * 3n
-  const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
-  const [world, authority, grantee] = federation(
-    2,
-    withPeople(allowance(0n), {
-      projects: new Map([['climate', climate]]),
-    }),
-  )
-  makeAuthority(world, authority!)
-  const ask = (wanted: bigint): bigint => {
-    dispatch(world, authority!, {
-      kind: 'sliceRequested',
-      request: 's',
-      project: 'climate',
-      grantee: grantee!.name,
-      wanted: microcredits(wanted),
-    })
-    return [...view(authority!).entries('ledgerGrants')].reduce(
-      (sum, [, { amount }]) => sum + amount,
-      0n,
+t(
+  "[SLICE-3] a slice excludes credit that the authority's users have held since its request",
+  () => {
+    const gets = cap * 3n
+    const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
+    const [world, authority, grantee] = federation(
+      2,
+      withPeople(allowance(0n), {
+        projects: new Map([['climate', climate]]),
+      }),
     )
-  }
-  submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
-  assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first question is older than the tasks')
-  const late = away({ project: 'climate' })
-  submitJob(world, authority!, late)
-  assert.equal(placed(authority!, late), 0)
-})
+    makeAuthority(world, authority!)
+    const ask = (wanted: bigint): bigint => {
+      dispatch(world, authority!, {
+        kind: 'sliceRequested',
+        request: 's',
+        project: 'climate',
+        grantee: grantee!.name,
+        wanted: microcredits(wanted),
+      })
+      return [...view(authority!).entries('ledgerGrants')].reduce(
+        (sum, [, { amount }]) => sum + amount,
+        0n,
+      )
+    }
+    submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
+    assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first request predates the tasks')
+    const late = away({ project: 'climate' })
+    submitJob(world, authority!, late)
+    assert.equal(placed(authority!, late), 0)
+  },
+)

@@ -60,7 +60,7 @@ const after = (kind: string, job = ''): Partial<JobDocument> => ({
   after: [{ kind, job, delay_seconds: 0 }] as never,
 })
 
-t('[ARCHIVE-1] an archived job looks the same, and leaves no record when it is purged', () => {
+t('[ARCHIVE-1] archiving preserves the job summary, and purging leaves no record', () => {
   const { world, home, run, where } = scene({ keepResultsSeconds: 60 })
   const id = run({ tasks: '1-3', array: 1 })
   const summary = () => (
@@ -182,7 +182,7 @@ t('[ARCHIVE-4] purge deletes the results of a finished job and keeps its record'
   assert.match(ask(later, 'alter', after('afterok', id)).detail!, 'were purged')
 })
 
-t('[SHARE-1] one user cannot take all open jobs of a site', () => {
+t("[SHARE-1] one user cannot fill a site's limit on open jobs", () => {
   const { attempt } = scene({ jobsOpenMax: 30 })
   const accepted = (user: string): [number, string] => {
     for (let count = 0; ; count++) {

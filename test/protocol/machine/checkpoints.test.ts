@@ -133,7 +133,7 @@ t('[RUN-14] the credit hold of a lost task ends whether or not its checkpoint ar
 
 t('[RUN-15] every attempt without a complete checkpoint is recorded', () => {
   const { world, home, host, next, interrupt, save, lost } = open()
-  // A host of a released version does not know the patterns.
+  // A host of a released version does not support the patterns.
   const { checkpoint: _, ...older } = next()
   host.tables.get('hostTranches')!.set(older.id, older)
   assert.equal(interrupt('stopped').collects, false)

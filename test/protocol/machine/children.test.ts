@@ -1,5 +1,5 @@
-// Jobs that submit jobs, in the state machine: which hosts are called, how long a task's token
-// lasts, and what a child may be.
+// Tests jobs that submit jobs, in the state machine: which hosts are called, how long a task's
+// token lasts, and the restrictions on a child job.
 
 import { taskTokenIssuer } from '../../../node/home/task-tokens.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
@@ -80,7 +80,7 @@ function open() {
   return { world, home, host, other, parent, send, submit, ask, add, activeTokens }
 }
 
-t('[CHILD-1] only a named host with the ability gets the job, and the sites stay named', () => {
+t('[CHILD-1] only a named host with the ability gets the job, and --sites stays required', () => {
   const { host, other, parent, submit, ask, add } = open()
   assert.equal(
     hostTranches(host).map(({ maySubmit }) => maySubmit),

@@ -1,5 +1,5 @@
-// A home that stays silent about a final claim: the witnesses' times make the clause due, and no
-// clock of the two sites.
+// Tests the clause for a home that does not respond to a final claim. The witnesses' timestamps
+// make the clause due, not the clock of either site.
 
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign } from '../../../protocol/base/cosignature.ts'
@@ -46,7 +46,7 @@ function setPolicy(world: World, sites: readonly Site[]): void {
   carry(world)
 }
 
-/** The host claims, and the home never fetches the results, so it has no word for the claim. */
+/** The host claims, but the home never fetches the results, so it does not respond to the claim. */
 function claimed(world: World, [home, host]: readonly Site[]): void {
   submitJob(
     world,
@@ -77,28 +77,31 @@ function cosigns(world: World, witness: Site, host: Site, seconds: number): void
 
 const clauseOf = (host: Site) => [...view(host).entries('ledgerHolds')][0]?.[1].clause
 
-t('[CLAUSE-4] is due when a quorum has seen the claim for the agreed time, liars left out', () => {
-  const [world, sites] = four({ autoPermille: 500 })
-  const [, host, third, fourth] = sites
-  setPolicy(world, sites)
-  claimed(world, sites)
-  const at = Math.floor(world.nowMs / 1_000)
-  // One witness lies about both ends: it counts for neither.
-  cosigns(world, third!, host!, at - 10 * accept_s)
-  cosigns(world, third!, host!, at + 10 * accept_s)
-  assert.equal(clauseOf(host!), 0n)
-  cosigns(world, sites[0]!, host!, at)
-  cosigns(world, fourth!, host!, at + 1)
-  cosigns(world, fourth!, host!, at + accept_s - 1)
-  assert.equal(clauseOf(host!), 0n)
-  cosigns(world, fourth!, host!, at + accept_s)
-  const hold = [...view(host!).entries('ledgerHolds')][0]![1]
-  assert.equal(hold.clause, hold.claimed < hold.amount / 2n ? hold.claimed : hold.amount / 2n)
-  assert.equal(view(sites[0]!).get('ledgerHolds', hold.sid)?.clause, hold.clause)
-  assert.equal([...view(host!).entries('clauseWatch')].length, 0)
-})
+t(
+  '[CLAUSE-4] is due once a quorum has seen the claim for the agreed time, ignoring outliers',
+  () => {
+    const [world, sites] = four({ autoPermille: 500 })
+    const [, host, third, fourth] = sites
+    setPolicy(world, sites)
+    claimed(world, sites)
+    const at = Math.floor(world.nowMs / 1_000)
+    // One witness gives false times at both ends, so it counts for neither.
+    cosigns(world, third!, host!, at - 10 * accept_s)
+    cosigns(world, third!, host!, at + 10 * accept_s)
+    assert.equal(clauseOf(host!), 0n)
+    cosigns(world, sites[0]!, host!, at)
+    cosigns(world, fourth!, host!, at + 1)
+    cosigns(world, fourth!, host!, at + accept_s - 1)
+    assert.equal(clauseOf(host!), 0n)
+    cosigns(world, fourth!, host!, at + accept_s)
+    const hold = [...view(host!).entries('ledgerHolds')][0]![1]
+    assert.equal(hold.clause, hold.claimed < hold.amount / 2n ? hold.claimed : hold.amount / 2n)
+    assert.equal(view(sites[0]!).get('ledgerHolds', hold.sid)?.clause, hold.clause)
+    assert.equal([...view(host!).entries('clauseWatch')].length, 0)
+  },
+)
 
-t('without a clause, or without a policy, times make nothing due', () => {
+t('timestamps make nothing due without a clause or without a policy', () => {
   for (const [change, policy] of [
     [{}, true],
     [{ autoPermille: 500 }, false],

@@ -1,4 +1,5 @@
-// Wishes of an owner beside the job: what counts from the first round, and what is refused.
+// Tests the constraints that an owner submits with a job: which apply from the first round, and
+// which are rejected.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -63,7 +64,7 @@ function submit(world: World, home: Site, job: SignedJob, change: JobChange): Ma
   return told!.answer
 }
 
-t('[JOB-13] what comes with a job counts from its first round', () => {
+t('[JOB-13] constraints submitted with a job apply from its first round', () => {
   const [world, home, , third] = federation(3)
   const job = away()
   const budget = microcredits(2n * 61_000n)
@@ -76,7 +77,7 @@ t('[JOB-13] what comes with a job counts from its first round', () => {
   assert.equal(view(home!).get('jobs', job.id)!.round, 1)
 })
 
-t('[JOB-13] a held job keeps its wishes until it is released', () => {
+t('[JOB-13] a held job keeps its constraints until it is released', () => {
   const [world, home, , third] = federation(3)
   const job = away({ hold: 1 })
   submit(world, home!, job, { sites: [third!.name] })
@@ -91,7 +92,7 @@ t('[JOB-13] a held job keeps its wishes until it is released', () => {
   )
 })
 
-t('[JOB-13] with a wish that cannot be heeded the job is not taken', () => {
+t('[JOB-13] a job with an invalid constraint is rejected', () => {
   const [world, home] = federation(2)
   const wrong: readonly [JobChange, RegExp][] = [
     [{ sites: ['z.test' as SiteName] }, /z\.test is not a member of this federation/],
@@ -109,7 +110,7 @@ t('[JOB-13] with a wish that cannot be heeded the job is not taken', () => {
   }
 })
 
-t('[AWARD-7] a bid above a ceiling gets no task, and the job says what is asked', () => {
+t('[AWARD-7] a bid above a price ceiling gets no task, and the job shows the price', () => {
   const { tariff } = selfOf({} as never, '' as never)
   const dear = { tariff: { ...tariff, coreHour: microcredits(5_000_000n) } }
   const [world, home, cheap, other] = federation(3, [{}, {}, dear])
@@ -125,7 +126,7 @@ t('[AWARD-7] a bid above a ceiling gets no task, and the job says what is asked'
   assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
 })
 
-t('[AWARD-8] a job is at no more sites at a time than its owner allows', () => {
+t("[AWARD-8] a job runs at no more sites at a time than its owner's limit", () => {
   const { tariff } = selfOf({} as never, '' as never)
   const slow = { tariff: { ...tariff, speedPermille: 500 } }
   const [world, home, first, second, third] = federation(4, [{}, slow, {}, {}])

@@ -1,7 +1,7 @@
-// A crash at every point of a small walk: before and after each commit, before and after each
-// effect, before each result, at home and at the host. Wherever it comes, the job ends well, each
-// task runs once and is paid once; and where the crashed site stays away for longer than the
-// lease, the job ends and nobody is cheated.
+// Injects a crash at every point of a small scenario: before and after each commit, before and
+// after each effect, and before each result, at the home and at the host. After any crash the job
+// succeeds, and each task runs once and is paid once. If the crashed site stays down for longer
+// than the lease, the job ends and neither site is cheated.
 // takes 30 s
 
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -48,7 +48,10 @@ interface Walk {
   readonly points: readonly string[]
 }
 
-/** Walks an array of two tasks from one site to the other; crashes at point `at`, for so long. */
+/**
+ * Runs an array of two tasks from one site at the other. Crashes at point `at`, and stays down for
+ * `downMs`.
+ */
 function walk(at: number | undefined, downMs: number): Walk {
   const world = createWorld(profile)
   world.enrol()
@@ -70,7 +73,7 @@ function started(world: World): number {
   return world.machines.reduce((sum, { scheduler }) => sum + scheduler.starts.size, 0)
 }
 
-/** Tasks that were paid for, by the ledger of either side, and the core seconds of them. */
+/** Returns the paid tasks and their core seconds, on which both ledgers must agree. */
 function paid(world: World): { readonly tasks: number; readonly coreSeconds: number } {
   const [left, right] = world.machines.map((machine) => {
     let [tasks, coreSeconds] = [0, 0]
@@ -81,7 +84,7 @@ function paid(world: World): { readonly tasks: number; readonly coreSeconds: num
     }
     return { tasks, coreSeconds }
   })
-  assert.equal(left, right, 'both ledgers say the same')
+  assert.equal(left, right, 'both ledgers agree')
   return left!
 }
 
@@ -91,10 +94,10 @@ function endOf(world: World): string {
   return `${job.state.kind === 'ended' ? job.state.how : job.state.kind}, ${job.done} done`
 }
 
-const t = suite('a crash')
+const t = suite('crash recovery')
 const { world: whole, points } = walk(undefined, 0)
 
-t('is planned at points that cover the walk', () => {
+t('the crash points cover every step of the scenario', () => {
   const kinds = new Set(points.map((point) => point.slice(point.indexOf(' ') + 1)))
   for (const kind of [
     'commit',
@@ -128,7 +131,7 @@ t('is planned at points that cover the walk', () => {
   assert.equal(paid(whole), { tasks: 2, coreSeconds: 8 })
 })
 
-t('at any point of the walk, and a quick restart: every task runs once and is paid once', () => {
+t('after a crash at any point and a quick restart, every task runs and is paid once', () => {
   for (const [at, point] of sampled([...points.entries()], 12)) {
     const { world } = walk(at, 2_000)
     const where = `crash ${at}: ${point}`
@@ -138,7 +141,7 @@ t('at any point of the walk, and a quick restart: every task runs once and is pa
   }
 })
 
-t('at any point, and a restart long after the lease: the job ends, only what ran is paid', () => {
+t('after any crash and a restart beyond the lease, the job ends and only runs are paid', () => {
   for (const [at, point] of sampled([...points.entries()], 20)) {
     const { world } = walk(at, leaseSeconds * 3_000)
     const where = `crash ${at}: ${point}`

@@ -96,7 +96,10 @@ function taskStates(home: Site): string[] {
     .map(([, { state, reason, attempts }]) => `${reason ?? state} ${attempts}`)
 }
 
-/** Fails each staging tranche that has `task`, or every one. Returns the hosts at which it did. */
+/**
+ * Fails each staging tranche that contains `task`, or all of them. Returns the hosts at which they
+ * failed.
+ */
 function failSources(world: World, task?: number): string[] {
   const failedAt: string[] = []
   for (let seconds = 0; seconds < 15; seconds++) {
@@ -191,7 +194,7 @@ function isCall({ kind }: Message): boolean {
   return kind === 'announce'
 }
 
-t('[DATA-3] a host enforces the homes of a data set, also for its own jobs', () => {
+t("[DATA-3] a host enforces a data set's list of homes, including for its own jobs", () => {
   const [world, home, host] = dataFederation(2)
   const datasets = [{ ...rules.datasets[0]!, homes: [host.name] }]
   for (const site of [home, host]) site.self = { ...site.self, data: { ...rules, datasets } }

@@ -1,5 +1,5 @@
-// The times that an owner sets for a job, between a home and two hosts: who gets tasks, what is
-// taken back, and when tasks end because no site could do them in time.
+// Tests the deadlines that an owner sets for a job, between a home and two hosts: which host gets
+// tasks, which tasks are recalled, and when tasks expire because no site can finish them in time.
 
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
@@ -31,7 +31,7 @@ let asked = 0
 
 const minute = 60_000
 
-/** One-core tasks of ten minutes, away from home. */
+/** Returns a remote job with one-core tasks of ten minutes. */
 const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   jobWith({
     place: 'remote',
@@ -102,7 +102,7 @@ function observe(
   carry(world)
 }
 
-t('[AWARD-6] a site that would end a task too late gets none, and `why` can say so', () => {
+t('[AWARD-6] a site that would miss the deadline gets no task, and `why` has the reason', () => {
   const [world, home, fast, slow] = sites()
   const job = away({ policy: 'cheapest' })
   submit(world, home, job, { deadline_ms: startMs + 15 * minute })
@@ -115,7 +115,7 @@ t('[AWARD-6] a site that would end a task too late gets none, and `why` can say 
   })
 })
 
-t('[LATE-2] a job that no site can do in time is not taken, unless it may finish late', () => {
+t('[LATE-2] a job that no site can finish in time is rejected, unless it may finish late', () => {
   const [world, home, fast] = sites()
   const before = JSON.stringify([...home.tables].map(([name, rows]) => [name, rows.size]))
   const answer = submit(world, home, away(), { deadline_ms: startMs + 4 * minute })
@@ -133,7 +133,7 @@ t('[LATE-2] a job that no site can do in time is not taken, unless it may finish
   assert.equal(hostsOf(home), [`${fast.name} 1-4`])
 })
 
-t('[AWARD-6] late tasks that run all the same go first to who can make it, and stay', () => {
+t('[AWARD-6] a job that may finish late prefers timely sites, and is not recalled', () => {
   const [world, home, fast, slow] = sites()
   const job = away({ policy: 'cheapest', tasks: '1-12' })
   submit(world, home, job, { deadline_ms: startMs + 15 * minute, late: 'finish' })
@@ -143,50 +143,53 @@ t('[AWARD-6] late tasks that run all the same go first to who can make it, and s
   assert.equal(view(fast).get('hostOrders', first!.id), undefined)
 })
 
-t('[LATE-1] what waits at a host too long is held and taken back; what runs, runs on', () => {
-  const [world, home, fast] = sites()
-  const job = away({ sites: [fast.name] })
-  submit(world, home, job, { deadline_ms: startMs + 15 * minute })
-  const { id } = hostTranches(fast)[0]!
-  dispatch(world, fast, { kind: 'trancheStaged', tranche: id })
-  dispatch(world, fast, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
-  observe(world, fast, id, 1, { kind: 'running', startedEpochMs: world.nowMs })
-  fast.effects.length = 0
-  // Tasks need five minutes there.
-  pass(world, 9 * minute + 30_000)
-  assert.equal(view(fast).get('hostOrders', id), undefined)
-  pass(world, 30_000)
-  assert.equal(view(fast).get('hostOrders', id)!.open, [
-    { n: 1, verb: 'hold', signal: '', tasks: '2-4' },
-  ])
-  // Task 2 has begun before the order came.
-  observe(world, fast, id, 2, { kind: 'running', startedEpochMs: world.nowMs })
-  dispatch(world, fast, { kind: 'commandDone', tranche: id, n: 1, words: '' })
-  carry(world)
-  for (const task of [3, 4]) observe(world, fast, id, task, { kind: 'queued', held: true })
-  const orders = view(fast).get('hostOrders', id)!.open
-  assert.equal(
-    orders.map(({ verb, tasks }) => `${verb} ${tasks}`),
-    ['requeue 3', 'requeue 4'],
-  )
-  for (const task of [3, 4]) {
-    const status = {
-      kind: 'ended',
-      how: 'cancelled',
-      exitCode: 143,
-      startedEpochMs: world.nowMs,
-      endedEpochMs: world.nowMs,
-    } as const
-    dispatch(world, fast, { kind: 'commandDone', tranche: id, n: task - 1, words: '' })
-    dispatch(world, fast, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+t(
+  '[LATE-1] tasks queued too long at a host are held and recalled, and running ones continue',
+  () => {
+    const [world, home, fast] = sites()
+    const job = away({ sites: [fast.name] })
+    submit(world, home, job, { deadline_ms: startMs + 15 * minute })
+    const { id } = hostTranches(fast)[0]!
+    dispatch(world, fast, { kind: 'trancheStaged', tranche: id })
+    dispatch(world, fast, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+    observe(world, fast, id, 1, { kind: 'running', startedEpochMs: world.nowMs })
+    fast.effects.length = 0
+    // Tasks need five minutes there.
+    pass(world, 9 * minute + 30_000)
+    assert.equal(view(fast).get('hostOrders', id), undefined)
+    pass(world, 30_000)
+    assert.equal(view(fast).get('hostOrders', id)!.open, [
+      { n: 1, verb: 'hold', signal: '', tasks: '2-4' },
+    ])
+    // Task 2 started before the control command arrived.
+    observe(world, fast, id, 2, { kind: 'running', startedEpochMs: world.nowMs })
+    dispatch(world, fast, { kind: 'commandDone', tranche: id, n: 1, words: '' })
     carry(world)
-  }
-  const { state, cancelled, waiting } = jobOf(home, job)
-  assert.equal([state.kind, cancelled, waiting], ['open', 2, []])
-  assert.equal(view(home).get('jobOrders', job.id)!.missed!.tasks, 2)
-})
+    for (const task of [3, 4]) observe(world, fast, id, task, { kind: 'queued', held: true })
+    const orders = view(fast).get('hostOrders', id)!.open
+    assert.equal(
+      orders.map(({ verb, tasks }) => `${verb} ${tasks}`),
+      ['requeue 3', 'requeue 4'],
+    )
+    for (const task of [3, 4]) {
+      const status = {
+        kind: 'ended',
+        how: 'cancelled',
+        exitCode: 143,
+        startedEpochMs: world.nowMs,
+        endedEpochMs: world.nowMs,
+      } as const
+      dispatch(world, fast, { kind: 'commandDone', tranche: id, n: task - 1, words: '' })
+      dispatch(world, fast, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
+      carry(world)
+    }
+    const { state, cancelled, waiting } = jobOf(home, job)
+    assert.equal([state.kind, cancelled, waiting], ['open', 2, []])
+    assert.equal(view(home).get('jobOrders', job.id)!.missed!.tasks, 2)
+  },
+)
 
-t('[LATE-2] waiting tasks end when no site could do them in time, not at the deadline', () => {
+t('[LATE-2] waiting tasks expire once no site could finish them, before the deadline', () => {
   const [world, home, fast] = sites()
   const full = capacity({ coresFree: 0, memoryMibFree: 0, tasksRunning: 8 })
   for (const site of world.sites.values()) {
@@ -204,7 +207,7 @@ t('[LATE-2] waiting tasks end when no site could do them in time, not at the dea
   assert.match(note, 'cannot finish by 2025-06-15 15:21:40Z: ')
 })
 
-t('[LATE-2] a job that lacked money and not room says so when its time is over', () => {
+t('[LATE-2] a job that expires for lack of budget, not capacity, reports that cause', () => {
   const [world, home, fast] = sites()
   const job = away({ sites: [fast.name], tasks: '0', array: 0, budget: microcredits(1n) })
   submit(world, home, job, { deadline_ms: startMs + 15 * minute })
@@ -217,7 +220,7 @@ t('[LATE-2] a job that lacked money and not room says so when its time is over',
   )
 })
 
-t('a deadline can be given, moved and taken back later', () => {
+t('a deadline can be set, moved and removed after submission', () => {
   const [world, home, fast] = sites()
   const job = away({ hold: 1 })
   submit(world, home, job, {})

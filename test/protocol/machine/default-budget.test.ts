@@ -1,4 +1,4 @@
-// The budget of a job that sets none, between sites in memory.
+// Tests the default budget of a job that sets none, between sites in memory.
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import { defaultBudget } from '../../../protocol/machine/home/prices/default-budget.ts'
@@ -40,7 +40,7 @@ function budgetsAmong(...sites: Partial<Self>[]) {
 
 const limited = { defaultBudgetMax: cr(5_000) }
 
-t('[JOB-15] it covers all tasks at full load, between the minimum and the limit', () => {
+t('[JOB-15] the budget covers all tasks at full load, between the minimum and the limit', () => {
   const { of } = budgetsAmong(limited, selling(1))
   assert.equal(of(), [200, 200])
   assert.equal(of({ walltime_seconds: 3_600 }), [100, 10])
@@ -49,24 +49,24 @@ t('[JOB-15] it covers all tasks at full load, between the minimum and the limit'
   assert.equal(of({ place: 'home' }), [100, 0])
 })
 
-t('[JOB-15] without a configured limit it is 100 credits, and a lower limit wins', () => {
+t('[JOB-15] the budget is 100 credits without a configured limit, and a lower limit wins', () => {
   assert.equal(budgetsAmong({}, selling(1)).of(), [100, 200])
   assert.equal(budgetsAmong({ defaultBudgetMax: cr(20) }, selling(1)).of(), [20, 200])
 })
 
-t('[JOB-15] one expensive site raises it only for jobs that must go there', () => {
+t('[JOB-15] an expensive site raises the budget only for jobs that must run there', () => {
   const { of, hosts } = budgetsAmong(limited, selling(1), selling(20))
   assert.equal(of(), [200, 200])
   assert.equal(of({ sites: [hosts[1]!.name] }), [4_000, 4_000])
   assert.equal(of({ requirements: `site == "${hosts[1]!.name}"` }), [4_000, 4_000])
 })
 
-t('[JOB-15] a cheap site that gives no credit does not lower it', () => {
+t('[JOB-15] a cheap site that gives no credit does not lower the budget', () => {
   const closed = selling(1, { credit: { defaultLimit: cr(0), limits: new Map() } })
   assert.equal(budgetsAmong(limited, closed, selling(3)).of(), [600, 600])
 })
 
-t('[JOB-15] it covers the most expensive hour of the week', () => {
+t('[JOB-15] the budget covers the most expensive hour of the week', () => {
   const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
   const rows = [
     { name: 'peak', hours: ['wed 03:00-04:00'], core_hour: cr(7), ...rates },
@@ -76,30 +76,27 @@ t('[JOB-15] it covers the most expensive hour of the week', () => {
   assert.equal(budgetsAmong(limited, host).of(), [700, 700])
 })
 
-t('[JOB-15] until offers arrive it follows the own prices', () => {
+t("[JOB-15] until other offers arrive, the budget follows the site's own prices", () => {
   const { of, home, hosts } = budgetsAmong(selling(2, limited), selling(1))
   home.tables.get('offers')!.delete(hosts[0]!.name)
   assert.equal(of(), [400, 400])
 })
 
-t('[JOB-15] before the site has published an offer it follows the configured prices', () => {
+t("[JOB-15] before the site's first offer, the budget follows the configured prices", () => {
   const { of, home } = budgetsAmong(selling(2, limited), selling(1))
   home.tables.get('offers')!.clear()
   assert.equal(of(), [400, 400])
   assert.equal(of({ place: 'home' }), [100, 0])
 })
 
-t(
-  '[JOB-15] before the first offer it covers both the row of a queue and the default tariff',
-  () => {
-    const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
-    const budgets = [1, 7].map((credits) => {
-      const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]
-      const own = selling(2, { ...limited, prices: { offset_minutes: 0, rows } })
-      const { of, home } = budgetsAmong(own, selling(1))
-      home.tables.get('offers')!.clear()
-      return of()[0]
-    })
-    assert.equal(budgets, [400, 700])
-  },
-)
+t("[JOB-15] before the first offer, the budget covers a queue's row and the default tariff", () => {
+  const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
+  const budgets = [1, 7].map((credits) => {
+    const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]
+    const own = selling(2, { ...limited, prices: { offset_minutes: 0, rows } })
+    const { of, home } = budgetsAmong(own, selling(1))
+    home.tables.get('offers')!.clear()
+    return of()[0]
+  })
+  assert.equal(budgets, [400, 700])
+})

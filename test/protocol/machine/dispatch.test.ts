@@ -159,7 +159,7 @@ t('[QUEUE-6] fair share orders projects first, and then their users', () => {
   assert.equal(fairSharePermille({ past: 10, placed: 8 }, { past: 0, placed: 8 }), 500)
 })
 
-t('[QUEUE-6] [QUEUE-9] jobs of one millisecond keep their order across a restart', () => {
+t('[QUEUE-6] [QUEUE-9] jobs submitted in one millisecond keep their order across a restart', () => {
   const [world, home, host] = withFullHost()
   const jobs = Array.from({ length: 12 }, (_, at) =>
     submitted(world, home, { memory_mib: 100 + (at % 3) }),
@@ -205,7 +205,7 @@ t('[QUEUE-7] a job that has waited longer than its queue allows goes first', () 
 })
 
 t(
-  '[QUEUE-8] a job that fits nowhere blocks nobody, and narrow jobs do not overtake a wide one',
+  '[QUEUE-8] a job that fits nowhere blocks no other, and narrow jobs do not overtake a wide one',
   () => {
     const [world, home, host] = federation(2, [fair])
     setFree(world, host!, 0)
@@ -265,7 +265,7 @@ t("[QUEUE-11] a user's share of a host's queue shrinks while another user has jo
   assert.equal([queuedWith(0), queuedWith(1)], [8, 1])
 })
 
-t('[BID-13] a home that fills a host leaves its queue to a home that has little', () => {
+t("[BID-13] a home that fills a host yields the host's queue to a home with few tasks", () => {
   const load = (running: number, waiting: number) => ({ running, waiting })
   assert.equal(
     [
@@ -337,7 +337,7 @@ t('[RECALL-2] an overdue task stays if no other site bids a much earlier start',
   assert.equal(commandsAt(stuck, tranche), [])
 })
 
-t('[RECALL-3] the queued tasks of a flood give way to a job with more points', () => {
+t('[RECALL-3] the queued tasks of a flood are recalled for a job with more points', () => {
   const [world, home, host] = federation(2, [fair])
   setFree(world, host!, 0)
   const flood = submitted(world, home!, { tasks: '1-4', array: 1 })

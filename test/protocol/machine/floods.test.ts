@@ -1,5 +1,5 @@
-// What a member may do to the memory, the log and the process of an honest site: all of it within
-// the rules of the ledger, none of it without a bound.
+// Tests that a member's effect on an honest site's memory, log and process is bounded, even when
+// the member follows the ledger's rules.
 
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { sha256, sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
@@ -31,7 +31,7 @@ import {
 
 const t = suite('floods')
 
-t('keys that a member changes without end end up in no log', () => {
+t("a member's endless key rotations are not written to the log", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const { genesis, policy, addresses } = view(a).get('members', b.name) as MemberRecord
   const all = renewals(b, renewalsMax + 72)
@@ -47,7 +47,7 @@ t('keys that a member changes without end end up in no log', () => {
   assert.equal(view(a).get('members', b.name)?.renewals.length, renewalsMax)
 })
 
-/** Whom the answer to a newcomer names. */
+/** Returns the sites that the response to a new member lists. */
 function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site): string[] {
   const secret = '11'.repeat(16)
   dispatch(world, a, {
@@ -68,7 +68,7 @@ function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site):
   })
 }
 
-t('a newcomer gets an answer, however much two members have to be told of', () => {
+t('a joining site gets a response, even if two members have huge records', () => {
   const [world, a, b, c] = federation(3) as [World, Site, Site, Site]
   const draft = view(a)
   for (const { name } of [b, c]) {
@@ -80,24 +80,27 @@ t('a newcomer gets an answer, however much two members have to be told of', () =
   assert.equal(toldTo(identityOf(7), world, a).length, 4)
 })
 
-t('[PEER-5] of more members than an answer holds a newcomer gets the line that admits it', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const draft = view(b)
-  for (let at = 0; at < limits.sitesMax - 3; at++) {
-    const site = `a${at}.example` as SiteName
-    const genesis = '-'.repeat(1_000)
-    draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
-  }
-  openRoster(draft)
-  commit(b, draft.writes())
-  const newcomer = identityOf(7)
-  const told = toldTo(newcomer, world, b)
-  assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
-  assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
-  assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
-})
+t(
+  '[PEER-5] if the members exceed one response, a joining site gets its chain of admissions',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const draft = view(b)
+    for (let at = 0; at < limits.sitesMax - 3; at++) {
+      const site = `a${at}.example` as SiteName
+      const genesis = '-'.repeat(1_000)
+      draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
+    }
+    openRoster(draft)
+    commit(b, draft.writes())
+    const newcomer = identityOf(7)
+    const told = toldTo(newcomer, world, b)
+    assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
+    assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
+    assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
+  },
+)
 
-t('a host that gives us all the credit there is, twice, stops no home', () => {
+t('a host that grants the maximum credit twice does not stop the home', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   state(world, b, a, { kind: 'credit', to: a.name, limit: microcredits(microcreditsMax) })
   for (const amount of [microcreditsMax - 5n, 5n]) {
@@ -122,7 +125,7 @@ function headOf(of: Site, epoch: number, size: number) {
   return { note, checkpoint }
 }
 
-t('no log is asked to go on with an epoch that is over', () => {
+t('no log is asked to extend an epoch that has ended', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const [known, other] = [headOf(b, 1, 9), headOf(b, 1, 5)]
   within(world, a, (turn) =>
@@ -147,7 +150,7 @@ t('no log is asked to go on with an epoch that is over', () => {
   assert.equal(view(a).get('challenges', other.checkpoint.origin), undefined)
 })
 
-t('who may have forgotten what it has cosigned cosigns nothing', () => {
+t('a witness that may have lost its record of cosignatures cosigns nothing', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const show = (size: number) => {
     const { note } = headOf(b, 1, size)

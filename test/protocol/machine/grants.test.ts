@@ -1,4 +1,4 @@
-// Allocations between machines: how long a home goes on asking for the proof of a hold.
+// Tests allocations between state machines: how long a home keeps requesting the proof of a hold.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -24,7 +24,9 @@ import {
 const t = suite('allocations')
 const yearMs = 365 * 86_400_000
 
-/** A home with an allocation that pays anywhere, and a witness who never cosigns anything. */
+/**
+ * Creates a home with an allocation that is valid at any site, and a witness that never cosigns.
+ */
 function funded(): [World, Site, Site] {
   const [world, home, host, third] = federation(3)
   pass(world, untilHeardMs)
@@ -49,7 +51,7 @@ function funded(): [World, Site, Site] {
   return [world, home!, host!]
 }
 
-t('[DELIVER-8] a site that has just started says nothing to everybody yet', () => {
+t('[DELIVER-8] a site that has just started issues no public statement yet', () => {
   const [world, founder, other] = federation(2)
   const ask = (): string => {
     const effects = dispatch(world, founder!, {
@@ -79,7 +81,7 @@ const proofTimers = (site: Site): string[] =>
 const asked = (site: Site): number =>
   site.effects.splice(0).filter(({ kind }) => kind === 'showHeads').length
 
-t('[GRANT-1] the proof of a hold is sought while its award waits, and no longer', () => {
+t('[GRANT-1] the proof of a hold is requested only while its award is pending', () => {
   const [world, home, host] = funded()
   submitJob(
     world,
@@ -99,15 +101,15 @@ t('[GRANT-1] the proof of a hold is sought while its award waits, and no longer'
   asked(home)
   pass(world, 12_000)
   assert.equal([asked(home), proofTimers(home).length, stateOf(home)], [4, 1, 'asked'])
-  // The host never comes back: the award lapses, the hold stays as it is.
+  // The host never returns, so the award lapses and the hold keeps its state.
   const isGone = (_: unknown, from: Site): boolean => from === host
   pass(world, 16_000, isGone)
   assert.equal(stateOf(home), 'asked')
-  assert.ok(!proofTimers(home).includes(`proof/${hold}`), 'nothing is asked for it any more')
+  assert.ok(!proofTimers(home).includes(`proof/${hold}`), 'its proof is no longer requested')
   assert.equal(view(home).get('proofsOwed', hold as never), undefined)
 })
 
-t('[GRANT-4] a payer that is a witness needs one cosignature less, but one at least', () => {
+t('[GRANT-4] a payer that is a witness needs one cosignature fewer, but at least one', () => {
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((letter) => `${letter}.example` as SiteName)
   const four = { witnesses: [a!, b!, c!, d!], quorum: 3 }
   assert.equal(
@@ -123,19 +125,19 @@ t('[GRANT-4] a payer that is a witness needs one cosignature less, but one at le
   }
 })
 
-t('[GRANT-4] whoever shows two logs lacks cosignatures for one of them', () => {
+t('[GRANT-4] a payer that forks its log lacks cosignatures for one of the forks', () => {
   for (let size = 2; size <= 100; size++) {
     const witnesses = Array.from({ length: size }, (_, at) => `w${at}.example` as SiteName)
     const quorum = Math.floor((2 * size) / 3) + 1
     const liars = Math.floor((size - 1) / 3)
-    // It is itself one of the liars, and the others cosign both.
+    // The payer is one of the dishonest witnesses, and the others cosign both forks.
     const needed = cosignaturesNeeded({ witnesses, quorum }, witnesses[0]!)
     const inBoth = 2 * needed - (size - 1)
     assert.ok(inBoth > Math.max(0, liars - 1), `${size} witnesses`)
   }
 })
 
-t('[CONTRACT-6] a hold that waits for its proof keeps its slots, though the home closes', () => {
+t('[CONTRACT-6] a hold that awaits its proof keeps its slots after the contract is closed', () => {
   const [world, home, host] = funded()
   submitJob(
     world,

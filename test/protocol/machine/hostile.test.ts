@@ -1,4 +1,5 @@
-// What a member that means harm can make of the core: each test is a lie, and what it must not do.
+// Tests the core against a malicious member. Each test is an attack, and asserts what it must not
+// achieve.
 
 import { peerRows } from '../../../node/views/site/site-view.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -81,7 +82,7 @@ function announce(world: World, home: Site, host: Site, change: Call): void {
   tell(world, home, host, { kind: 'announce', note })
 }
 
-/** A call by hand; gives the bid that it got. */
+/** Sends a handcrafted call, and returns the resulting bid. */
 function call(world: World, home: Site, host: Site, change: Call = {}): { bid: Bid; note: string } {
   announce(world, home, host, change)
   const key = `${home.name}/${change.auction ?? auction}`
@@ -137,7 +138,7 @@ function hold(
   })
 }
 
-t('an honest job walks', () => {
+t('an honest job is awarded and staged', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   assert.equal(
@@ -188,7 +189,7 @@ t('an open bid is not replaced by the call of another home under the same auctio
   const mine = call(world, home!, host!)
   call(world, thief!, host!, { cores: 2 })
   const of = contract(world, home!, host!, remote(), mine)
-  assert.ok(view(host!).get('hostContracts', of.slice(0, 16)), 'the host agrees to what it bid')
+  assert.ok(view(host!).get('hostContracts', of.slice(0, 16)), 'the host honors its original bid')
   tell(world, thief!, host!, { kind: 'auction_closed', auction })
   hold(world, home!, host!, of)
   assert.equal(hostTranches(host!).length, 1)
@@ -201,7 +202,8 @@ t('records of one home are not replaced by statements that share their short id'
   const kept = view(host!).get('hostContracts', mine.slice(0, 16))!
   const tranche = view(host!).get('hostTranches', held.slice(0, 16))!
   const theirs = call(world, thief!, host!)
-  // What 2^64 tries would find: the thief's next statements have the ids of records that are here.
+  // Simulates a collision that 2^64 attempts would find: the attacker's next statements have the
+  // ids of existing records.
   const next = contract(world, clone(thief!), clone(host!), remote(), theirs)
   host!.tables.get('hostContracts')!.set(next.slice(0, 16), { ...kept, sid: next })
   assert.equal(contract(world, thief!, host!, remote(), theirs), next)
@@ -216,13 +218,13 @@ t('records of one home are not replaced by statements that share their short id'
   assert.equal(view(host!).get('hostTranches', nextHold.slice(0, 16))?.home, home!.name)
 })
 
-/** A copy to try something on. */
+/** Returns a copy of the site for experiments. */
 function clone(site: Site): Site {
   const tables = new Map([...site.tables].map(([name, all]) => [name, new Map(all)]))
   return { ...site, tables, out: [], effects: [] }
 }
 
-t('reasons of others name no counters', () => {
+t("another site's reason codes do not become counter names", () => {
   const [world, home, host] = federation(2)
   const toHost = (message: Message, from: Site): boolean =>
     message.kind === 'statements' && from === home
@@ -246,7 +248,7 @@ t('reasons of others name no counters', () => {
   assert.equal(view(home!).get('counters', 'declined_other'), 1)
 })
 
-/** Logs statements without doing anything about them. */
+/** Logs statements without acting on them. */
 function hear(at: Site, from: Site, notes: readonly string[]): void {
   const trial = view(at)
   for (const note of notes) must(receiveStatement(trial, at.name, from.name, note))
@@ -266,7 +268,7 @@ t('an honest claim is paid', () => {
   )
 })
 
-/** The host claims by hand; its own machine is left out of it. */
+/** Issues a handcrafted claim for the host, bypassing its state machine. */
 function claim(world: World, host: Site, home: Site, used: { core_s: number }): void {
   const of = homeTranches(home)[0]!.hold as Sid
   const record = view(host).get('ledgerHolds', of)!
@@ -284,7 +286,7 @@ function claim(world: World, host: Site, home: Site, used: { core_s: number }): 
   })
 }
 
-t('a claim for more than was reported is not paid, and shown', () => {
+t('a claim that exceeds the reports is not paid, and is flagged', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   const liar = clone(host!)
@@ -307,7 +309,7 @@ t('a claim for more than was reported is not paid, and shown', () => {
   )
 })
 
-t('a tranche that lapsed is not paid for what was never reported', () => {
+t('a lapsed tranche is not paid for usage that was never reported', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote({ sites: [host!.name] }))
   const liar = clone(host!)
@@ -321,7 +323,7 @@ t('a tranche that lapsed is not paid for what was never reported', () => {
   assert.equal(account(view(home!), host!.name, home!.name).posted, 0n)
 })
 
-/** The home says how it stands with a tranche, whatever its own machine thinks. */
+/** Sends a handcrafted ack from the home, regardless of its state machine. */
 function ack(
   world: World,
   home: Site,
@@ -335,7 +337,7 @@ function ack(
   }
 }
 
-/** Time at the host alone, with the home's word every ten seconds. */
+/** Advances time at the host only, with a message from the home every ten seconds. */
 function wait(world: World, host: Site, seconds: number, say: () => void): void {
   for (let passed = 0; passed < seconds; passed += 10) {
     world.nowMs += 10_000
@@ -345,7 +347,7 @@ function wait(world: World, host: Site, seconds: number, say: () => void): void 
   }
 }
 
-/** A held tranche of one task, with a contract for `tasks`. */
+/** Creates a held tranche of one task, with a contract for `tasks`. */
 function take(world: World, home: Site, host: Site, tasks = 1, onHeld = () => {}): void {
   const job = remote()
   const of = contract(world, home, host, job, call(world, home, host, { tasks }))
@@ -360,7 +362,7 @@ function take(world: World, home: Site, host: Site, tasks = 1, onHeld = () => {}
   })
 }
 
-t('slots do not wait for a home that says go and never says what', () => {
+t('slots are released if a home keeps acknowledging but never sends the job', () => {
   const [world, home, host] = federation(2)
   const of = contract(world, home!, host!, remote(), call(world, home!, host!))
   hold(world, home!, host!, of)
@@ -386,7 +388,7 @@ t('a contract that uses one slot does not keep eight', () => {
   assert.equal(bid.slots, 7)
 })
 
-t('results are not kept for ever for a home that does not pay', () => {
+t('results are not kept forever for a home that does not pay', () => {
   const [world, home, host] = federation(2, [{}, { keepResultsSeconds: 3_600 }])
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go' })
@@ -402,7 +404,7 @@ t('results are not kept for ever for a home that does not pay', () => {
   )
 })
 
-t('a home that calls a living lease lapsed pays for what ran all the same', () => {
+t('a home that declares a valid lease lapsed is still charged for what ran', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go' })
@@ -415,7 +417,7 @@ t('a home that calls a living lease lapsed pays for what ran all the same', () =
   )
 })
 
-t('what a home has taken it has not given back by an older word', () => {
+t('a stale ack does not undo the results that the home has fetched', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go', taken: '0' })
@@ -431,7 +433,7 @@ t('what a home has taken it has not given back by an older word', () => {
   )
 })
 
-t('what could not be cleared up is cleared up later', () => {
+t('a failed cleanup is retried later', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'stop' })
@@ -442,13 +444,13 @@ t('what could not be cleared up is cleared up later', () => {
   const removals = (): number => host!.effects.filter(({ kind }) => kind === 'removeTranche').length
   const before = removals()
   wait(world, host!, 600, () => undefined)
-  assert.ok(removals() > before, 'it is asked for again')
+  assert.ok(removals() > before, 'the removal is requested again')
   dispatch(world, host!, { kind: 'trancheRemoved', tranche: hostTranches(host!)[0]!.id })
   wait(world, host!, 60, () => undefined)
   assert.equal([...view(host!).entries('hostContracts')].length, 0)
 })
 
-t('a lease without end is no lease', () => {
+t('rejects an ack with an unbounded lease', () => {
   const acks = [
     {
       tranche: 'ab'.repeat(8) as TrancheId,
@@ -461,7 +463,7 @@ t('a lease without end is no lease', () => {
   assert.equal(decodeMessage(encodeMessage({ kind: 'acks', acks })).ok, false)
 })
 
-t('no member keeps newcomers out by the addresses that it gives', () => {
+t("a member's invalid addresses cannot prevent other sites from joining", () => {
   const [world, sponsor, liar] = federation(2)
   const { offer } = view(sponsor!).get('offers', liar!.name)!
   const addresses = ['/ip4/192.0.2.9/tcp/1', 'nowhere\u001b[2J']
@@ -490,10 +492,13 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
     told.map(({ kind }) => kind),
     ['joined'],
   )
-  assert.ok(readJoinResponse((told[0] as { encoded: string }).encoded).ok, 'the guest can read it')
+  assert.ok(
+    readJoinResponse((told[0] as { encoded: string }).encoded).ok,
+    'the joining site can parse the response',
+  )
 })
 
-/** A host that says every ten seconds that all goes well. */
+/** Simulates a host that reports normal progress every ten seconds. */
 function allIsWell(world: World, host: Site, home: Site, seconds: number): void {
   let [revision, sent] = [1_000, 0]
   for (; sent < seconds; sent += 10) {
@@ -511,7 +516,7 @@ function allIsWell(world: World, host: Site, home: Site, seconds: number): void 
   }
 }
 
-t('a host that never comes to an end keeps no cancelled job', () => {
+t('a cancelled job ends even if its host never finishes', () => {
   const [world, home, host] = federation(2)
   const job = remote()
   submitJob(world, home!, job)
@@ -520,7 +525,7 @@ t('a host that never comes to an end keeps no cancelled job', () => {
   assert.equal(view(home!).get('jobs', job.id)?.state.kind, 'ended')
 })
 
-t('a host that never comes to an end loses the job after its time', () => {
+t('a host that never finishes loses the job after its time limit', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote({ start_within_seconds: 60, walltime_seconds: 60 }))
   allIsWell(world, host!, home!, 3_600)
@@ -548,7 +553,7 @@ t('a home reserves no more than it could pay for', () => {
   assert.equal(view(host!).get('counters', 'call_refused_credit'), 1)
 })
 
-t('a peer that takes nothing in is not told everything again and again', () => {
+t('statements are not resent endlessly to a peer that never acknowledges them', () => {
   const [world, site, deaf] = federation(2)
   const statements = (): number =>
     site!.out
@@ -569,7 +574,7 @@ t('a peer that takes nothing in is not told everything again and again', () => {
   world.nowMs += 3_000
   dispatch(world, site!, { kind: 'woken' })
   assert.equal(statements(), 512)
-  // Who listens hears it all.
+  // A peer that acknowledges receives all statements.
   dispatch(world, site!, { kind: 'peerWentDown', site: deaf!.name })
   dispatch(world, site!, { kind: 'peerCameUp', site: deaf!.name })
   dispatch(world, deaf!, { kind: 'peerCameUp', site: site!.name })
@@ -603,7 +608,7 @@ t('[CONTRACT-2] [BID-14] a host limits the size of the jobs that it stores for a
   assert.equal(jobs().length, 3)
 })
 
-t('no host drives the numbers of orders to where they cannot be written', () => {
+t('a host cannot raise control command numbers beyond the encodable range', () => {
   const tranche = 'ab'.repeat(8) as TrancheId
   const text = (through: number): string =>
     encodeMessage({ kind: 'controlled', tranche, through, refused: [] })

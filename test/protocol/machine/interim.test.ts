@@ -1,5 +1,5 @@
-// Claims while tasks run, between two machines: what is claimed when, what the home pays of it, and
-// what the host does about a home that pays nothing.
+// Tests interim claims, between two state machines: what is claimed and when, how much the home
+// pays, and how the host handles a home that does not pay.
 
 import type { Sid, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
@@ -30,11 +30,11 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('claims while tasks run')
+const t = suite('interim claims')
 
 const interimSeconds = 100
 
-/** Two sites whose contracts are claimed for every 100 s; a lease outlasts that. */
+/** Creates two sites whose contracts have a claim every 100 s, and a longer lease. */
 function two(change: Partial<Self['market']> = {}): [World, Site, Site] {
   const { market } = selfOf({} as never, '' as never)
   const terms = { market: { ...market, interimSeconds, leaseSeconds: 600, ...change } }
@@ -53,7 +53,7 @@ const hours = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
     ...change,
   })
 
-/** The host's only tranche runs: all its tasks have started now. */
+/** Starts all tasks of the host's only tranche. */
 function startAll(world: World, host: Site): TrancheId {
   const [tranche] = hostTranches(host)
   const id = tranche!.id
@@ -105,7 +105,7 @@ const statementsOf =
   (message: Message, from: Site): boolean =>
     message.kind === 'statements' && from === of
 
-/** What `site` has said, from its log. */
+/** Returns the statements of this kind that `site` has issued, from its log. */
 function said(site: Site, kind: string): { amount: bigint; final: number }[] {
   return [...view(site).entries('outbox')]
     .map(([, note]) => note)
@@ -116,35 +116,38 @@ function said(site: Site, kind: string): { amount: bigint; final: number }[] {
     })
 }
 
-t('[METER-1] what runs is claimed at each step and accepted at once; the end is the whole', () => {
-  const [world, home, host] = two()
-  submitJob(world, home, hours())
-  const id = startAll(world, host)
-  pass(world, 99_000)
-  assert.equal(holdOf(host).claimed, 0n)
-  pass(world, 2_000)
-  // Two tasks of 100 s less 5 at 1,000 microcredits a second, and 1,000 for each start.
-  assert.equal([holdOf(home).claimed, holdOf(home).accepted], [192_000n, 192_000n])
-  assert.equal(holdOf(host).accepted, 192_000n)
-  pass(world, 49_000)
-  end(world, host, id, 1, 'exited')
-  takeAll(world, home)
-  pass(world, 50_000)
-  assert.equal(holdOf(home).accepted, 347_000n)
-  end(world, host, id, 2, 'exited')
-  takeAll(world, home)
-  const hold = holdOf(home)
-  assert.equal([hold.state, hold.accepted, hold.claimed], ['done', 352_000n, 352_000n])
-  assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'accepted' })
-  assert.equal(
-    [...view(home).entries('jobs')].map(([, job]) => job.spent),
-    [352_000n],
-  )
-  assert.equal(account(view(host), host.name, home.name).held, 0n)
-  assert.equal(view(host).get('counters', 'interim_claims'), 2)
-})
+t(
+  '[METER-1] usage is claimed and accepted at each interval, and the final claim is the total',
+  () => {
+    const [world, home, host] = two()
+    submitJob(world, home, hours())
+    const id = startAll(world, host)
+    pass(world, 99_000)
+    assert.equal(holdOf(host).claimed, 0n)
+    pass(world, 2_000)
+    // Two tasks of 100 s minus 5 s, at 1,000 microcredits per second, plus 1,000 for each start.
+    assert.equal([holdOf(home).claimed, holdOf(home).accepted], [192_000n, 192_000n])
+    assert.equal(holdOf(host).accepted, 192_000n)
+    pass(world, 49_000)
+    end(world, host, id, 1, 'exited')
+    takeAll(world, home)
+    pass(world, 50_000)
+    assert.equal(holdOf(home).accepted, 347_000n)
+    end(world, host, id, 2, 'exited')
+    takeAll(world, home)
+    const hold = holdOf(home)
+    assert.equal([hold.state, hold.accepted, hold.claimed], ['done', 352_000n, 352_000n])
+    assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'accepted' })
+    assert.equal(
+      [...view(home).entries('jobs')].map(([, job]) => job.spent),
+      [352_000n],
+    )
+    assert.equal(account(view(host), host.name, home.name).held, 0n)
+    assert.equal(view(host).get('counters', 'interim_claims'), 2)
+  },
+)
 
-t('[METER-1] nothing is said when nothing has risen', () => {
+t('[METER-1] no claim is issued if the usage has not increased', () => {
   const [world, home, host] = two()
   submitJob(world, home, hours())
   const [tranche] = hostTranches(host)
@@ -154,11 +157,11 @@ t('[METER-1] nothing is said when nothing has risen', () => {
   assert.equal(holdOf(host).claims, [])
 })
 
-t('[TRANCHE-8] a claim beyond the reports is paid as far as they go, and shown', () => {
+t('[TRANCHE-8] a claim that exceeds the reports is paid only up to them, and is flagged', () => {
   const [world, home, host] = two({ exposurePermille: 1_000 })
   submitJob(world, home, hours())
   const id = startAll(world, host)
-  // The host says to itself that a task began earlier than it has told.
+  // Alters the host's record, so that a task started earlier than was reported.
   const key = `${id}/000000001`
   const told = host.tables.get('hostTasks')!.get(key) as { started_ms: number }
   const began = world.nowMs - 500_000
@@ -170,7 +173,7 @@ t('[TRANCHE-8] a claim beyond the reports is paid as far as they go, and shown',
   assert.match(trouble, /claims 2 tasks, 690 core-seconds.*reported only 2 tasks, 200/)
 })
 
-t('[TRANCHE-8] no task is paid for longer than its walltime, whatever the clock says', () => {
+t('[TRANCHE-8] no task is paid for longer than its walltime, regardless of the clock', () => {
   const [world, home, host] = two({ exposurePermille: 1_000 })
   submitJob(world, home, hours({ walltime_seconds: 120 }))
   startAll(world, host)
@@ -178,7 +181,7 @@ t('[TRANCHE-8] no task is paid for longer than its walltime, whatever the clock 
   assert.equal([holdOf(home).claimed, holdOf(home).accepted], [242_000n, 242_000n])
 })
 
-t('[TRANCHE-9] [CLAIM-5] what was accepted of a task that is lost then stays, no more', () => {
+t('[TRANCHE-9] [CLAIM-5] a lost task keeps its accepted amount, and adds nothing more', () => {
   const [world, home, host] = two()
   submitJob(world, home, hours())
   const id = startAll(world, host)
@@ -187,20 +190,20 @@ t('[TRANCHE-9] [CLAIM-5] what was accepted of a task that is lost then stays, no
   end(world, host, id, 1, 'exited')
   takeAll(world, home)
   const hold = holdOf(home)
-  // Task 1 ran 101 s alone: less than the 192,000 that both had come to.
+  // Only task 1 counts, with 101 s. That is less than the 192,000 already accepted for both.
   assert.equal([hold.state, hold.claimed, hold.accepted], ['done', 192_000n, 192_000n])
   const job = [...view(home).entries('jobs')][0]![1]
   assert.equal([job.state.kind, job.done], ['open', 1])
 })
 
-t('[CLAIM-5] a gift that crosses an acceptance ends the hold alike in both logs', () => {
+t('[CLAIM-5] a waiver that crosses an acceptance ends the hold identically in both logs', () => {
   const [world, home, host] = two({ exposurePermille: 1_000 })
   submitJob(world, home, hours())
   const id = startAll(world, host)
   const deaf = statementsOf(home)
   pass(world, 101_000, deaf)
   assert.equal([holdOf(host).claimed, holdOf(host).accepted], [192_000n, 0n])
-  // The home has its words ready, but the host hears none before its final claim.
+  // The home has issued its statements, but the host receives none before its final claim.
   end(world, host, id, 2, 'lost')
   assert.equal(said(home, 'accept').length, 1)
   end(world, host, id, 1, 'exited')
@@ -227,58 +230,61 @@ t('[DAY-3] a host that writes a snapshot stops no tranche, and states why it is 
   )
 })
 
-t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one more step', () => {
-  const [world, home, host] = two({ exposurePermille: 90 })
-  submitJob(world, home, hours())
-  const id = startAll(world, host)
-  const deaf = statementsOf(home)
-  pass(world, 101_000, deaf)
-  assert.equal(holdOf(host).claimed, 192_000n)
-  assert.equal(hostTranches(host)[0]!.notice, '')
-  pass(world, 50_000, deaf)
-  host.effects.length = 0
-  pass(world, 50_000, deaf)
-  assert.ok(
-    host.effects.some(({ kind }) => kind === 'cancelTranche'),
-    'it is cancelled',
-  )
-  const notice = hostTranches(host)[0]!.notice
-  assert.match(
-    notice,
-    /stopped by site-b.example: 0.192 cr of the 2.0.* is claimed but not accepted/,
-  )
-  assert.match(notice, /more than the agreed 90 per mille/)
-  end(world, host, id, 1, 'cancelled')
-  end(world, host, id, 2, 'cancelled')
-  pass(world, 2_000, deaf)
-  const hold = holdOf(host)
-  assert.equal([hold.claimedFinal, hold.accepted], [1, 0n])
-  assert.ok(hold.claimed >= 400_000n, 'what was run is claimed')
-  const job = [...view(home).entries('jobs')][0]![1]
-  assert.equal([job.state.kind, job.cancelled, job.failed], ['open', 0, 0])
-  const tasks = [...view(home).entries('homeTasks')].map(([, task]) => task)
-  for (const task of tasks)
-    assert.match(task.detail, /stopped by \S+ 0.192 cr of .* is claimed but not/)
-  // It bids no more to this home, and says why.
-  const calls = (): number => view(host).get('counters', 'call_refused_credit') ?? 0
-  const before = calls()
-  pass(world, 100_000, deaf)
-  assert.ok(calls() > before, 'it refuses the next call')
-  assert.equal(
-    hostTranches(host).filter(({ phase }) => phase === 'staging'),
-    [],
-  )
-  // The home's words come through: everything was accepted, and it bids again.
-  pass(world, 100_000)
-  assert.equal(account(view(host), host.name, home.name).posted, hold.claimed)
-  assert.ok(
-    hostTranches(host).some(({ phase }) => phase === 'staging'),
-    'the tasks are here again',
-  )
-  assert.equal([...view(host).entries('exposed')], [])
-})
+t(
+  '[EXPOSURE-1] a home that accepts no claim is stopped with notice after one more interval',
+  () => {
+    const [world, home, host] = two({ exposurePermille: 90 })
+    submitJob(world, home, hours())
+    const id = startAll(world, host)
+    const deaf = statementsOf(home)
+    pass(world, 101_000, deaf)
+    assert.equal(holdOf(host).claimed, 192_000n)
+    assert.equal(hostTranches(host)[0]!.notice, '')
+    pass(world, 50_000, deaf)
+    host.effects.length = 0
+    pass(world, 50_000, deaf)
+    assert.ok(
+      host.effects.some(({ kind }) => kind === 'cancelTranche'),
+      'the tranche is cancelled',
+    )
+    const notice = hostTranches(host)[0]!.notice
+    assert.match(
+      notice,
+      /stopped by site-b.example: 0.192 cr of the 2.0.* is claimed but not accepted/,
+    )
+    assert.match(notice, /more than the agreed 90 per mille/)
+    end(world, host, id, 1, 'cancelled')
+    end(world, host, id, 2, 'cancelled')
+    pass(world, 2_000, deaf)
+    const hold = holdOf(host)
+    assert.equal([hold.claimedFinal, hold.accepted], [1, 0n])
+    assert.ok(hold.claimed >= 400_000n, 'the usage so far is claimed')
+    const job = [...view(home).entries('jobs')][0]![1]
+    assert.equal([job.state.kind, job.cancelled, job.failed], ['open', 0, 0])
+    const tasks = [...view(home).entries('homeTasks')].map(([, task]) => task)
+    for (const task of tasks)
+      assert.match(task.detail, /stopped by \S+ 0.192 cr of .* is claimed but not/)
+    // The host stops bidding on this home's calls, and states why.
+    const calls = (): number => view(host).get('counters', 'call_refused_credit') ?? 0
+    const before = calls()
+    pass(world, 100_000, deaf)
+    assert.ok(calls() > before, 'it refuses the next call')
+    assert.equal(
+      hostTranches(host).filter(({ phase }) => phase === 'staging'),
+      [],
+    )
+    // The home's statements arrive and accept everything, so the host bids again.
+    pass(world, 100_000)
+    assert.equal(account(view(host), host.name, home.name).posted, hold.claimed)
+    assert.ok(
+      hostTranches(host).some(({ phase }) => phase === 'staging'),
+      'the tasks are awarded to the host again',
+    )
+    assert.equal([...view(host).entries('exposed')], [])
+  },
+)
 
-t('[METER-2] unanswered claims do not go on for ever', () => {
+t('[METER-2] the number of claims without a response is limited', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home, hours())

@@ -59,7 +59,7 @@ t('[SPARE-1] only a site with the ability gets the key', () => {
   assert.equal([hasKey(able!), hasKey(other!)], [[true], [false]])
 })
 
-t('[SPARE-3] the first 20 preemptions are no attempts, and none is a fault of the host', () => {
+t('[SPARE-3] the first 20 preemptions use no attempt, and none counts against the host', () => {
   const [world, home, host] = federation(2, [{}, seller])
   const job = submit(world, home!, true)
   const runs = stopAlways(world, home!, host!, job)

@@ -19,7 +19,7 @@ function taken(sandbox: string, set: Record<string, string>): string[] {
   )
 }
 
-t('[ACCOUNT-1] a new site without a sandbox takes only jobs of its own account', () => {
+t('[ACCOUNT-1] a new site without a sandbox accepts only jobs of its own account', () => {
   const shared = { 'api.socket_mode': '"0660"' }
   assert.equal(taken('none', {}), ['own'])
   assert.equal(taken('none', shared), [])

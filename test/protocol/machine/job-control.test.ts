@@ -1,5 +1,5 @@
-// What an owner asks of a job after it was handed in, between a home and a host: what is placed,
-// what the host is told, what is charged, and that nothing is done twice.
+// Tests an owner's control of a submitted job, between a home and a host: which tasks are placed,
+// which commands the host receives, what is charged, and that nothing happens twice.
 
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { taskRow } from '../../../node/views/jobs/task-row.ts'
@@ -108,7 +108,7 @@ function did(
   carry(world)
 }
 
-t('[VERB-1] [JOB-11] a held job is not announced until it is released, and asks once', () => {
+t('[VERB-1] [JOB-11] a held job is announced only when released, and a repeat is ignored', () => {
   const [world, home] = federation(2)
   const job = away({ hold: 1 })
   submitJob(world, home!, job)
@@ -131,40 +131,43 @@ t('[VERB-1] [JOB-11] a held job is not announced until it is released, and asks 
   assert.equal(rangesSize(jobOf(home!, job).parked), 0)
 })
 
-t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is lost', () => {
-  const [world, home, host] = federation(2)
-  const job = away()
-  submitJob(world, home!, job)
-  const tranche = start(world, host!, [1])
-  const lost = (message: Message): boolean =>
-    message.kind === 'control' || message.kind === 'controlled'
-  dispatch(world, home!, {
-    kind: 'verbRequested',
-    request: 'r',
-    job: job.id,
-    asked: request({ verb: 'hold' }),
-  })
-  carry(world, lost)
-  assert.equal(ordersAt(host!), [])
-  pass(world, 6_000)
-  const [order, ...more] = ordersAt(host!)
-  assert.equal([order?.n, more.length], [1, 0])
-  assert.equal(view(host!).get('hostOrders', tranche)!.open[0]!.tasks, '2-4')
-  dispatch(world, host!, { kind: 'commandDone', tranche, n: 1, words: '' })
-  carry(world, lost)
-  assert.equal(view(home!).get('trancheOrders', tranche)!.open.length, 1)
-  pass(world, 6_000)
-  assert.equal(ordersAt(host!), [])
-  const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
-  assert.equal(
-    told.map(({ state }) => state),
-    ['done'],
-  )
-  const status = { kind: 'queued', held: true } as const
-  dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
-  carry(world)
-  assert.equal(view(home!).get('homeTasks', taskKey(job.id, 2))!.report!.halt, 'held')
-})
+t(
+  '[CONTROL-1] [CONTROL-2] a job hold reaches tasks queued at the host, despite lost messages',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = away()
+    submitJob(world, home!, job)
+    const tranche = start(world, host!, [1])
+    const lost = (message: Message): boolean =>
+      message.kind === 'control' || message.kind === 'controlled'
+    dispatch(world, home!, {
+      kind: 'verbRequested',
+      request: 'r',
+      job: job.id,
+      asked: request({ verb: 'hold' }),
+    })
+    carry(world, lost)
+    assert.equal(ordersAt(host!), [])
+    pass(world, 6_000)
+    const [order, ...more] = ordersAt(host!)
+    assert.equal([order?.n, more.length], [1, 0])
+    assert.equal(view(host!).get('hostOrders', tranche)!.open[0]!.tasks, '2-4')
+    dispatch(world, host!, { kind: 'commandDone', tranche, n: 1, words: '' })
+    carry(world, lost)
+    assert.equal(view(home!).get('trancheOrders', tranche)!.open.length, 1)
+    pass(world, 6_000)
+    assert.equal(ordersAt(host!), [])
+    const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
+    assert.equal(
+      told.map(({ state }) => state),
+      ['done'],
+    )
+    const status = { kind: 'queued', held: true } as const
+    dispatch(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
+    carry(world)
+    assert.equal(view(home!).get('homeTasks', taskKey(job.id, 2))!.report!.halt, 'held')
+  },
+)
 
 t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
@@ -208,29 +211,32 @@ t('[FAILOVER-10] a forced takeover stages tasks again under a new id, without an
   assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
 })
 
-t('[CONTROL-6] what is held before the scheduler has it goes back, and is no attempt', () => {
-  const [world, home, host] = federation(2)
-  const job = away()
-  submitJob(world, home!, job)
-  const { id } = hostTranches(host!)[0]!
-  assert.equal(hostTranches(host!)[0]!.phase, 'staging')
-  assert.equal(ask(world, home!, job, request({ verb: 'hold', tasks: '1-2' })).kind, 'done')
-  assert.equal(hostTranches(host!)[0]!.phase, 'staging')
-  ask(world, home!, job, request({ verb: 'hold' }))
-  assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
-  assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 0)
-  // The inputs arrive too late to change anything.
-  const effects = dispatch(world, host!, { kind: 'trancheStaged', tranche: id })
-  assert.equal(
-    effects.some(({ kind }) => kind === 'submitTranche'),
-    false,
-  )
-  ask(world, home!, job, request({ verb: 'release' }))
-  pass(world, 5_000)
-  assert.equal(homeTranches(home!).filter(({ state }) => state.kind === 'live').length, 1)
-})
+t(
+  '[CONTROL-6] tasks held before submission to the scheduler are returned, without an attempt',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = away()
+    submitJob(world, home!, job)
+    const { id } = hostTranches(host!)[0]!
+    assert.equal(hostTranches(host!)[0]!.phase, 'staging')
+    assert.equal(ask(world, home!, job, request({ verb: 'hold', tasks: '1-2' })).kind, 'done')
+    assert.equal(hostTranches(host!)[0]!.phase, 'staging')
+    ask(world, home!, job, request({ verb: 'hold' }))
+    assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
+    assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 0)
+    // The inputs arrive too late to change anything.
+    const effects = dispatch(world, host!, { kind: 'trancheStaged', tranche: id })
+    assert.equal(
+      effects.some(({ kind }) => kind === 'submitTranche'),
+      false,
+    )
+    ask(world, home!, job, request({ verb: 'release' }))
+    pass(world, 5_000)
+    assert.equal(homeTranches(home!).filter(({ state }) => state.kind === 'live').length, 1)
+  },
+)
 
-t('[CONTROL-5] what a restored host holds unknowingly is cancelled', () => {
+t('[CONTROL-5] a restored host cancels a held task that it has no record of', () => {
   const [world, , host] = federation(2)
   const tranche = 'ab'.repeat(8) as TrancheId
   const seen = (status: { kind: 'queued'; held?: true }): string[] =>
@@ -251,7 +257,7 @@ t('[CONTROL-5] a restored host cancels a rented machine that it has no record of
   }
 })
 
-t('tells the owner what a host cannot do, and why', () => {
+t('reports to the owner which commands a host cannot perform, and why', () => {
   const [world, home, host] = federation(2)
   const job = away()
   submitJob(world, home!, job)
@@ -266,7 +272,7 @@ t('tells the owner what a host cannot do, and why', () => {
   )
 })
 
-t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until they are done', () => {
+t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, and other commands until done', () => {
   const [world, home, host] = federation(2)
   const job = away()
   submitJob(world, home!, job)
@@ -278,7 +284,7 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until the
     ordersAt(host!).map(({ n }) => n),
     [1],
   )
-  // The node dies while the first is being done.
+  // The daemon dies while the first command is in progress.
   dispatch(world, host!, { kind: 'started', addresses: [] })
   carry(world)
   assert.equal(
@@ -328,7 +334,7 @@ function endTask(world: World, host: Site, tranche: TrancheId, task: number): vo
   carry(world)
 }
 
-t('[VERB-2] [RUN-8] requeue charges what ran, is no attempt, and closes no contract', () => {
+t('[VERB-2] [RUN-8] requeue charges the usage, uses no attempt, and closes no contract', () => {
   const [world, home, host] = federation(2)
   const job = away({ tasks: '1-2' })
   submitJob(world, home!, job)
@@ -344,11 +350,12 @@ t('[VERB-2] [RUN-8] requeue charges what ran, is no attempt, and closes no contr
   pass(world, 5_000)
   const again = view(home!).get('homeTasks', taskKey(job.id, 1))!
   assert.equal([again.state, again.attempts, again.tranche === tranche], ['queued', 1, false])
-  // What a host stops by its own will under that name is not its owner's wish.
+  // If the host later stops the task on its own and reports a requeue, that does not count as the
+  // owner's request.
   assert.equal(formatRanges(view(home!).get('jobOrders', job.id)!.again), '')
 })
 
-t('[JOB-10] a job that runs once is not requeued, nor placed again after it has run', () => {
+t('[JOB-10] a job that is not rerunnable is neither requeued nor placed again after it ran', () => {
   const [world, home, host] = federation(2)
   const job = away({ tasks: '1-2', rerun: 0 })
   submitJob(world, home!, job)
@@ -377,7 +384,7 @@ t('[JOB-10] a job that runs once is not requeued, nor placed again after it has 
   assert.match(states[0]!.detail, /already started and is not rerunnable/)
 })
 
-t('move takes tasks to other sites, and keeps the rest away', () => {
+t('move transfers tasks to the named sites, and excludes the other sites', () => {
   const [world, home, first, second] = federation(3)
   const job = away({ tasks: '1-2', policy: 'cheapest' })
   submitJob(world, home!, job)
@@ -394,7 +401,7 @@ t('move takes tasks to other sites, and keeps the rest away', () => {
   assert.match(detail(ask(world, home!, job, unknown)), 'not a member of this federation')
 })
 
-t('cancels single tasks, here and at their hosts', () => {
+t('cancels individual tasks, at the home and at their hosts', () => {
   const [world, home, host] = federation(2)
   const job = away({ hold: 1 })
   submitJob(world, home!, job)
@@ -414,7 +421,7 @@ t('cancels single tasks, here and at their hosts', () => {
   assert.match(detail(ask(world, home!, job, request({ verb: 'hold' }))), 'being cancelled')
 })
 
-t('[VERB-3] [VERB-4] alters what waits, and refuses what cannot be', () => {
+t('[VERB-3] [VERB-4] alters waiting tasks, and rejects invalid changes', () => {
   const [world, home, host] = federation(2)
   const job = away({ hold: 1, tasks: '1-2' })
   submitJob(world, home!, job)
@@ -447,7 +454,7 @@ t('[VERB-3] [VERB-4] alters what waits, and refuses what cannot be', () => {
   assert.match(detail(ask(world, home!, job, late)), /^all tasks of job \w+ are already placed/)
 })
 
-t('[VERB-3] tasks that wait are given the inputs that their owner has sent since', () => {
+t('[VERB-3] waiting tasks receive the inputs that their owner sent after submission', () => {
   const [world, home, host] = federation(2)
   const job = away({ begin_ms: world.nowMs + 60_000, inherits: 1, inputs: sha256Hex('first') })
   submitJob(world, home!, job)
@@ -522,7 +529,7 @@ function runOut(world: World, home: Site, host: Site): void {
   takeAll(world, home)
 }
 
-t('[JOB-8] [JOB-12] a job begins when its parents, which ran elsewhere, are done', () => {
+t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done', () => {
   const [world, home, host] = federation(2)
   const parent = away({ name: 'parent' })
   const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 60 }] as const
@@ -547,7 +554,7 @@ t('[JOB-8] [JOB-12] a job begins when its parents, which ran elsewhere, are done
   assert.equal(jobOf(home!, child).round, 1)
 })
 
-t('[INHERIT-4] a job that inherits is placed with what its parents left', () => {
+t("[INHERIT-4] a job that inherits is placed with its parents' outputs", () => {
   const [world, home, host] = federation(2)
   const parent = away({ name: 'parent' })
   const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 0 }] as const
@@ -580,7 +587,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
     from: withParentOutputs([], left),
   } as const
   dispatch(world, home!, { ...laid, wish: wish + 1 })
-  assert.equal(jobOf(home!, child).round, 0, 'what was asked for other parents is void')
+  assert.equal(jobOf(home!, child).round, 0, 'the result of a merge for other parents is ignored')
   const said: Message[] = []
   const listen = (message: Message): boolean => said.push(message) === 0
   dispatch(world, home!, laid)
@@ -597,7 +604,7 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
   assert.equal(newParentOutputs(view(home!), child.id), [])
 })
 
-t('[INHERIT-4] inputs that can never be made end the job, and others are tried again', () => {
+t('[INHERIT-4] a permanent failure to merge inputs ends the job, and others are retried', () => {
   const [world, home, host] = federation(2)
   const parent = away({ name: 'parent' })
   submitJob(world, home!, parent)
@@ -627,7 +634,7 @@ t('[INHERIT-4] inputs that can never be made end the job, and others are tried a
   assert.match(note, 'cannot merge its inputs: too many files')
 })
 
-t('[JOB-9] what can never be fulfilled ends, and says which', () => {
+t('[JOB-9] a job whose dependency can never be satisfied ends, and names that dependency', () => {
   const [world, home] = federation(2)
   const parent = away({ hold: 1 })
   submitJob(world, home!, parent)
@@ -653,7 +660,7 @@ t('[JOB-9] what can never be fulfilled ends, and says which', () => {
   assert.equal([notOk!.round, begun!.round], [1, 1])
 })
 
-t('singleton: one of an owner and name at a time, in the order of submission', () => {
+t('singleton jobs of one owner and name run one at a time, in submission order', () => {
   const [world, home, host] = federation(2)
   const one = (nonce: string): SignedJob =>
     away({
@@ -674,7 +681,7 @@ t('singleton: one of an owner and name at a time, in the order of submission', (
   assert.equal(rounds(), [1, 0, 1])
 })
 
-t('a job begins at its time, and a parent is remembered for it', () => {
+t('a job starts at its begin time, and its parent is retained until then', () => {
   const [world, home] = federation(2)
   const later = world.nowMs + 100_000
   const parent = away({ name: 'parent', tasks: '1', hold: 1 })
@@ -694,7 +701,7 @@ t('a job begins at its time, and a parent is remembered for it', () => {
   assert.equal([jobOf(home!, timed).round, jobOf(home!, job).round], [1, 0])
   world.nowMs += 86_400_000 * 2
   pass(world, 2_000)
-  assert.ok(view(home!).get('jobs', parent.id), 'it is not forgotten while one waits for it')
+  assert.ok(view(home!).get('jobs', parent.id), 'the parent is not purged while a job waits for it')
   const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
   const bad = request({ verb: 'alter', change: early })
   assert.match(detail(ask(world, home!, job, bad)), 'within one year')

@@ -1,4 +1,4 @@
-// Jobs that are placed by one plan or not at all, between sites in memory.
+// Tests jobs that are placed by a single plan or not at all, between sites in memory.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
@@ -24,7 +24,10 @@ import {
 
 const t = suite('whole jobs')
 
-/** A core-hour costs so many credits; a task runs so many thousandths as fast as elsewhere. */
+/**
+ * A core-hour costs `credits`, and a task runs at `speedPermille` thousandths of the standard
+ * speed.
+ */
 function selling(credits: number, speedPermille = 1_000): Partial<Self> {
   return {
     tariff: {
@@ -81,7 +84,7 @@ function submit(
 const jobAt = (home: Site): Job => view(home).get('jobs', job.id)!
 const done = new Set<string>()
 
-/** Runs what the hosts have, each task for its whole walltime at the site's speed. */
+/** Runs the hosts' tasks, each for its whole walltime at the site's speed. */
 function work(world: World, home: Site, hosts: readonly Site[]): void {
   const runs = hosts
     .flatMap((host) => hostTranches(host).map((tranche) => ({ host, tranche })))
@@ -132,7 +135,7 @@ t('[QUOTE-6] all tasks run within the budget, although the policy would spend mo
   submit(world, home!, job, 64)
   assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
   for (let turn = 0; turn < 20 && jobAt(home!).state.kind === 'open'; turn++) {
-    // The dear site is ready long before the cheap one.
+    // The expensive site is ready long before the cheap one.
     work(world, home!, turn < 10 ? [hosts[1]!] : (hosts as Site[]))
     const { spent, reserved } = jobAt(home!)
     assert.ok(spent + reserved <= 64_000_000n, formatCredits(spent + reserved))
@@ -142,7 +145,7 @@ t('[QUOTE-6] all tasks run within the budget, although the policy would spend mo
   assert.ok(tasksBySite(home!)['site-c']! <= 24)
 })
 
-t('[QUOTE-6] when it has become dearer, it ends at once and nothing has run', () => {
+t('[QUOTE-6] a job whose price has risen above its quote expires before anything runs', () => {
   const [world, home] = federation(3, [{}, selling(2), selling(3)])
   submit(world, home!, job, 79)
   const { state, note, spent, reserved, cancelled } = jobAt(home!)
@@ -159,7 +162,7 @@ t('[QUOTE-6] when it has become dearer, it ends at once and nothing has run', ()
   for (const site of world.sites.values()) assert.equal([...view(site).entries('openBids')], [])
 })
 
-t('[QUOTE-6] nor does it run where it would take longer, however cheap that is', () => {
+t('[QUOTE-6] a job does not run where it would take longer than quoted, however cheaply', () => {
   const [world, home] = federation(3, [{}, selling(1), selling(2, 2_000)])
   submit(world, home!, job, 64, { whole: 2 * 3_600 })
   assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
@@ -170,7 +173,7 @@ t('[QUOTE-6] nor does it run where it would take longer, however cheap that is',
   assert.equal(state.kind === 'ended' && state.how, 'expired')
 })
 
-t('[QUOTE-5] [QUOTE-6] nor does it wait for a site that does not bid now', () => {
+t('[QUOTE-5] [QUOTE-6] a job does not wait for a site that is not bidding now', () => {
   const [world, home, , other] = federation(3)
   dispatch(world, other!, {
     kind: 'drainRequested',

@@ -1,4 +1,5 @@
-// Messages to owners: one for a job and a kind, kept until it was taken.
+// Tests notifications to owners: there is one per job and kind, and it is kept until it is
+// delivered.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
@@ -30,7 +31,7 @@ import {
 const t = suite('notices')
 type TaskStatus = EventOf<'tasksObserved'>['tasks'][number]['status']
 
-/** A job whose owner wants to be told of everything. */
+/** Submits a job whose owner requests every kind of notification. */
 function submitted(tellsOwners = true, cores = 1, begin_ms = 0): readonly [World, Site, SignedJob] {
   const [world, home] = federation(1) as [World, Site]
   home.self = { ...home.self, tellsOwners }
@@ -67,7 +68,7 @@ function kept(home: Site): string[] {
   return [...view(home).entries('notices')].map(([key]) => key).toSorted()
 }
 
-t('[JOB-14] the end is noted once, and kept until that very message was taken', () => {
+t('[JOB-14] the end is recorded once, and kept until that notification is delivered', () => {
   const [world, home, { id }] = submitted()
   assert.equal(kept(home), [])
   const effects = dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: id })
@@ -86,7 +87,7 @@ t('[JOB-14] the end is noted once, and kept until that very message was taken', 
   dispatch(world, home, { ...given, epochMs })
 })
 
-t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing else', () => {
+t("[JOB-14] an owner's default notifications apply unless the job specifies others", () => {
   const usual = { notify: ['end'], notify_to: 'ada@uni.example' } as const
   const told = (change?: object): readonly unknown[] => {
     const [world, home] = federation(1) as [World, Site]
@@ -120,7 +121,7 @@ t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing el
   assert.equal(told({ notify: [] }), [])
 })
 
-t('the first failed task and a budget that is nearly spent are noted when they happen', () => {
+t('the first failed task and a nearly spent budget each cause a notification', () => {
   const [, home, { id }] = submitted()
   const changes = (before: Partial<Job>, after: Partial<Job>): string[] => {
     const draft = view(home)
@@ -137,7 +138,7 @@ t('the first failed task and a budget that is nearly spent are noted when they h
   assert.equal(changes({ spent: most }, { spent: budget }), [])
 })
 
-t('the start is told once, however many tasks start', () => {
+t('the start is notified once, however many tasks start', () => {
   const [world, home, { id }] = submitted()
   const start = (): string[] => {
     within(world, home, (turn) => noteJobStart(turn, id as JobId))
@@ -149,7 +150,7 @@ t('the start is told once, however many tasks start', () => {
   assert.equal(start(), [])
 })
 
-t('the start is told of a task too brief to be seen, and not of one that never ran', () => {
+t('the start is notified for a task too short to be observed, but not one that never ran', () => {
   const toldAfter = (startedEpochMs: number): string[] => {
     const [world, home, { id }] = submitted()
     for (let attempt = 0; attempt < 5; attempt++) {
@@ -177,7 +178,7 @@ t('the start is told of a task too brief to be seen, and not of one that never r
   assert.equal(toldAfter(startMs), ['end', 'fail', 'start'])
 })
 
-t('a job that finds no place for an hour is told of once, with the reason', () => {
+t('a job that cannot be placed for an hour causes one notification, with the reason', () => {
   const [world, home, { id }] = submitted(true, 999)
   const hourMs = 3_600_000
   const later = (milliseconds: number): void => {
@@ -200,7 +201,7 @@ t('a job that finds no place for an hour is told of once, with the reason', () =
   assert.equal(kept(home), [])
 })
 
-t('the hour without a place begins when the job may be placed', () => {
+t('the hour before a stuck notification begins when the job becomes eligible', () => {
   const minuteMs = 60_000
   const [world, home, { id }] = submitted(true, 999, startMs + 59 * minuteMs)
   const after = (minutes: number): string[] => {
@@ -212,7 +213,7 @@ t('the hour without a place begins when the job may be placed', () => {
   assert.equal(after(120), [`stuck/${id}`])
 })
 
-t('the hour without a place begins anew when the last site gives its tasks back', () => {
+t('the hour before a stuck notification restarts when the last site returns its tasks', () => {
   const [world, home, { id }] = submitted()
   const dueAfter = (minutes: number, change: Partial<Job>): number | undefined => {
     world.nowMs = startMs + minutes * 60_000
@@ -280,12 +281,12 @@ t('[JOB-14] shares of the walltime are reported once each, from the start of a t
   assert.equal(view(home).get('timers', `walltime/${id}`), undefined)
 })
 
-t('a site that sends no messages does not promise any', () => {
+t('a site that sends no notifications rejects a job that requests them', () => {
   const [, home, { id }] = submitted(false)
   assert.equal(view(home).get('jobs', id), undefined)
 })
 
-t('[ALLOW-7] an allowance that is nearly spent is told of once a period, not once a job', () => {
+t('[ALLOW-7] a nearly spent allowance causes one notification per period, not per job', () => {
   const [
     world,
     home,

@@ -192,7 +192,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     },
   )
 
-  t('RENT-10: a rental that is canceled while its job waits never starts', async (ctx) => {
+  t('RENT-10: a rental that is cancelled while its job waits never starts', async (ctx) => {
     const rig = openRig(ctx, cluster)
     const driver = await rig.open()
     const rental = rig.rental('2', secondsFromNow(240))

@@ -20,7 +20,7 @@ export type Outcomes = Record<
 /** What was observed of a rental at its home, in virtual time. */
 interface History {
   confirmedMs?: number
-  /** When its home was first seen to have canceled, ended or lost it. */
+  /** When its home was first seen to have cancelled, ended or lost it. */
   overMs?: number
 }
 

@@ -69,7 +69,7 @@ export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
   readonly time: VirtualTime
   readonly network: Network
   readonly machines: readonly Machine[]
-  /** In order of time. `ran` has only the tasks that were not canceled. */
+  /** In order of time. `ran` has only the tasks that were not cancelled. */
   readonly started: readonly Started[]
   /** Submits the job when its time comes. A rejected submission throws. */
   readonly submit: (job: TraceJob) => void

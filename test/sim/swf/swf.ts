@@ -14,7 +14,7 @@ export interface SwfJob {
   readonly submitSeconds: number
   /** As measured in the real system. */
   readonly waitSeconds: number | undefined
-  /** 0 for a job that was canceled immediately after its start. */
+  /** 0 for a job that was cancelled immediately after its start. */
   readonly runSeconds: number
   /** The allocated count, or the requested count if only that is known; at least 1. */
   readonly cores: number

@@ -20,7 +20,7 @@ t('a table may have any of three delimiters, a BOM, CRLF and quotes', () => {
   assert.equal(cellsOf('1,5;2,5\n3,5;4,5'), ['1,5|2,5', '3,5|4,5'])
   assert.equal(cellsOf('a, b\tc\n\t5" disk\n'), ['a, b|c', '|5" disk'])
   assert.equal(cellsOf('a;x,b\n1,2\n3,"open'), ['a;x|b', '1|2', '3|open'])
-  assert.equal(cellsOf('a,b\n1,2\n3,4', false), ['a|b', '1|2'], 'a cut row is omitted')
+  assert.equal(cellsOf('a,b\n1,2\n3,4', false), ['a|b', '1|2'], 'a truncated row is omitted')
 })
 
 t('a table is limited in rows, columns and cell length', () => {

@@ -47,7 +47,7 @@ t('cancelling is free only before the start', () => {
   assert.match(cancelCostText({ rental, held: '6000000' }, now + 600_000), /10m, which is charged/)
 })
 
-t('a site without an offer has a reason', () => {
+t('explains why a site made no offer', () => {
   const bid = { site: 'b.example', verdict: 'bid', slots: 2 } as const
   assert.equal(siteReason(bid, 3), '2 of 3 machines are free.')
   assert.match(siteReason({ ...bid, tasksMax: 1 }, 2), 'covers 1 of 2')

@@ -1,5 +1,4 @@
-// A page as people have it who zoom to 200 %, whom motion disturbs, who need high contrast, or who
-// print it.
+// Checks a page at 200 % zoom, with reduced motion, in high contrast, and in print.
 
 import type { Page } from 'playwright-core'
 import { assert } from '../../../harness.ts'
@@ -10,7 +9,7 @@ const moving = `[...document.querySelectorAll('*')].filter((one) => {
   return animationName !== 'none' || transitionDuration !== '0s' || scrollBehavior === 'smooth'
 }).map((one) => one.outerHTML.slice(0, 100))`
 
-/** Links to parts of the page that look as the one does that is open. */
+/** Finds current navigation links that look the same as the other links. */
 const unmarked = `[...document.querySelectorAll('nav [aria-current]')].filter((one) => {
   const look = (element) => {
     const { color, fontWeight, borderBottomColor, textDecorationLine } = getComputedStyle(element)
@@ -19,7 +18,7 @@ const unmarked = `[...document.querySelectorAll('nav [aria-current]')].filter((o
   return [...one.parentElement.children].some((other) => other !== one && look(other) === look(one))
 }).map((one) => one.outerHTML.slice(0, 100))`
 
-/** Paper has no colour of its own, cannot be scrolled, and is as wide as a small window. */
+/** Paper has no background color, cannot be scrolled, and is as wide as a small window. */
 const unprintable = `(() => {
   const lightness = getComputedStyle(document.body).color.match(/\\d+/g).reduce((a, b) => a + +b, 0)
   const cards = document.querySelectorAll('td:not(:where([data-title=""]))')
@@ -31,7 +30,7 @@ const unprintable = `(() => {
     ...cut.map((one) => one.outerHTML.slice(0, 100)),
   ]
 })()`
-/** A4 less its margins, at 96 dots an inch. */
+/** The width of A4 without margins, at 96 dpi. */
 const paperWidth = 718
 
 export async function isForEverybody(page: Page): Promise<void> {
@@ -42,11 +41,11 @@ export async function isForEverybody(page: Page): Promise<void> {
   assert.equal(await page.evaluate(moving), [], 'nothing moves')
   await page.setViewportSize({ width, height })
   await page.emulateMedia({ forcedColors: 'active' })
-  assert.equal(await page.evaluate(unmarked), [], 'what is open is marked in high contrast')
+  assert.equal(await page.evaluate(unmarked), [], 'the current link is marked in high contrast')
   await page.setViewportSize({ width: paperWidth, height })
   await page.emulateMedia({ forcedColors: null, media: 'print' })
   await page.evaluate(`document.documentElement.dataset.colours = 'dark'`)
-  assert.equal(await page.evaluate(unprintable), [], 'it can be printed')
+  assert.equal(await page.evaluate(unprintable), [], 'the page is printable')
   await page.evaluate('delete document.documentElement.dataset.colours')
   await page.emulateMedia({ media: null })
   await page.setViewportSize({ width, height })

@@ -1,5 +1,5 @@
-// A real Chromium for the tests of the web console: found on the PATH, with a profile of its own
-// that goes with the test, and without the questions that it asks its maker on its own.
+// Starts a real Chromium for the console tests. It is found on the PATH, uses a temporary profile,
+// and sends no background requests to its vendor.
 
 import { spawnSync } from 'node:child_process'
 import { chromium, type BrowserContext, type Page } from 'playwright-core'
@@ -16,10 +16,13 @@ const quiet = [
   '--disable-sync',
 ]
 
-/** Only ends what hangs. Whoever writes a test sets less, and sees sooner what never comes. */
+/**
+ * This timeout only ends a test that hangs. Set a lower one while writing a test, to see failures
+ * sooner.
+ */
 const patienceMs = 1_000 * Number(process.env['GRIDNODE_TEST_BROWSER_SECONDS'] ?? 600)
 
-/** Skips the test where there is no browser; in CI that is a failure. */
+/** Skips the test if no browser is installed, or fails it in CI. */
 export async function openChromium(ctx: Context): Promise<BrowserContext> {
   const found = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim()
   if (found === '') ctx.skip('needs the program chromium')
@@ -44,8 +47,8 @@ export const controlNames = `[...document.querySelectorAll('a, button, input, se
   .filter((one) => !one.disabled && one.checkVisibility()).map(${nameOf})`
 
 /**
- * Name and outline of what has the focus, and what of the page covers its middle, as a person
- * without a mouse has it before them.
+ * An expression for what a keyboard user sees of the focused element: its name, its outline, and
+ * any element that covers its center.
  */
 const focused = `(() => {
   const element = document.activeElement
@@ -78,7 +81,10 @@ const focusedInFrame = `new Promise((resolve) => {
   last.observe(document.body)
 })`
 
-/** Between two frames a page that has just grown may cover the focus, which nobody sees. */
+/**
+ * Between two frames, a page that has just grown may cover the focus, but that state is never
+ * painted.
+ */
 async function focusedAsPainted(page: Page): Promise<Focused | null> {
   const now = await page.evaluate<Focused | null>(focused)
   return now?.coveredBy ? await page.evaluate<Focused | null>(focusedInFrame) : now
@@ -92,13 +98,16 @@ export async function keepsFocusSeen(page: Page): Promise<void> {
   await page.evaluate(focusedInFrame)
   await page.evaluate(`${setHeight('0')}; document.querySelector('footer input').focus()
     ${setHeight('200vh')}`)
-  assert.equal((await focusedAsPainted(page))?.coveredBy, '', 'the focus is seen')
+  assert.equal((await focusedAsPainted(page))?.coveredBy, '', 'the focused element is visible')
   await page.evaluate(`${setHeight('')}; document.getElementById('main').focus()`)
 }
 
 const stepsMax = 60
 
-/** Goes by Tab to the thing of that name; all that it comes by has a name and shows its focus. */
+/**
+ * Presses Tab until the named control has the focus. Every control on the way must have a name and
+ * a visible focus.
+ */
 export async function tabTo(
   page: Page,
   name: string,
@@ -112,7 +121,7 @@ export async function tabTo(
   for (let step = 0; step < stepsMax; step++) {
     await page.keyboard.press(key)
     const now = await focusedAsPainted(page)
-    // After the last thing the browser begins again.
+    // After the last control, the focus wraps around.
     if (!now) continue
     assert.ok(now.name !== '' && now.outline >= 2, `'${now.name}' has a name and shows its focus`)
     assert.equal(now.coveredBy, '', `'${now.name}' is seen`)
@@ -132,7 +141,7 @@ export async function chooseAction(page: Page, name: string): Promise<void> {
   assert.ok(false, `the menu has ${name}`)
 }
 
-/** Drops a file or folder of this machine into the middle of the page. */
+/** Drops a local file or directory onto the center of the page. */
 export async function drop(page: Page, path: string): Promise<void> {
   const { width, height } = page.viewportSize()!
   const devtools = await page.context().newCDPSession(page)

@@ -1,5 +1,5 @@
-// What an administrator finds at a site that has been at work for two weeks: prices and load of
-// that time, queues, and jobs of several people that wait in them.
+// Gives a site two weeks of activity for the administrator's pages: price and load history, queues,
+// and pending jobs of several users.
 
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,10 @@ import type { Site } from '../../../e2e/site.ts'
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000] as const
 const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'] as const
 
-/** Counts when the site is started again: its node has read the history's names and the config. */
+/**
+ * Takes effect when the site restarts, because its daemon has already read the history's names and
+ * the config.
+ */
 export async function fillDays(site: Site, names: readonly string[]): Promise<void> {
   const until = Date.now()
   let at = until - 14 * dayMs
@@ -68,7 +71,7 @@ hours = ["${day}"]
   )
 }
 
-/** 20 jobs that find no place: for the night, or larger than any site. */
+/** Submits 20 jobs that stay pending: they are in the `night` queue, or too large for any site. */
 export async function fillQueue(site: Site): Promise<void> {
   const users = ['bob', 'carol', 'dan'].map((name) => newUser(name))
   for (let at = 0; at < 20; at++) {

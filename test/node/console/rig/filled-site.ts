@@ -1,5 +1,5 @@
-// A site with as many jobs and tasks as a busy one keeps, made in seconds: a few real jobs are
-// handed in, and written again and again into the database while the node is down.
+// Fills a site with as many jobs and tasks as a busy site stores, in seconds. It submits a few real
+// jobs, and copies them repeatedly in the database while the daemon is down.
 
 import { join } from 'node:path'
 import { openStore } from '../../../../node/store/level.ts'
@@ -13,7 +13,9 @@ const script = '#!/bin/sh\ntrue\n'
 const kinds = ['done', 'done', 'done', 'done', 'failed', 'cancelled', 'expired'] as const
 const writesAtOnce = 20_000
 
-/** Gives the job that has so many tasks: one in 200 has failed, and the last tenth is held. */
+/**
+ * Returns the job with `tasks` tasks, of which one in 200 has failed and the last tenth is held.
+ */
 export async function fillSite(
   site: Site,
   {

@@ -1,8 +1,8 @@
-// A real Firefox for the tests of the web console, driven by the protocol that it speaks itself
-// (WebDriver BiDi), as far as a person with a keyboard needs it.
+// Drives a real Firefox for the console tests through its native protocol, WebDriver BiDi. Only the
+// operations of a keyboard user are supported.
 //
-// Invariants: its profile goes with the test. What it would ask its maker on its own ends at a port
-// of the test, which answers nothing.
+// Invariants: the profile is removed when the test ends. Background requests to the vendor go to a
+// port of the test that never responds.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,21 +13,21 @@ import { createInterface } from 'node:readline'
 import type { Context } from '../../../harness.ts'
 
 export interface Firefox {
-  /** Where it saves files. */
+  /** The download directory. */
   readonly folder: string
-  /** In a new window: one that was there when it started, or has saved a file, has no focus. */
+  /** Opens a new window, because the initial window and one that has saved a file have no focus. */
   open(address: string): Promise<void>
-  /** A value that JSON can say. */
+  /** The result must be serializable as JSON. */
   evaluate<T>(expression: string): Promise<T>
   press(key: keyof typeof keys): Promise<void>
-  /** As a person chooses them who has pressed the button of the page's first field for files. */
+  /** Selects files as a user does after pressing the button of the page's first file input. */
   chooseFiles(paths: readonly string[]): Promise<void>
 }
 
-/** WebDriver has characters for them. */
+/** WebDriver's characters for these keys. */
 const keys = { Tab: '\uE004', Enter: '\uE006', Space: ' ' } as const
 
-/** Skips the test where there is none; in CI that is a failure. */
+/** Skips the test if Firefox is not installed, or fails it in CI. */
 export async function openFirefox(ctx: Context): Promise<Firefox> {
   const found = spawnSync('sh', ['-c', 'command -v firefox-esr || command -v firefox'], {
     encoding: 'utf8',

@@ -1,6 +1,6 @@
-// How much the first page is, and how soon it is there: on a machine 4 times slower, and from afar.
-// And how much other pages are, however large the site. What a page is counts; the times are
-// printed, because they depend on what else the machine does.
+// Measures the size and load time of the first page, on a CPU that is 4 times slower and over a
+// distant connection. Also measures the size of other pages at a large site. Sizes are asserted;
+// times are only printed, because they depend on the machine's load.
 
 import type { Page } from 'playwright-core'
 import { assert } from '../../../harness.ts'
@@ -10,14 +10,14 @@ const [requestsMax, bytesMax] = [30, 80_000]
 export interface Measured {
   readonly paintMs: number
   readonly usableMs: number
-  /** Of the page itself, without what it asks the node. */
+  /** Counts the page's own files, without its API requests to the daemon. */
   readonly requests: number
   readonly bytes: number
 }
 
 /**
- * The page itself notes when its table is painted. A test that looks for it from outside first
- * loads its own tools into the page, on the same slow processor.
+ * The page itself records when its table is painted. Polling from outside would first load the
+ * test's tools into the page, on the same throttled CPU.
  */
 const noteUsable = `window.usable = new Promise((resolve) => {
   new MutationObserver((_, observer) => {
@@ -38,7 +38,10 @@ const measured = `usable.then((usableMs) => {
   }
 })`
 
-/** Loads the page anew, which is logged in and shows a table: by a slow machine, and from afar. */
+/**
+ * Reloads a page that is logged in and shows a table: with a throttled CPU, and over a distant
+ * connection.
+ */
 export async function measureFirstPage(
   page: Page,
 ): Promise<{ readonly slow: Measured; readonly afar: Measured }> {
@@ -78,11 +81,11 @@ const elementsMax = 1_500
 
 export interface Weight {
   readonly elements: number
-  /** Of the answers that it shows. */
+  /** The size of the responses that the page displays. */
   readonly bytes: number
 }
 
-/** Opens a place in the page anew; gives what it is made of when it shows a table. */
+/** Loads a route of the console from scratch, and returns the page's size once it shows a table. */
 export async function weigh(page: Page, place: string, answersMax: number): Promise<Weight> {
   const [address] = page.url().split('#')
   await page.goto('about:blank')

@@ -1,4 +1,5 @@
-// A person asks in the console for mail of all jobs, and gets it of one from the command line.
+// A user enables mail for all jobs in the console, and receives mail for a job submitted on the
+// command line.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +9,10 @@ import type { Site } from '../../../e2e/site.ts'
 import { assert, eventually, type Context } from '../../../harness.ts'
 import { hasNoFaults } from './open-console.ts'
 
-/** Gives the folder into which each mail comes as a file, whose first line has its arguments. */
+/**
+ * Returns the directory that receives each message as a file, whose first line has the mail
+ * program's arguments.
+ */
 export async function sendMail(ctx: Context, site: Site): Promise<string> {
   const [box, program] = [ctx.tmp(), join(ctx.tmp(), 'sendmail')]
   writeFileSync(program, `#!/bin/sh\n{ echo "$@"; cat; } >"$0.$$" && mv "$0.$$" '${box}'\n`, {

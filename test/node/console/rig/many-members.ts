@@ -1,5 +1,5 @@
-// A federation of hundreds of sites, as one of them shows it: its tables are sorted, come a part at
-// a time, and are saved whole. The members are written into the database while the node is down.
+// Checks how a site displays a federation of hundreds of sites: its tables are sorted, paginated,
+// and exported in full. The members are written to the database while the daemon is down.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ import { hasNoFaults } from './open-console.ts'
 
 const more = 300
 
-/** `page` is the administrator's; `other` is the one member so far. */
+/** `page` is logged in as the administrator. `other` is the only other member so far. */
 export async function showsManyMembers(page: Page, site: Site, other: Site): Promise<void> {
   await site.stop()
   const store = await openStore(join(site.directory, 'db'))

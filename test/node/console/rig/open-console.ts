@@ -1,5 +1,5 @@
-// The web console of a real site, as `gridnode open` brings it, and what holds of each of its
-// pages.
+// Opens the web console of a real site with `gridnode open`, and provides the checks that apply to
+// every page.
 
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ const axe = readFileSync(
   'utf8',
 )
 
-/** Starts `gridnode open`; gives the link that it prints. */
+/** Starts `gridnode open`, and returns the link that it prints. */
 export async function openConsole(
   ctx: Context,
   site: Site,
@@ -39,13 +39,13 @@ export async function openConsole(
   })
 }
 
-/** With the one rule of WCAG 2.2 AA that axe leaves out by itself. */
+/** Enables the one WCAG 2.2 AA rule that axe disables by default. */
 const rules = JSON.stringify({
   rules: { 'target-size': { enabled: true } },
   resultTypes: ['violations'],
 })
 
-/** What axe finds, at the width that the page has, and whether it scrolls sideways. */
+/** Returns the axe violations at the page's current width, and any horizontal overflow. */
 export async function faultsOf(page: Page): Promise<readonly string[]> {
   if (!(await page.evaluate(`'axe' in window`))) await page.evaluate(axe)
   const found = await page.evaluate<readonly string[]>(`axe.run(document, ${rules}).then((all) =>
@@ -55,10 +55,10 @@ export async function faultsOf(page: Page): Promise<readonly string[]> {
 }
 
 export async function hasNoFaults(page: Page): Promise<void> {
-  assert.equal(await faultsOf(page), [], 'the page has no faults')
+  assert.equal(await faultsOf(page), [], 'the page has no accessibility violations')
 }
 
-/** Plants buttons that have no name and are hard to hit, and one that is too wide. */
+/** Injects buttons that have no name and are too small, and one that is too wide. */
 export async function findsPlantedFaults(page: Page): Promise<void> {
   await page.evaluate(`document.querySelector('main').append(...[10, 10, 5_000].map((width) => {
     const button = document.createElement('button')

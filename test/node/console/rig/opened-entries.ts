@@ -1,4 +1,5 @@
-// An auditor who has the private documents of a job walks along its hold in the console.
+// An auditor who has a job's private documents follows the entries of its credit hold in the
+// console.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +10,7 @@ import { assert } from '../../../harness.ts'
 import { drop } from './browser.ts'
 import { hasNoFaults } from './open-console.ts'
 
-/** `page` shows an entry of the hold, and does so again afterwards. */
+/** `page` shows an entry of the credit hold, both before and after the call. */
 export async function opensHashes(
   page: Page,
   { job, sites, folder }: { job: string; sites: readonly Site[]; folder: string },
@@ -18,7 +19,7 @@ export async function opensHashes(
   for (const [at, { directory }] of sites.entries()) {
     const ran = await gridnode('ledger', 'documents', '--dir', directory, job)
     assert.equal(ran.code, 0, ran.err)
-    // As it comes out of a mail program of Windows.
+    // Adds a BOM and CRLF, as a Windows mail client does.
     writeFileSync(files[at]!, `\ufeff${ran.out.replaceAll('\n', '\r\n')}\r\n`)
   }
   const other = join(folder, 'other.documents')

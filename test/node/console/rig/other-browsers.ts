@@ -1,4 +1,4 @@
-// What other browsers and other pages come to, while somebody's browser is logged in.
+// Checks what other browsers and other origins can access while a user's browser is logged in.
 
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -9,7 +9,7 @@ import type { Site } from '../../../e2e/site.ts'
 import { assert, type Context } from '../../../harness.ts'
 import type { Page } from './browser.ts'
 
-/** A page of another port of this machine can neither read from the console nor show it. */
+/** A page from another port of this machine can neither read from the console nor embed it. */
 export async function isClosedToOthers(ctx: Context, page: Page, link: string): Promise<void> {
   const server = createServer((_, response) => {
     response.setHeader('content-type', 'text/html').end('<!doctype html><iframe></iframe>')
@@ -31,8 +31,8 @@ export async function isClosedToOthers(ctx: Context, page: Page, link: string): 
 }
 
 /**
- * Ends the browser that was logged in last. A start of the node later it is still ended, and the
- * other one goes on.
+ * Revokes the most recent browser login. After a daemon restart it is still revoked, and the other
+ * login still works.
  */
 export async function staysEnded({
   ended,

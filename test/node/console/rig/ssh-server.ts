@@ -1,4 +1,4 @@
-// A real sshd of the test's own, on loopback, run by the account that may log in there.
+// Starts a real sshd for the test, on loopback. It runs as the account that may log in to it.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,11 +12,13 @@ import { answers } from './web-server.ts'
 
 export interface Account {
   readonly name: string
-  /** Words before a command that run it as that account; the command takes their process. */
+  /** A command prefix that runs a command as this account, in the same process. */
   readonly within: readonly string[]
 }
 
-/** An ordinary one: of whoever runs the tests, and for root a new one that goes with the test. */
+/**
+ * Returns an unprivileged account: the current one, or a temporary one if the tests run as root.
+ */
 export function openAccount(ctx: Context): Account {
   if (process.getuid?.() !== 0) return { name: userInfo().username, within: [] }
   const name = `gw${process.pid}`
@@ -38,7 +40,7 @@ export function openAccount(ctx: Context): Account {
   return { name, within }
 }
 
-/** Gives the words that `ssh` needs before its own, to get there as that account. */
+/** Returns the leading `ssh` arguments that connect to the server as that account. */
 export async function openSshServer(
   ctx: Context,
   account: Account,

@@ -1,6 +1,6 @@
-// A site with trouble for its operator, made of real records while its node is down: a claim of a
-// host that is more than its reports bear out, and a proof that a member has signed two statements
-// with one number.
+// Creates problems for a site's operator from real records, while its daemon is down: a host's
+// claim that exceeds its reports, and evidence that a member signed two statements with the same
+// number.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -27,7 +27,7 @@ import { submit } from '../../../e2e/jobs.ts'
 import type { Site } from '../../../e2e/site.ts'
 import { assert, eventually, type Context } from '../../../harness.ts'
 
-/** @param liar a member whose keys are at hand; absent: nobody has lied */
+/** @param liar a member whose keys are available; without it, no evidence is created */
 export async function giveTrouble(
   ctx: Context,
   site: Site,
@@ -45,7 +45,7 @@ export async function giveTrouble(
   for await (const [key, value] of store.range('homeTranches', '', '~')) {
     const tranche = value as HomeTranche
     if (tranche.job !== job) continue
-    // The first report of an end counts: this one has told of a second.
+    // The first report of a task's end is binding, and this one reported one second.
     const reported = { tasks: 1, core_s: 1, gib_s: 0, ended: tranche.tasks }
     await store.commit([{ table: 'homeTranches', key, value: { ...tranche, reported } }])
   }
@@ -62,7 +62,7 @@ export async function giveTrouble(
   )
 }
 
-/** The liar has given this site another credit by the same number. */
+/** The equivocating site has sent this site a different credit statement with the same number. */
 async function keepProof(store: Store, liar: Site): Promise<void> {
   const tables = await store.loadAll()
   const name = liar.name as SiteName
@@ -81,7 +81,7 @@ async function keepProof(store: Store, liar: Site): Promise<void> {
       second: other.value.note,
     })
     const checked = checkEvidence(document, evidenceContext(viewOf(tables)))
-    assert.ok(checked.ok, 'it proves a lie')
+    assert.ok(checked.ok, 'the evidence is valid')
     const { accused, epoch, kind: proof, doc, what } = checked.value
     await store.commit([
       {

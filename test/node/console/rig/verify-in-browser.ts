@@ -1,4 +1,4 @@
-// Verifying in the browser: what the page says of ledgers is what `gridnode verify --json` says.
+// Checks that ledger verification in the browser gives the same result as `gridnode verify --json`.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -11,7 +11,7 @@ import type { VectorCase } from '../../../vectors/ledger/vector-case.ts'
 
 const vectors = join(import.meta.dirname, '../../../vectors/ledger/log.json')
 
-/** Writes each ledger of the vectors, good and forged, into a folder of its own. */
+/** Writes each ledger of the test vectors, valid or forged, to its own directory. */
 function writeVectors(folder: string): readonly string[] {
   const { cases } = JSON.parse(readFileSync(vectors, 'utf8')) as { cases: readonly VectorCase[] }
   return cases.map((one, at) => {
@@ -24,7 +24,7 @@ function writeVectors(folder: string): readonly string[] {
   })
 }
 
-/** `page` is that of Verify. */
+/** `page` shows the Verify page. */
 export async function saysWhatTheCommandSays(page: Page, folder: string): Promise<void> {
   const names = writeVectors(folder)
   await page.setInputFiles('input[type=file]', join(folder, 'ledgers'))
@@ -35,6 +35,6 @@ export async function saysWhatTheCommandSays(page: Page, folder: string): Promis
     names.map((name) => ({ ...directoryFiles(join(folder, name)), name })),
     { threads: 0 },
   )
-  assert.ok(report.findings.length > names.length / 2, 'most of them are forged')
+  assert.ok(report.findings.length > names.length / 2, 'most of the ledgers are forged')
   assert.equal(readFileSync(await (await saving).path(), 'utf8'), reportJson(report))
 }

@@ -1,5 +1,5 @@
-// A real nginx with the settings that it has by itself and the block of docs/deploy, which brings
-// consoles to browsers, each under a path of its own. It ends with the test.
+// Starts a real nginx with its default settings and the block from docs/deploy. It serves each
+// console under its own path, and stops when the test ends.
 
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,7 +21,11 @@ export function documentedSignOn(directory: string): string {
   return block.replaceAll('/etc/nginx', directory)
 }
 
-/** @param sockets by path; gives the address before the paths */
+/**
+ * Returns the base URL.
+ *
+ * @param sockets the console sockets, by URL path
+ */
 export async function openWebServer(
   ctx: Context,
   sockets: Readonly<Record<string, string>>,
@@ -66,7 +70,7 @@ export async function openWebServer(
   return `${tls ? 'https' : 'http'}://127.0.0.1:${port}`
 }
 
-/** Until something listens there. */
+/** Waits until the port accepts connections. */
 export async function answers(port: number, server: ChildProcess): Promise<void> {
   await eventually(
     () =>

@@ -51,49 +51,52 @@ async function auditLog(): Promise<string[]> {
   return rows.map(({ who, what }) => `${who}: ${what}`)
 }
 
-t('OpenID Connect signs a user in to her own jobs, and explains each refusal', async (ctx) => {
-  const signOn = await openSignOn(ctx, site, { method: 'oidc' })
-  const job = (
-    await gridnode('submit', '--quiet', '--hold', '--name', 'from-shell', '--', 'true')
-  ).out.trim()
-  await page.goto(`${signOn.url}#/jobs/${job}`)
-  signOn.isDown = true
-  await signInButton().click()
-  assert.match(await alert(), 'identity provider is not available (status 503)')
-  await hasNoFaults(page)
-  signOn.isDown = false
+t(
+  "OpenID Connect signs a user in to the user's own jobs, and explains each refusal",
+  async (ctx) => {
+    const signOn = await openSignOn(ctx, site, { method: 'oidc' })
+    const job = (
+      await gridnode('submit', '--quiet', '--hold', '--name', 'from-shell', '--', 'true')
+    ).out.trim()
+    await page.goto(`${signOn.url}#/jobs/${job}`)
+    signOn.isDown = true
+    await signInButton().click()
+    assert.match(await alert(), 'identity provider is not available (status 503)')
+    await hasNoFaults(page)
+    signOn.isDown = false
 
-  await signOn.signIn(page, '#2')
-  assert.match(await alert(), 'did not send the claim preferred_username')
-  const returning = page.waitForRequest((one) => one.url().startsWith(`${signOn.url}?code=`))
-  await signOn.signIn(page, 'ada')
-  await page.getByRole('heading', { name: 'from-shell' }).waitFor()
-  assert.equal(page.url(), `${signOn.url}#/jobs/${job}`, 'the requested page, without the code')
-  assert.ok((await auditLog()).includes('ada: sign-on --method oidc --role user'))
+    await signOn.signIn(page, '#2')
+    assert.match(await alert(), 'did not send the claim preferred_username')
+    const returning = page.waitForRequest((one) => one.url().startsWith(`${signOn.url}?code=`))
+    await signOn.signIn(page, 'ada')
+    await page.getByRole('heading', { name: 'from-shell' }).waitFor()
+    assert.equal(page.url(), `${signOn.url}#/jobs/${job}`, 'the requested page, without the code')
+    assert.ok((await auditLog()).includes('ada: sign-on --method oidc --role user'))
 
-  await logOut()
-  assert.match(await page.innerText('main'), 'may still be signed in at your institution')
-  await page.goto((await returning).url())
-  assert.match(await alert(), 'already used or began in another tab')
-  await page.route('**/auth?*', (route) =>
-    route.continue({ url: route.request().url().replace('&nonce=', '$&x') }),
-  )
-  await signOn.signIn(page, 'ada')
-  assert.match(await alert(), /not accepted .*"nonce"/)
-  await page.unrouteAll()
-  await signOn.signIn(page, 'ada#2')
-  assert.match(await alert(), 'belongs to another account of the identity provider')
+    await logOut()
+    assert.match(await page.innerText('main'), 'may still be signed in at your institution')
+    await page.goto((await returning).url())
+    assert.match(await alert(), 'already used or began in another tab')
+    await page.route('**/auth?*', (route) =>
+      route.continue({ url: route.request().url().replace('&nonce=', '$&x') }),
+    )
+    await signOn.signIn(page, 'ada')
+    assert.match(await alert(), /not accepted .*"nonce"/)
+    await page.unrouteAll()
+    await signOn.signIn(page, 'ada#2')
+    assert.match(await alert(), 'belongs to another account of the identity provider')
 
-  writeFileSync(secretPath(site.directory), 'wrong')
-  await signOn.signIn(page, 'ada')
-  assert.match(await alert(), "rejected this site's credentials")
-  assert.ok(!site.log().includes(signOn.secret))
+    writeFileSync(secretPath(site.directory), 'wrong')
+    await signOn.signIn(page, 'ada')
+    assert.match(await alert(), "rejected this site's credentials")
+    assert.ok(!site.log().includes(signOn.secret))
 
-  chmodSync(secretPath(site.directory), 0o640)
-  const [reload, health] = await Promise.all([gridnode('reload'), gridnode('health')])
-  assert.match(reload.err, 'is accessible to other accounts')
-  assert.match(health.out.replaceAll(/\s+/g, ' '), 'is accessible to other accounts')
-})
+    chmodSync(secretPath(site.directory), 0o640)
+    const [reload, health] = await Promise.all([gridnode('reload'), gridnode('health')])
+    assert.match(reload.err, 'is accessible to other accounts')
+    assert.match(health.out.replaceAll(/\s+/g, ' '), 'is accessible to other accounts')
+  },
+)
 
 t('only the proxy can name a user, and only the config grants a role', async (ctx) => {
   const port = await freePort()

@@ -1,4 +1,4 @@
-// A small analysis as a researcher has it on a laptop: a directory with a script and its data.
+// A small analysis as on a researcher's laptop: a directory with a script and its data.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

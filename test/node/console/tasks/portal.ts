@@ -1,5 +1,5 @@
 // The web console of a campus site behind nginx and an OpenID Connect provider, and a browser that
-// counts what its user does with the mouse.
+// counts its user's clicks.
 
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'

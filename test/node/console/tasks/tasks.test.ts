@@ -1,6 +1,6 @@
-// Whole tasks in the web console, from sign-on to the result: real Chromium, nginx, an OpenID
-// Connect provider, and two campus sites, one with Slurm. The four tasks that count clicks
-// use only visible labels. The cases run in order, in one browser.
+// Tests complete user workflows in the web console, from sign-on to the result, with real Chromium,
+// nginx, an OpenID Connect provider, and two campus sites, one with Slurm. The four workflows that
+// count clicks use only visible labels. The cases run in order, in one browser.
 // full suite only
 // takes 80 s
 
@@ -15,7 +15,7 @@ import { hasNoFaults } from '../rig/open-console.ts'
 import { means, writeAnalysis } from './analysis.ts'
 import { openPortal, type Portal } from './portal.ts'
 
-const t = suite('whole tasks in the console')
+const t = suite('user workflows in the console')
 let portal: Portal
 let page: Page
 
@@ -92,7 +92,7 @@ async function formHas(name: string, value: string): Promise<void> {
   await eventually(async () => (await page.inputValue(`[name=${name}]`)) === value)
 }
 
-t('failed tasks are grouped by their last line, which stays text', async () => {
+t('failed tasks are grouped by their last log line, which is not parsed as HTML', async () => {
   const job = await show(
     '--wait',
     '--place=home',
@@ -122,7 +122,7 @@ t('a job that is too wide can be resubmitted with fewer cores', async () => {
   await page.waitForSelector('.sentence .badge:text-is("Done")')
 })
 
-t('a task that reached its walltime can be resubmitted with more', async () => {
+t('a task that reached its walltime can be resubmitted with a longer one', async () => {
   await show(
     '--wait',
     '--place=home',
@@ -137,7 +137,7 @@ t('a task that reached its walltime can be resubmitted with more', async () => {
   await formHas('walltime', '2s')
 })
 
-t('an administrator ends the job of a guest', async () => {
+t('an administrator terminates a guest job', async () => {
   const guest = portal.campus.site('slurm').user('ada')
   const job = (
     await guest.run('gridnode submit -q --sites embedded.example --name miner -- sleep 3000')

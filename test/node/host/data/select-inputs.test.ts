@@ -84,7 +84,7 @@ t('rejects inputs of one task that overlap', () => {
   }
 })
 
-t('links again what a checkpoint lacks, and lets own sources override inherited files', () => {
+t("relinks inputs that a checkpoint lacks, and a job's sources override inherited files", () => {
   const dataList = { entries: [source('ref'), source('x'), local('a', 0)], read_only: ['r', 's'] }
   const inputs = { dataList, submitted: tree('a', 'r', 's'), tasks: [0] }
   const inherited = [source('up'), source('x'), source('state')]
@@ -100,7 +100,7 @@ t('links again what a checkpoint lacks, and lets own sources override inherited 
   ])
 })
 
-t('selects from 100,000 entries', () => {
+t("selects a task's inputs from a list of 100,000 entries", () => {
   const tasks = Array.from({ length: 50_000 }, (_, task) => task)
   const entries = tasks.flatMap((task) => [source(`u/${task}`, task), local(`l/${task}`, task)])
   const submitted = { files: tasks.flatMap((task) => tree(`l/${task}`).files), directories: [] }

@@ -1,5 +1,5 @@
-// The variables that a script of each scheduler finds, run by a real sh beside those of another
-// scheduler.
+// Tests the variables that a script of each scheduler sees, in a real sh that also has the
+// variables of another scheduler.
 // takes 60 s
 
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -13,7 +13,7 @@ const t = suite('run-time variables')
 
 type Variables = Readonly<Record<string, string | undefined>>
 
-/** Of a host whose own scheduler is LSF, and which has leftovers of others. */
+/** The environment of an LSF host, with leftover variables of other schedulers. */
 const hostVariables = {
   PATH: process.env['PATH'] ?? '/usr/bin:/bin',
   HOME: '/home/x',
@@ -89,36 +89,39 @@ function run(
 
 const id = '69452066502612'
 
-t('[VAR-1] [VAR-2] Slurm: the array, the nodes of the host, nothing of others', (ctx) => {
-  const { variables, directory } = run(ctx, 'slurm')
-  const expected = {
-    SLURM_JOB_ID: id,
-    SLURM_JOB_NAME: "it's a $job",
-    SLURM_ARRAY_JOB_ID: id,
-    SLURM_ARRAY_TASK_ID: '3',
-    SLURM_ARRAY_TASK_COUNT: '3',
-    SLURM_ARRAY_TASK_MIN: '1',
-    SLURM_ARRAY_TASK_MAX: '5',
-    SLURM_ARRAY_TASK_STEP: '2',
-    SLURM_JOB_NODELIST: 'n1,n2,n3',
-    SLURM_JOB_CPUS_PER_NODE: '2(x2),4',
-    SLURM_NNODES: '3',
-    SLURM_SUBMIT_DIR: directory,
-    SLURM_MEM_PER_NODE: '1024',
-    SLURM_NTASKS: '1',
-    SLURM_CONF: '/c',
-    KEPT: 'kept',
-    PBS_OWN: '2',
-    LSB_JOBID: undefined,
-    PBS_JOBID: undefined,
-    JOB_ID: undefined,
-    SGE_TASK_ID: undefined,
-    SGE_ROOT: '/opt/sge',
-  }
-  for (const [name, value] of Object.entries(expected)) {
-    assert.equal([name, variables[name]], [name, value])
-  }
-})
+t(
+  "[VAR-1] [VAR-2] a Slurm script sees its array and nodes, but no other scheduler's variables",
+  (ctx) => {
+    const { variables, directory } = run(ctx, 'slurm')
+    const expected = {
+      SLURM_JOB_ID: id,
+      SLURM_JOB_NAME: "it's a $job",
+      SLURM_ARRAY_JOB_ID: id,
+      SLURM_ARRAY_TASK_ID: '3',
+      SLURM_ARRAY_TASK_COUNT: '3',
+      SLURM_ARRAY_TASK_MIN: '1',
+      SLURM_ARRAY_TASK_MAX: '5',
+      SLURM_ARRAY_TASK_STEP: '2',
+      SLURM_JOB_NODELIST: 'n1,n2,n3',
+      SLURM_JOB_CPUS_PER_NODE: '2(x2),4',
+      SLURM_NNODES: '3',
+      SLURM_SUBMIT_DIR: directory,
+      SLURM_MEM_PER_NODE: '1024',
+      SLURM_NTASKS: '1',
+      SLURM_CONF: '/c',
+      KEPT: 'kept',
+      PBS_OWN: '2',
+      LSB_JOBID: undefined,
+      PBS_JOBID: undefined,
+      JOB_ID: undefined,
+      SGE_TASK_ID: undefined,
+      SGE_ROOT: '/opt/sge',
+    }
+    for (const [name, value] of Object.entries(expected)) {
+      assert.equal([name, variables[name]], [name, value])
+    }
+  },
+)
 
 t("[VAR-1] SLURM_JOB_GPUS has the numbers of the host's allocation", (ctx) => {
   const gpus = (env: Variables): unknown =>
@@ -127,7 +130,7 @@ t("[VAR-1] SLURM_JOB_GPUS has the numbers of the host's allocation", (ctx) => {
   assert.equal(gpus({ ...hostVariables, CUDA_VISIBLE_DEVICES: '1,4' }), '1,4')
 })
 
-t('what the document sets stays: tasks of the command line', (ctx) => {
+t('a task count that the job document sets is preserved', (ctx) => {
   const environment = [{ name: 'SLURM_NTASKS', value: '8' }]
   const { variables } = run(
     ctx,
@@ -139,7 +142,7 @@ t('what the document sets stays: tasks of the command line', (ctx) => {
   assert.equal(variables['SLURM_ARRAY_TASK_ID'], undefined)
 })
 
-t('[VAR-3] Slurm: how many processes each node gets', (ctx) => {
+t('[VAR-3] SLURM_TASKS_PER_NODE has the number of processes on each node', (ctx) => {
   const chunk = { cores: 4, memory_mib: 1, gpus: 0 }
   const perNode = (changes: Partial<JobDocument>, env?: Variables): unknown =>
     run(ctx, 'slurm', changes, env).variables['SLURM_TASKS_PER_NODE']
@@ -149,10 +152,14 @@ t('[VAR-3] Slurm: how many processes each node gets', (ctx) => {
   assert.equal(perNode({ chunks, environment: tasks('5') }), '3,2')
   assert.equal(perNode({ chunks, environment: [] }), '1(x2)')
   const slurm = { ...hostVariables, SLURM_JOB_NODELIST: 'n[1-2]', SLURM_TASKS_PER_NODE: '5,3' }
-  assert.equal(perNode({ chunks, environment: tasks('8') }, slurm), '5,3', 'as Slurm dealt them')
+  assert.equal(
+    perNode({ chunks, environment: tasks('8') }, slurm),
+    '5,3',
+    "Slurm's own distribution is preserved",
+  )
 })
 
-t('[VAR-3] PBS Pro and Torque: a file of nodes, each as often as it gives cores', (ctx) => {
+t('[VAR-3] the node file of PBS Pro and Torque lists each node once per core', (ctx) => {
   const { variables, directory } = run(ctx, 'pbs')
   assert.equal(
     [variables['PBS_JOBID'], variables['PBS_ARRAY_INDEX'], variables['PBS_O_WORKDIR']],
@@ -181,7 +188,7 @@ t('[VAR-3] mpirun starts one process for each slot of a single node', (ctx) => {
   assert.equal(stdout, '\n'.repeat(7), stderr)
 })
 
-t('[VAR-2] a PBS script of several nodes keeps what an MPI needs of a host with PBS', (ctx) => {
+t('[VAR-2] a multi-node PBS script keeps the variables that MPI needs on a PBS host', (ctx) => {
   const env = {
     ...hostVariables,
     PBS_JOBID: '12.head',
@@ -205,7 +212,7 @@ t('[VAR-2] a PBS script of several nodes keeps what an MPI needs of a host with 
   )
 })
 
-t('LSF and Grid Engine: an index, or none', (ctx) => {
+t('LSF and Grid Engine scripts see the array index, or the value for a non-array job', (ctx) => {
   const lsf = run(ctx, 'lsf').variables
   assert.equal(
     [lsf['LSB_JOBID'], lsf['LSB_JOBINDEX'], lsf['LSB_JOBNAME'], lsf['LSB_HOSTS']],
@@ -231,7 +238,7 @@ interface Ran {
   readonly directory: string
 }
 
-/** A Slurm script of one node, or of the two of its chunks, at a host without Slurm. */
+/** Runs a Slurm script at a host without Slurm, on one node or on the two nodes of its chunks. */
 function slurmTask(
   ctx: Context,
   lines: string,
@@ -283,29 +290,32 @@ const pbsTask = (ctx: Context, lines: string, more: Partial<JobDocument> = {}): 
 
 const sorted = (text: string): string[] => text.trim().split('\n').toSorted()
 
-t('[VAR-2] srun without Slurm: as many tasks as the job has or as it says, side by side', (ctx) => {
-  const all = slurmTask(ctx, `srun --mpi=pmix sh -c 'echo $SLURM_PROCID of $SLURM_NTASKS'`)
-  assert.equal([all.code, sorted(all.out)], [0, ['0 of 3', '1 of 3', '2 of 3']])
-  // Each waits for the other.
-  const both = slurmTask(
-    ctx,
-    `mkfifo a
+t(
+  "[VAR-2] srun without Slurm runs the job's or the requested number of tasks in parallel",
+  (ctx) => {
+    const all = slurmTask(ctx, `srun --mpi=pmix sh -c 'echo $SLURM_PROCID of $SLURM_NTASKS'`)
+    assert.equal([all.code, sorted(all.out)], [0, ['0 of 3', '1 of 3', '2 of 3']])
+    // Each step waits for the other.
+    const both = slurmTask(
+      ctx,
+      `mkfifo a
 srun -n1 --exclusive sh -c 'echo said >a' & srun --ntasks 1 cat a & wait`,
-  )
-  assert.equal([both.code, both.out], [0, 'said\n'])
-  const files = slurmTask(ctx, 'srun -n2 -o out-%t.txt hostname; srun -n 1 sh -c "exit 7"')
-  assert.equal(files.code, 7)
-  assert.equal(readdirSync(files.directory).toSorted(), ['.gridnode', 'out-0.txt', 'out-1.txt'])
-  const programs = slurmTask(
-    ctx,
-    `echo '# tasks
+    )
+    assert.equal([both.code, both.out], [0, 'said\n'])
+    const files = slurmTask(ctx, 'srun -n2 -o out-%t.txt hostname; srun -n 1 sh -c "exit 7"')
+    assert.equal(files.code, 7)
+    assert.equal(readdirSync(files.directory).toSorted(), ['.gridnode', 'out-0.txt', 'out-1.txt'])
+    const programs = slurmTask(
+      ctx,
+      `echo '# tasks
 0,2 echo some %t %o
 1 sh -c "echo one"' >list; srun --multi-prog list`,
-  )
-  assert.equal(sorted(programs.out), ['one', 'some 0 0', 'some 2 0'])
-})
+    )
+    assert.equal(sorted(programs.out), ['one', 'some 0 0', 'some 2 0'])
+  },
+)
 
-t('[VAR-2] scontrol without Slurm names the nodes of a job, one a line', (ctx) => {
+t("[VAR-2] scontrol without Slurm lists a job's nodes, one per line", (ctx) => {
   const twoNodes = { chunks: [{ nodes: 2, cores: 6, memory_mib: 0, gpus: 0 }] } as never
   const of = (lines: string, more = {}): string => slurmTask(ctx, lines, more).out
   assert.equal(of('scontrol show hostnames "$SLURM_JOB_NODELIST" | head -n 1', twoNodes), 'n1\n')
@@ -325,8 +335,8 @@ t('[VAR-2] scontrol without Slurm names the nodes of a job, one a line', (ctx) =
   )
 })
 
-t('[VAR-4] a signal before the end goes to the script, or to what srun started', (ctx) => {
-  // The time has come when all are there who may get it.
+t('[VAR-4] the warning signal goes to the script, or to the tasks that srun started', (ctx) => {
+  // The signal becomes due once all possible recipients are running.
   const bin = ctx.tmp()
   const until = (file: string): string => `until [ -e ${file} ]; do /bin/sleep 0.05; done`
   writeFileSync(join(bin, 'sleep'), `#!/bin/sh\n${until('ready')}\n`, { mode: 0o700 })
@@ -348,7 +358,7 @@ wait; wait`,
   assert.equal([run('B:USR1@60'), run('USR1@60')], ['script\n', 'step\n'])
 })
 
-t('[VAR-4] a job of Grid Engine that is shorter than its warning gets none', (ctx) => {
+t('[VAR-4] a Grid Engine job that is shorter than its warning period gets no signal', (ctx) => {
   const warned = (seconds: number): boolean => {
     const environment = [{ name: 'GRIDNODE_SIGNAL', value: 'B:USR2@60' }]
     const { directory } = run(ctx, 'grid_engine', { environment, walltime_seconds: seconds })
@@ -357,7 +367,7 @@ t('[VAR-4] a job of Grid Engine that is shorter than its warning gets none', (ct
   assert.equal([warned(60), warned(61)], [false, true])
 })
 
-t('[VAR-2] srun without Slurm refuses in words what it cannot do', (ctx) => {
+t('[VAR-2] srun without Slurm rejects unsupported requests with a message', (ctx) => {
   const chunks = [{ nodes: 2, cores: 2, memory_mib: 1, gpus: 0 }]
   const far = slurmTask(ctx, 'export SLURM_NNODES=2; srun hostname', { chunks })
   assert.equal([far.code, far.out], [1, ''])
@@ -366,7 +376,7 @@ t('[VAR-2] srun without Slurm refuses in words what it cannot do', (ctx) => {
   assert.match(slurmTask(ctx, 'srun --export=NONE true').err, 'is not supported here')
 })
 
-t('[VAR-2] a signal to srun goes to all tasks, whose highest exit code it has', (ctx) => {
+t('[VAR-2] srun forwards a signal to all tasks, and returns their highest exit code', (ctx) => {
   const waits =
     'trap "exit $((4 + SLURM_PROCID))" USR1; : >up$SLURM_PROCID; ' + 'while :; do sleep 0.05; done'
   const ran = slurmTask(
@@ -380,7 +390,7 @@ kill -USR1 $!; wait $!; echo "ended with $?"`,
 
 const twoNodes = { chunks: [{ nodes: 2, cores: 6, memory_mib: 1, gpus: 0 }] }
 
-t('[VAR-2] jsrun: resource sets become tasks, as many as it says or there is room for', (ctx) => {
+t('[VAR-2] jsrun maps resource sets to tasks: the requested number, or as many as fit', (ctx) => {
   const say = `sh -c 'echo $PMIX_RANK of $JSM_NAMESPACE_SIZE'`
   const count = (options: string, more = {}): number => {
     const ran = lsfTask(ctx, `jsrun ${options} ${say}`, more)
@@ -391,7 +401,7 @@ t('[VAR-2] jsrun: resource sets become tasks, as many as it says or there is roo
   assert.equal(count('-n2 -a 2 -c2 -g0 -bpacked:1 -dpacked -l cpu-cpu'), 4)
   assert.equal(count('--nrs=3 --tasks_per_rs=1 --cpu_per_rs 7 --smpiargs="-gpu" --'), 3)
   assert.equal([count('-c2'), count('-c ALL_CPUS'), count('-p 5'), count('-r 2')], [3, 1, 5, 2])
-  // What fits on the script's own node is started, whatever else the job has.
+  // Tasks that fit on the script's own node start, even if the job has more nodes.
   assert.equal([count('-n 2 -c 3', twoNodes), count('-n 1 -r 1', twoNodes)], [2, 1])
   const files = lsfTask(
     ctx,
@@ -402,7 +412,7 @@ jsrun -n2 -a2 -g2 sh -c 'echo $PMIX_RANK $CUDA_VISIBLE_DEVICES'`,
   assert.equal(sorted(files.out), ['0 4,5', '1 4,5', '2 6,7', '3 6,7', 'b', 'b', 'b', 'b'])
 })
 
-t('[VAR-2] aprun: as many processes as it says, or as the job has slots', (ctx) => {
+t('[VAR-2] aprun starts the requested number of processes, or one per slot of the job', (ctx) => {
   const say = `sh -c 'echo $ALPS_APP_PE $ALPS_APP_DEPTH'`
   const ran = pbsTask(ctx, `aprun -n 2 -N2 -d 3 -cc depth -ss -j1 -e A=b ${say}; aprun ${say}`)
   assert.equal([ran.err, sorted(ran.out)], ['', ['0 1', '0 3', '1 3']])
@@ -410,7 +420,7 @@ t('[VAR-2] aprun: as many processes as it says, or as the job has slots', (ctx) 
   assert.equal(sorted(pbsTask(ctx, `aprun --pes=4 -- ${say}`, twoNodes).out).length, 4)
 })
 
-t('[VAR-2] jsrun and aprun refuse in words what they cannot do', (ctx) => {
+t('[VAR-2] jsrun and aprun reject unsupported requests with a message', (ctx) => {
   const cases = [
     [
       lsfTask(ctx, 'jsrun -n 4 -r 2 true', twoNodes),
@@ -428,7 +438,7 @@ t('[VAR-2] jsrun and aprun refuse in words what they cannot do', (ctx) => {
   }
 })
 
-t('[VAR-2] where the host has the launcher, that one runs, with its own variables', (ctx) => {
+t("[VAR-2] a launcher that the host has is used, with the host's variables", (ctx) => {
   const bin = ctx.tmp()
   writeFileSync(join(bin, 'jsrun'), '#!/bin/sh\necho real $LSB_JOBID $*\n', { mode: 0o700 })
   const { directory } = run(ctx, 'lsf', {}, { ...hostVariables, PATH: `${bin}:/usr/bin:/bin` })

@@ -1,4 +1,5 @@
-// The OpenAPI document is valid and complete, and keeps what earlier versions guaranteed.
+// Tests that the OpenAPI document is valid and complete, and keeps the guarantees of earlier
+// versions.
 
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { endpoints } from '../../../../node/api/endpoints/table.ts'

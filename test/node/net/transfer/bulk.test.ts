@@ -1,4 +1,5 @@
-// Bulk streams on real sockets: whole or an error, in bounded memory, beside the messages.
+// Tests bulk streams on real sockets: a transfer is complete or fails, uses bounded memory, and
+// runs alongside messages.
 // takes 20 s
 
 import { createHash } from 'node:crypto'
@@ -23,10 +24,16 @@ import {
 const t = suite('net: bulk streams')
 const mebibyte = 1024 * 1024
 const never = new AbortController().signal
-/** How many bytes the reader expects: few go over libp2p, many over a connection of their own. */
+/**
+ * The sizes that the reader expects: small transfers use libp2p, and large ones a dedicated
+ * connection.
+ */
 const ways = [0, Infinity]
 
-/** Bytes that differ from chunk to chunk, so that a lost, doubled or moved one shows. */
+/**
+ * Returns bytes that differ between chunks, so that a lost, duplicated or reordered chunk is
+ * detected.
+ */
 function chunkOf(index: number, bytes: number): Uint8Array {
   const chunk = new Uint8Array(bytes)
   const words = new Uint32Array(chunk.buffer, 0, bytes >> 2)
@@ -42,7 +49,7 @@ interface Source {
   ended: string
 }
 
-/** Serves `header` bytes; remembers how many it was asked for and how it ended. */
+/** Serves `header` bytes, and records how many it produced and how it ended. */
 function sourceOf(chunkBytes = 100_000): Source {
   const source: Source = {
     produced: 0,
@@ -85,7 +92,7 @@ async function pair(ctx: Context, source: Source, more: Partial<NetworkOptions> 
   return { a, b }
 }
 
-/** a reaches b through a proxy, so that the test can cut or freeze what is under way. */
+/** Site a reaches b through a proxy, so that the test can cut or freeze a transfer in progress. */
 async function pairWithProxy(ctx: Context, source: Source, more: Partial<NetworkOptions> = {}) {
   const a = await startSite(ctx, 'a.example', more)
   const b = await startSite(ctx, 'b.example', source.options)
@@ -96,7 +103,7 @@ async function pairWithProxy(ctx: Context, source: Source, more: Partial<Network
   return { a, b, proxy }
 }
 
-t('64 MiB arrive intact, on a connection of their own', async (ctx) => {
+t('64 MiB arrive intact on a dedicated connection', async (ctx) => {
   for (const expected of ways) {
     const source = sourceOf()
     const { a, b } = await pair(ctx, source)
@@ -111,7 +118,7 @@ t('64 MiB arrive intact, on a connection of their own', async (ctx) => {
   }
 })
 
-t('streams of any shape: empty, one byte, odd and huge chunks', async (ctx) => {
+t('transfers empty and one-byte streams, and odd-sized and huge chunks', async (ctx) => {
   for (const [bytes, chunkBytes] of [
     [0, 1],
     [1, 1],
@@ -128,7 +135,7 @@ t('streams of any shape: empty, one byte, odd and huge chunks', async (ctx) => {
   }
 })
 
-t('a source may use one buffer for all of its pieces', async (ctx) => {
+t('a source may reuse one buffer for all of its chunks', async (ctx) => {
   const source = sourceOf()
   const buffer = new Uint8Array(100_000)
   const { onFetch } = source.options
@@ -137,7 +144,7 @@ t('a source may use one buffer for all of its pieces', async (ctx) => {
     options: {
       async *onFetch(...asked) {
         for await (const piece of onFetch(...asked)) {
-          // Small and large ones in turn.
+          // Alternates small and large chunks.
           for (const part of [piece.subarray(0, 20_000), piece.subarray(20_000)]) {
             buffer.set(part)
             yield buffer.subarray(0, part.byteLength)
@@ -154,7 +161,7 @@ t('a source may use one buffer for all of its pieces', async (ctx) => {
   }
 })
 
-t('a slow reader holds the server back: memory stays bounded, nothing is lost', async (ctx) => {
+t('a slow reader applies backpressure: memory stays bounded, and nothing is lost', async (ctx) => {
   const source = sourceOf()
   const { a, b } = await pair(ctx, source)
   let consumed = 0
@@ -186,7 +193,7 @@ t('several streams from one peer share a connection', async (ctx) => {
   assert.equal(a.network.counters()['connections'], 2)
 })
 
-t('messages and requests go on while a transfer runs', async (ctx) => {
+t('messages and requests continue during a transfer', async (ctx) => {
   const source = sourceOf()
   const { a, b } = await pair(ctx, source)
   let done = false
@@ -207,7 +214,7 @@ t('messages and requests go on while a transfer runs', async (ctx) => {
   await eventually(() => b.messages.length === exchanged)
 })
 
-t('who cannot be dialled is fetched from on the message connection', async (ctx) => {
+t('a transfer from a peer that cannot be dialed uses the message connection', async (ctx) => {
   const source = sourceOf()
   const a = await startSite(ctx, 'a.example', { bounds: { relayTicketMs: 50 } })
   // Callbacks, which begin with R, are blocked too.
@@ -222,7 +229,10 @@ t('who cannot be dialled is fetched from on the message connection', async (ctx)
   assert.equal(a.network.counters()['fetchesOnMessageConnection'], 2)
 })
 
-/** Reads until the source has begun, calls `then`, and gives the code that the rest ends with. */
+/**
+ * Reads until the source has started, calls `then`, and returns the error code of the remaining
+ * read.
+ */
 async function interrupted(
   a: Site,
   b: Site,
@@ -240,7 +250,7 @@ async function interrupted(
   )
 }
 
-t('a peer that dies in the middle is an error, not a short stream', async (ctx) => {
+t('a peer that dies during a transfer causes an error, not a truncated stream', async (ctx) => {
   const source = sourceOf()
   const { a, b, proxy } = await pairWithProxy(ctx, source)
   for (const expected of ways) {
@@ -253,7 +263,7 @@ t('a peer that dies in the middle is an error, not a short stream', async (ctx) 
   }
 })
 
-t('a server that stops in the middle is an error too', async (ctx) => {
+t('a server that stops during a transfer causes an error', async (ctx) => {
   for (const expected of ways) {
     const source = sourceOf()
     const { a, b } = await pair(ctx, source)
@@ -263,18 +273,18 @@ t('a server that stops in the middle is an error too', async (ctx) => {
   }
 })
 
-t('a peer that falls silent in the middle is a timeout', async (ctx) => {
+t('a peer that becomes silent during a transfer causes a timeout', async (ctx) => {
   const source = sourceOf()
   const { a, b, proxy } = await pairWithProxy(ctx, source, { bounds: { fetchReadMs: 1_000 } })
   const freeze = (proxied: Proxy) => () => proxied.freeze()
   for (const expected of ways) {
-    // What had arrived is read first, then the wait is over.
+    // The buffered data is read first, and then the read times out.
     assert.match(await interrupted(a, b, { expected }, freeze(proxy)), /^(timeout|broken)$/)
     proxy.thaw()
   }
 })
 
-t('the reader gives up: by its signal, and by leaving the loop', async (ctx) => {
+t('the reader can abort a transfer with its signal, or by leaving the loop', async (ctx) => {
   for (const expected of ways) {
     const source = sourceOf()
     const { a, b } = await pair(ctx, source)
@@ -295,7 +305,7 @@ t('the reader gives up: by its signal, and by leaving the loop', async (ctx) => 
       }
       await eventually(() => source.ended === 'aborted')
       assert.ok(source.produced < 64 * mebibyte)
-      assert.ok(a.network.isUp(b.name), 'messages are not touched')
+      assert.ok(a.network.isUp(b.name), 'the message link is unaffected')
       assert.equal((await read(a.network.fetch(b.name, '5', never, expected))).bytes, 5)
     }
     await Promise.all([a.stop(), b.stop()])
@@ -308,7 +318,7 @@ t('the reader gives up: by its signal, and by leaving the loop', async (ctx) => 
   assert.equal(await codeOfRejection(read(aborted)), 'aborted')
 })
 
-t('a source that waits is told when the reader leaves', async (ctx) => {
+t('a waiting source is aborted when the reader stops', async (ctx) => {
   let told = false
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {
@@ -330,7 +340,7 @@ t('a source that waits is told when the reader leaves', async (ctx) => {
   await eventually(() => told)
 })
 
-t('a slow source is no dead one', async (ctx) => {
+t('keep-alive frames prevent a slow source from timing out', async (ctx) => {
   const bounds = { fetchKeepAliveMs: 20 }
   const a = await startSite(ctx, 'a.example', { bounds })
   let release = (): void => {}
@@ -349,30 +359,33 @@ t('a slow source is no dead one', async (ctx) => {
   assert.equal((await got).bytes, 7)
 })
 
-t('what the source throws: early, in the middle, and as our own fault', async (ctx) => {
-  const faults: unknown[] = []
-  const a = await startSite(ctx, 'a.example')
-  const b = await startSite(ctx, 'b.example', {
-    async *onFetch(_from, header) {
-      if (header === 'late') yield new Uint8Array(10)
-      if (header === 'fault') throw Object.assign(new Error('/a/path'), { code: 'ENOENT' })
-      throw Object.assign(new Error('no such chunk'), { code: 'not-found' })
-    },
-    log: (level, _text, fields) => {
-      if (level === 'error') faults.push(fields['reason'])
-    },
-  })
-  await federate([a, b])
-  for (const expected of ways) {
-    const fetch = (header: string) => read(a.network.fetch(b.name, header, never, expected))
-    assert.equal(await codeOfRejection(fetch('early')), 'refused:not-found')
-    assert.equal(await codeOfRejection(fetch('late')), 'refused:not-found')
-    assert.equal(await codeOfRejection(fetch('fault')), 'refused:internal')
-  }
-  assert.equal(faults, ['/a/path', '/a/path'])
-})
+t(
+  "a source's early or late error reaches the reader, but an internal error is hidden",
+  async (ctx) => {
+    const faults: unknown[] = []
+    const a = await startSite(ctx, 'a.example')
+    const b = await startSite(ctx, 'b.example', {
+      async *onFetch(_from, header) {
+        if (header === 'late') yield new Uint8Array(10)
+        if (header === 'fault') throw Object.assign(new Error('/a/path'), { code: 'ENOENT' })
+        throw Object.assign(new Error('no such chunk'), { code: 'not-found' })
+      },
+      log: (level, _text, fields) => {
+        if (level === 'error') faults.push(fields['reason'])
+      },
+    })
+    await federate([a, b])
+    for (const expected of ways) {
+      const fetch = (header: string) => read(a.network.fetch(b.name, header, never, expected))
+      assert.equal(await codeOfRejection(fetch('early')), 'refused:not-found')
+      assert.equal(await codeOfRejection(fetch('late')), 'refused:not-found')
+      assert.equal(await codeOfRejection(fetch('fault')), 'refused:internal')
+    }
+    assert.equal(faults, ['/a/path', '/a/path'])
+  },
+)
 
-t('streams beyond the bound are busy', async (ctx) => {
+t('streams above the limit are rejected as busy', async (ctx) => {
   const bounds = { fetchStreamsPerPeer: 2 }
   const a = await startSite(ctx, 'a.example', { bounds })
   const b = await startSite(ctx, 'b.example', {
@@ -404,7 +417,7 @@ t('streams beyond the bound are busy', async (ctx) => {
   assert.equal(await Promise.all(open), ['aborted', 'aborted'])
 })
 
-t('a server that lies about the count, or speaks nonsense, is an error', async (ctx) => {
+t('a wrong byte count or an invalid frame from the server causes an error', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const raw = siteName('raw.example')
   a.network.setMembers([{ site: raw, networkKey: networkKeyOf('raw'), addresses: [] }])
@@ -420,7 +433,7 @@ t('a server that lies about the count, or speaks nonsense, is an error', async (
   ] as const) {
     const serving = await reader.serve(protocolsOf(federation).fetch, frames)
     a.network.setMembers([{ ...serving, site: raw }])
-    // It speaks the protocol of older nodes alone, so both ways come to the same.
+    // This peer supports only the protocol of older daemons, so both transports behave the same.
     for (const expected of ways) {
       const got = read(a.network.fetch(raw, '', never, expected))
       assert.equal(await codeOfRejection(got), code)

@@ -1,4 +1,5 @@
-// Connections for large transfers: who may open one, and what happens where none can be opened.
+// Tests the connections for large transfers: who may open one, and the fallback if none can be
+// opened.
 
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
@@ -18,7 +19,7 @@ import { codeOfRejection, openProxy, startSite } from '../site.ts'
 const t = suite('net: channels')
 const never = new AbortController().signal
 
-/** A port whose own listener writes down the first byte of what it gets. */
+/** Opens a port whose original listener records the first byte of each connection. */
 async function openPort(ctx: Context, bounds: NetBounds = netBounds) {
   const others: number[] = []
   const server: Server = createServer((socket: Socket) => {
@@ -54,24 +55,27 @@ t('a ticket opens one connection, once', async (ctx) => {
   client.socket.destroy()
 })
 
-t('a wrong key, an unknown name and a ticket that has ended open nothing', async (ctx) => {
-  const { door, open } = await openPort(ctx)
-  for (const at of [0, ticketBytes - 1]) {
-    const offer = door.offer()
-    const wrong = offer.ticket.slice()
-    wrong[at]! ^= 1
-    assert.equal(await codeOfRejection(open(wrong)), 'down')
-    let isOpen = false
-    void offer.opened.then(() => (isOpen = true))
-    await new Promise(setImmediate)
-    assert.equal(isOpen, false)
-  }
-  const late = door.offer()
-  late.end()
-  assert.equal(await codeOfRejection(open(late.ticket)), 'down')
-})
+t(
+  'a wrong key, an unknown name and an expired or cancelled ticket open no connection',
+  async (ctx) => {
+    const { door, open } = await openPort(ctx)
+    for (const at of [0, ticketBytes - 1]) {
+      const offer = door.offer()
+      const wrong = offer.ticket.slice()
+      wrong[at]! ^= 1
+      assert.equal(await codeOfRejection(open(wrong)), 'down')
+      let isOpen = false
+      void offer.opened.then(() => (isOpen = true))
+      await new Promise(setImmediate)
+      assert.equal(isOpen, false)
+    }
+    const late = door.offer()
+    late.end()
+    assert.equal(await codeOfRejection(open(late.ticket)), 'down')
+  },
+)
 
-t('the gateway gets TLS without a ticket, and no channel', async (ctx) => {
+t('the gateway receives TLS connections without a ticket, but not channels', async (ctx) => {
   const { door, dispatcher, open, port } = await openPort(ctx)
   const seen: string[] = []
   dispatcher.onGateway((stream, address) => {
@@ -84,7 +88,7 @@ t('the gateway gets TLS without a ticket, and no channel', async (ctx) => {
   assert.equal(seen, ['22 from 127.0.0.1'])
 })
 
-t('libp2p gets what is not for us, and those who say nothing are cut off', async (ctx) => {
+t('other protocols are passed to libp2p, and silent clients are disconnected', async (ctx) => {
   const { others, port } = await openPort(ctx)
   const speaker = connect(port, '127.0.0.1')
   speaker.write(Buffer.from([19, 1, 2]))
@@ -97,7 +101,7 @@ t('libp2p gets what is not for us, and those who say nothing are cut off', async
   assert.equal(strict.others, [])
 })
 
-t('where no other connection comes through, the transfer takes that of libp2p', async (ctx) => {
+t('a transfer falls back to the libp2p connection if no channel can be opened', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   const proxy = await openProxy(ctx, b.member().addresses[0] ?? '', 22)
@@ -109,7 +113,7 @@ t('where no other connection comes through, the transfer takes that of libp2p', 
     for await (const part of a.network.fetch(b.name, 'whole', never, Infinity)) parts.push(part)
     assert.equal(String(Buffer.concat(parts)), 'whole')
   }
-  // The second transfer does not try again.
+  // The second transfer does not retry the channel.
   assert.equal(a.network.counters()['channelsFailed'], 1)
   assert.equal(b.network.counters()['channelsServed'] ?? 0, 0)
 })

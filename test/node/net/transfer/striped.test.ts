@@ -26,7 +26,7 @@ const mebibyte = 1024 * 1024
 const never = new AbortController().signal
 const { striped } = protocolsOf(federation)
 
-/** Yields `header` pieces that all differ, and whose size is no multiple of a block. */
+/** Yields `header` distinct pieces, whose size is not a multiple of the block size. */
 async function* pieces(header: string): AsyncIterable<Uint8Array> {
   for (let index = 0; index < Number(header); index++) {
     yield Buffer.alloc(mebibyte + 1, `piece ${index};`)

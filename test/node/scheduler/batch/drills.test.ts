@@ -1,6 +1,6 @@
-// Tests failures of schedulers, on the fake commands of PBS, Torque, LSF and HTCondor: a lost
-// answer, ids that are used again, ends that only the scheduler knows, jobs that it has forgotten,
-// output that cannot be read.
+// Tests scheduler failures with the fake commands of PBS, Torque, LSF and HTCondor: lost responses,
+// reused ids, task ends that only the scheduler records, jobs that it has purged, and unparsable
+// output.
 // full suite only
 // takes 50 s
 
@@ -34,7 +34,7 @@ interface Scheduler {
   readonly schedulerDialect: (config: BatchConfig) => SchedulerDialect
   readonly submit: string
   readonly query: string
-  /** An option that its submit command does not know. */
+  /** Returns the dialect with an option that its submit command does not recognize. */
   readonly wrong: (config: BatchConfig) => SchedulerDialect
 }
 
@@ -144,13 +144,13 @@ for (const scheduler of schedulers) {
   const t = suite(`drills: ${scheduler.name}`)
   const test = (name: string, body: (ctx: Context) => Promise<void>): void => t(name, body)
 
-  test('finds the job whose submission had no answer, instead of repeating it', async (ctx) => {
+  test('finds a job whose submission got no response, instead of resubmitting it', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler)
     const submission = make(rig, 'echo once; exit 4')
     rig.service.faults.lost = true
     assert.equal(await code(driver.submit(submission, never)), 'unreachable')
     rig.service.faults.lost = false
-    assert.equal(await driver.query(never), [], 'nothing is said of what may not exist')
+    assert.equal(await driver.query(never), [], 'a job that may not exist is not reported')
     await driver.stop()
     const again = await rig.open()
     assert.accepted(await again.submit(submission, never))
@@ -160,7 +160,7 @@ for (const scheduler of schedulers) {
     await again.stop()
   })
 
-  test('asks for the job when its submission says something unclear', async (ctx) => {
+  test('queries for the job if the output of its submission is ambiguous', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler)
     const stderr = 'connection timed out: temporarily\nunable to resolve a standby; commit failed\n'
     const change: typeof rig.service.faults.change = ({ program }, answer) =>
@@ -168,7 +168,11 @@ for (const scheduler of schedulers) {
     rig.service.faults.change = change
     const taken = make(rig, 'exit 4')
     assert.accepted(await driver.submit(taken, never))
-    assert.equal(rig.service.asked(scheduler.submit), 1, 'its job was there')
+    assert.equal(
+      rig.service.asked(scheduler.submit),
+      1,
+      'the job existed, so it was not resubmitted',
+    )
     assert.equal((await endOf(driver, taken)).exitCode, 4)
     const wrong = await fakeRig(ctx, { ...scheduler, schedulerDialect: scheduler.wrong })
     wrong.service.faults.change = change
@@ -179,7 +183,7 @@ for (const scheduler of schedulers) {
     assert.equal(await other.query(never), [])
   })
 
-  test('leaves a job alone that has our id and is not ours', async (ctx) => {
+  test('does not touch a foreign job that has reused the job id', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler)
     const submission = make(rig, 'echo begun; sleep 500')
     const task = await begun({ rig, driver }, submission)
@@ -198,13 +202,14 @@ for (const scheduler of schedulers) {
     assert.equal(other.id, job.id)
     await driver.cancel(submission.tag, 'all', never)
     assert.equal(other.tasks[0]?.state, 'running')
-    // Killed without a record, and its job unknown: not running by the other's state.
+    // The task was killed without a record and its job is unknown. It must not take the state of
+    // the foreign job.
     const status = await statusOf(driver, submission)
     assert.ok(status?.kind !== 'queued')
     assert.equal(other.tasks[0]?.ending, undefined)
   })
 
-  test('tells what the scheduler ended: walltime, memory, an operator', async (ctx) => {
+  test('reports why the scheduler ended a task: walltime, memory or an operator', async (ctx) => {
     const bench = await open(ctx, scheduler)
     for (const [ending, how] of [
       ['walltime', 'walltime'],
@@ -214,7 +219,7 @@ for (const scheduler of schedulers) {
       const submission = make(bench.rig, 'echo begun; sleep 500')
       const task = await begun(bench, submission)
       if (scheduler.name === 'htcondor' && ending === 'walltime') {
-        // It ends no task for time by itself: the submission's own policy does.
+        // HTCondor has no time limit of its own; the submission's policy ends the task.
         task.startedMs -= 700_000
       } else if (scheduler.name === 'htcondor' && ending === 'deleted') {
         const words = [`${task.job.id}.${task.index}`]
@@ -228,11 +233,11 @@ for (const scheduler of schedulers) {
     }
   })
 
-  test('calls a task lost whose node went away', async (ctx) => {
+  test('reports a task as lost if its node failed', async (ctx) => {
     const bench = await open(ctx, scheduler)
     const submission = make(bench.rig, 'echo begun; sleep 500')
     const task = await begun(bench, submission)
-    // HTCondor puts such a job back into the queue.
+    // HTCondor requeues such a job.
     if (scheduler.name === 'htcondor') {
       task.requeue = true
       bench.rig.machine.signal(task, 'SIGKILL')
@@ -242,7 +247,7 @@ for (const scheduler of schedulers) {
     assert.equal(readOutput(submission, 0).stdout, 'begun\n')
   })
 
-  test('knows how a task ended that the scheduler has forgotten', async (ctx) => {
+  test('reports the outcome of a task that the scheduler has purged', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler)
     const submission = make(rig, 'exit $((GRIDNODE_TASK_ID + 5))', 2)
     assert.accepted(await driver.submit(submission, never))
@@ -262,8 +267,8 @@ for (const scheduler of schedulers) {
     await again.stop()
   })
 
-  test('asks the accounting for what was ended while it waited and is forgotten', async (ctx) => {
-    // PBS and Torque have none that a user may ask.
+  test('queries the accounting for a job that was removed while pending and then purged', async (ctx) => {
+    // PBS and Torque have no accounting that a user may query.
     if (scheduler.query.startsWith('q')) return
     const bench = await open(ctx, scheduler, {
       nodes: [{ name: 'n1', cores: 1, memoryBytes: 2 ** 33 }],
@@ -279,7 +284,7 @@ for (const scheduler of schedulers) {
     assert.equal([ended.how, ended.exitCode], ['stopped', -1])
   })
 
-  test('counts on when ids wrap', async (ctx) => {
+  test('keeps tracking jobs when job ids wrap around', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler, { idMax: 2 })
     const ids: string[] = []
     for (const wanted of [3, 4, 5]) {
@@ -291,7 +296,7 @@ for (const scheduler of schedulers) {
     assert.equal(ids, ['1', '2', '1'])
   })
 
-  test('ends nothing by an answer that it cannot read', async (ctx) => {
+  test('ends no task because of unparsable query output', async (ctx) => {
     const bench = await open(ctx, scheduler)
     const { rig, driver } = bench
     const submission = make(rig, 'echo begun; sleep 500')
@@ -305,7 +310,7 @@ for (const scheduler of schedulers) {
     assert.equal((await statusOf(driver, submission))?.kind, 'running')
   })
 
-  test('says when it is full, and when an option is wrong', async (ctx) => {
+  test('reports a full queue and an invalid option', async (ctx) => {
     const queues = [{ name: 'work', walltimeSecondsMax: 86_400, tasksMax: 2 }]
     const { rig, driver } = await open(ctx, scheduler, { queues })
     assert.refused(await driver.submit(make(rig, 'true', 3), never), 'full')
@@ -316,7 +321,7 @@ for (const scheduler of schedulers) {
     await other.stop()
   })
 
-  test('runs a task again that is requeued, and counts its end once', async (ctx) => {
+  test('reruns a requeued task, and counts its end once', async (ctx) => {
     const bench = await open(ctx, scheduler)
     const { rig, driver } = bench
     const script = 'echo begun; if [ -e again ]; then exit 6; fi; touch again; sleep 500'
@@ -329,7 +334,7 @@ for (const scheduler of schedulers) {
     assert.equal(readOutput(submission, 0).stdout, 'begun\nbegun\n')
   })
 
-  test('asks once for five hundred jobs', async (ctx) => {
+  test('queries the scheduler once for five hundred jobs', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler, {
       nodes: [{ name: 'n1', cores: 4, memoryBytes: 2 ** 33 }],
     })
@@ -374,7 +379,7 @@ for (const scheduler of schedulers) {
   })
 }
 
-/** The commands' directory and the tasks' must be within another account's reach. */
+/** Another account must be able to access the directories of the commands and the tasks. */
 function openUp(rig: FakeRig): void {
   const root = join(rig.machine.directory, '..')
   chmodSync(root, 0o755)

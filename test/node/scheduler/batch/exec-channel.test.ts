@@ -1,6 +1,6 @@
-// Tests processes beside a task of a job script, without a scheduler: their input and output, what
-// is left when the task, the caller or the caller's node ends, and files that a hostile task has
-// replaced.
+// Tests processes that run alongside a task of a job script, without a scheduler: their input and
+// output, the cleanup when the task, the caller or the caller's daemon ends, and files that a
+// hostile task has replaced.
 
 import { spawn, spawnSync } from 'node:child_process'
 import {
@@ -20,7 +20,7 @@ import { run, spawnPiped, type Piped } from '../../../../node/scheduler/processe
 import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 
-const t = suite('a visit to a task of a job script')
+const t = suite('exec in a task of a job script')
 const tag = 'feedfacefeedface'
 const env = { PATH: process.env['PATH'] ?? '' }
 const nobody: LocalAccount = {
@@ -37,7 +37,7 @@ interface Task {
   readonly submission: Submission
 }
 
-/** A task that runs until there is a file `go`. */
+/** Starts a task that runs until the file `go` exists. */
 async function running(ctx: Context, account?: LocalAccount, first = 'true'): Promise<Task> {
   const root = ctx.tmp()
   const directory = join(root, "it's")
@@ -74,7 +74,7 @@ function visitsIn({ directory }: Task): string[] {
   return readdirSync(join(directory, '.gridnode')).filter((name) => name.includes('.visit-'))
 }
 
-/** As the door to tasks does it. */
+/** Starts the command as the daemon's task access handler does. */
 function visit(task: Task, command: readonly string[]): { piped: Piped; code: Promise<number> } {
   const { promise, resolve } = Promise.withResolvers<number>()
   const piped = spawnPiped([...execArguments(task.base, undefined), ...command], {
@@ -86,7 +86,7 @@ function visit(task: Task, command: readonly string[]): { piped: Piped; code: Pr
   return { piped, code: promise }
 }
 
-t('every byte and every word arrives, and so does the exit code', async (ctx) => {
+t('input, output, arguments and the exit code are passed intact', async (ctx) => {
   const task = await running(ctx)
   const script = 'pwd; echo "$OF_THE_JOB"; printf "<%s>" "$GRIDNODE_TASK_ID" "$@"; cat; exit 7'
   const words = ["it's", '', '$HOME `x`', "''\n\\", '*']
@@ -100,7 +100,7 @@ t('every byte and every word arrives, and so does the exit code', async (ctx) =>
   await eventually(() => visitsIn(task).length === 0)
 })
 
-t('who rings on the same machine need not wait until the script looks', async (ctx) => {
+t("a caller on the same machine does not wait for the script's next poll", async (ctx) => {
   const directory = ctx.tmp()
   const text = batchScript(
     {
@@ -129,7 +129,7 @@ t('who rings on the same machine need not wait until the script looks', async (c
   assert.equal((await run(argv, { env, cwd: '/', timeoutMs: 600_000 })).stdout, 'inside\n')
 })
 
-t('a job that goes on with another task lets in there', async (ctx) => {
+t('exec reaches the next task of a job that runs several tasks', async (ctx) => {
   const root = ctx.tmp()
   const [first = '', second = ''] = ['4', '5'].map((name) => join(root, name))
   for (const directory of [first, second]) mkdirSync(directory)
@@ -163,7 +163,7 @@ t('a job that goes on with another task lets in there', async (ctx) => {
   await ended
 })
 
-t('whoever ends the caller ends what it has started, in whatever session that is', async (ctx) => {
+t('killing the caller terminates its processes, even those in another session', async (ctx) => {
   const task = await running(ctx)
   const { piped, code } = visit(task, ['sh', '-c', 'setsid sleep 7301 & exec sleep 7302'])
   await eventually(() => isThere('sleep 7301') && isThere('sleep 7302'))
@@ -173,11 +173,11 @@ t('whoever ends the caller ends what it has started, in whatever session that is
   await eventually(() => visitsIn(task).length === 0)
 })
 
-t('nothing is left of a caller whose node was killed', async (ctx) => {
+t('no process remains of a caller whose daemon was killed', async (ctx) => {
   const task = await running(ctx)
   const words = [...execArguments(task.base, undefined), 'sleep', '7303']
   const quoted = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')
-  // The node's part is a shell that has the caller as its child.
+  // A shell with the caller as its child plays the role of the daemon.
   const node = spawn('sh', ['-c', `${quoted}; :`], { env, stdio: 'ignore', detached: true })
   await eventually(() => isThere('sleep 7303'), { unless: exitOf(node) })
   node.kill('SIGKILL')
@@ -185,7 +185,7 @@ t('nothing is left of a caller whose node was killed', async (ctx) => {
   await eventually(() => visitsIn(task).length === 0)
 })
 
-t('a visit ends with the task', async (ctx) => {
+t('exec processes are terminated when the task ends', async (ctx) => {
   const task = await running(ctx)
   const { code } = visit(task, ['sh', '-c', 'setsid sleep 7304 & exec sleep 7305'])
   await eventually(() => isThere('sleep 7304') && isThere('sleep 7305'))
@@ -194,8 +194,8 @@ t('a visit ends with the task', async (ctx) => {
   assert.equal(await code, 137)
 })
 
-t('what a task puts in the way leads to nothing of the node', async (ctx) => {
-  if (process.getuid?.() !== 0) ctx.skip('takes root, to be somebody else')
+t("links that a hostile task creates give no access to the daemon's files", async (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('needs root to switch to another account')
   const key = join(ctx.tmp(), 'key')
   writeFileSync(key, 'secret\n', { mode: 0o600 })
   const hostile = `mkdir .gridnode; ln -s ${key} .gridnode/${tag}.door
@@ -208,7 +208,7 @@ t('what a task puts in the way leads to nothing of the node', async (ctx) => {
     (error: Error) => ({ stdout: error.message, stderr: '' }),
   )
   await eventually(() => existsSync(join(task.directory, 'laid')))
-  // It never hears that the visit is over.
+  // The caller is never notified that the process has ended.
   const timer = setTimeout(() => stop.abort(), 1_000)
   const ran = await ended
   clearTimeout(timer)

@@ -70,7 +70,7 @@ t('a large tranche causes a bounded number of urgent hints once it has finished'
   assert.equal(hintsIn(100), [true, true, true, true])
 })
 
-t('equal commands of one round run once', async () => {
+t('identical commands within one round run once', async () => {
   const asked: string[] = []
   const shell = memoizingShell({
     environment: {},

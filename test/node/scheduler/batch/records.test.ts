@@ -1,5 +1,5 @@
-// Tests what a node reads and writes in the directory of a batch job, where the job may have
-// replaced its records by other things.
+// Tests what the daemon reads and writes in the directory of a batch job, which may have replaced
+// its records with other kinds of files.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -38,7 +38,7 @@ const t = suite('records in the directory of a job')
 const never = new AbortController().signal
 const end = 'end exited 0 100\n0m0.01s 0m0.01s\n0m0.02s 0m0.01s\ndone\n'
 
-t('a record is a small plain file, and nothing else is waited for', (ctx) => {
+t('only a small regular file is read as a record, and other files never block', (ctx) => {
   const base = join(ctx.tmp(), 'feedfacefeedface')
   assert.equal(readStart(base).kind, 'absent')
   assert.equal(spawnSync('mkfifo', [`${base}.start`, `${base}.end`]).status, 0)
@@ -61,13 +61,13 @@ t('a record is a small plain file, and nothing else is waited for', (ctx) => {
   assert.equal(readStart(`${base}6`).kind, 'claimed')
 })
 
-t('what a task has closed to the node is as if it were not there', (ctx) => {
+t('a record that a task has made inaccessible to the daemon counts as absent', (ctx) => {
   const directory = ctx.tmp()
   const base = join(directory, 'feedfacefeedface')
   writeFileSync(`${base}.end`, end)
   const isRoot = process.getuid?.() === 0
   chmodSync(directory, 0)
-  // Root may go everywhere.
+  // Root ignores permissions.
   if (isRoot) process.seteuid?.(65_534)
   try {
     assert.equal([readStart(base).kind, readEnd(base)], ['absent', undefined])
@@ -78,38 +78,41 @@ t('what a task has closed to the node is as if it were not there', (ctx) => {
   assert.equal(readEnd(base)?.exitCode, 0)
 })
 
-t("a word for a job's script goes into no pipe, and into no file of the node's", async (ctx) => {
-  const own = ctx.tmp()
-  const key = join(own, 'key')
-  writeFileSync(key, 'secret')
-  const shell = batchShell({}, {})
-  const words = [
-    { ending: 'signal', text: 'USR1\n' },
-    { ending: 'again', text: '' },
-  ] as const
-  const lay = (put: (path: string) => void, name: string): string => {
-    const base = join(own, name)
-    for (const { ending } of words) put(`${base}.${ending}`)
-    return base
-  }
-  const bases = [
-    lay((path) => spawnSync('mkfifo', [path]), 'pipe'),
-    lay((path) => symlinkSync(key, path), 'link'),
-    lay((path) => linkSync(key, path), 'name'),
-  ]
-  for (const base of bases) {
-    for (const word of words) {
-      const left = writeControlFiles(shell, [base], word, undefined, never)
-      await assert.rejects(left, /ENXIO|ELOOP|replaced by the job/)
+t(
+  "a control message for a job's script is never written to a FIFO or a daemon's file",
+  async (ctx) => {
+    const own = ctx.tmp()
+    const key = join(own, 'key')
+    writeFileSync(key, 'secret')
+    const shell = batchShell({}, {})
+    const words = [
+      { ending: 'signal', text: 'USR1\n' },
+      { ending: 'again', text: '' },
+    ] as const
+    const lay = (put: (path: string) => void, name: string): string => {
+      const base = join(own, name)
+      for (const { ending } of words) put(`${base}.${ending}`)
+      return base
     }
-  }
-  assert.equal(readFileSync(key, 'utf8'), 'secret')
-  const plain = join(own, 'plain')
-  for (const word of [...words, ...words])
-    await writeControlFiles(shell, [plain], word, undefined, never)
-  assert.equal(readFileSync(`${plain}.signal`, 'utf8'), 'USR1\nUSR1\n')
-  assert.ok(existsSync(`${plain}.again`))
-})
+    const bases = [
+      lay((path) => spawnSync('mkfifo', [path]), 'pipe'),
+      lay((path) => symlinkSync(key, path), 'link'),
+      lay((path) => linkSync(key, path), 'name'),
+    ]
+    for (const base of bases) {
+      for (const word of words) {
+        const left = writeControlFiles(shell, [base], word, undefined, never)
+        await assert.rejects(left, /ENXIO|ELOOP|replaced by the job/)
+      }
+    }
+    assert.equal(readFileSync(key, 'utf8'), 'secret')
+    const plain = join(own, 'plain')
+    for (const word of [...words, ...words])
+      await writeControlFiles(shell, [plain], word, undefined, never)
+    assert.equal(readFileSync(`${plain}.signal`, 'utf8'), 'USR1\nUSR1\n')
+    assert.ok(existsSync(`${plain}.again`))
+  },
+)
 
 t('a task cannot block its cancellation by replacing its records with FIFOs', async (ctx) => {
   const isRoot = process.getuid?.() === 0
@@ -132,7 +135,7 @@ t('a task cannot block its cancellation by replacing its records with FIFOs', as
   }
 })
 
-t('a task is charged for what its job took, whatever its record says', (ctx) => {
+t("a task is charged for its job's run time, regardless of its record", (ctx) => {
   const directory = ctx.tmp()
   const tag = 'feedfacefeedface'
   const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_999 }
@@ -169,7 +172,7 @@ t('a task is charged for what its job took, whatever its record says', (ctx) => 
   assert.ok(status.endedEpochMs - status.startedEpochMs >= 1_000_000, JSON.stringify(status))
 })
 
-t('a job that was for nothing says nothing of the task that another runs', (ctx) => {
+t('a redundant job does not affect the status of a task that another job runs', (ctx) => {
   const tasks = batchTasks({
     tag: 'feedfacefeedface',
     jobName: '',
@@ -228,7 +231,7 @@ const claimed = {
   endEpochMs: 0,
 } as const
 
-t('a task whose job was started a second time is lost; one of another job runs on', (ctx) => {
+t('a task is lost if its job was started twice, but not if another job runs it', (ctx) => {
   const again = oneTask(ctx, '7')
   updateStatus(again, claimed, 86_400)
   assert.ok(again.status.kind === 'ended')
@@ -238,7 +241,7 @@ t('a task whose job was started a second time is lost; one of another job runs o
   assert.equal(other.status.kind, 'running')
 })
 
-t('so it is where the scheduler forgets a job as it ends', (ctx) => {
+t('a task whose job was started twice is lost even if the scheduler has purged the job', (ctx) => {
   const task = oneTask(ctx, '7')
   updateStatus(task, undefined, 86_400)
   assert.equal(task.status.kind, 'running')
@@ -248,7 +251,7 @@ t('so it is where the scheduler forgets a job as it ends', (ctx) => {
   assert.equal([task.status.how, task.status.exitCode], ['lost', -1])
 })
 
-t('a task that the site ended is lost, and cancelled where its end was asked for', (ctx) => {
+t('a task that the site ended is lost, or cancelled if its cancellation was requested', (ctx) => {
   const how = [false, true].map((cancelled) => {
     const task = oneTask(ctx, '7')
     task.cancelled = cancelled
@@ -258,7 +261,7 @@ t('a task that the site ended is lost, and cancelled where its end was asked for
   assert.equal(how, ['lost', 'cancelled'])
 })
 
-t('a task is not lost as long as the accounting that may know of it does not answer', (ctx) => {
+t("a task is not declared lost while the scheduler's accounting is unreachable", (ctx) => {
   const halfHourMs = 1_800_000
   const [task] = batchTasks({
     tag: 'feedfacefeedface',
@@ -284,14 +287,21 @@ t('a task is not lost as long as the accounting that may know of it does not ans
   assert.equal(judged({ missing: halfHourMs, unknown: 0 }), 'lost')
   assert.equal(judged({ missing: halfHourMs }), 'queued', 'never asked')
   assert.equal(judged({ missing: halfHourMs, unheard: 0 }), 'queued')
-  assert.equal(judged({ missing: halfHourMs, unknown: halfHourMs }), 'queued', 'asked too early')
+  assert.equal(
+    judged({ missing: halfHourMs, unknown: halfHourMs }),
+    'queued',
+    'the accounting was queried too early',
+  )
   assert.equal(judged({ missing: halfHourMs, unheard: 60_000, unknown: 0 }), 'queued', 'just back')
-  assert.equal(judged({ missing: 3 * halfHourMs, unheard: 0 }), 'lost', 'nothing waits for ever')
+  assert.equal(judged({ missing: 3 * halfHourMs, unheard: 0 }), 'lost', 'the wait is bounded')
 })
 
 t('the end record takes precedence only as far back as an outage of the scheduler', (ctx) => {
   const at = (seconds: number): number => 1_750_000_000_000 + seconds * 1_000
-  /** The record says that the task ran from 999 s to 1,000 s, and the scheduler until 1,200 s. */
+  /**
+   * The task ran from 999 s to 1,000 s according to the record, and until 1,200 s according to the
+   * scheduler.
+   */
   const outcome = (outage: Outage, phase: 'exited' | 'walltime' | 'lost', record = end) => {
     const task = oneTask(ctx, '7')
     writeFileSync(`${task.base}.end`, record)

@@ -51,7 +51,7 @@ t('RENT-10: the time limit covers the wait, and fits the queue and the reservati
   }
 })
 
-t('RENT-7: unreadable output is not taken for an empty list of reservations', () => {
+t('RENT-7: unparsable output is not treated as an empty list of reservations', () => {
   assert.equal(parseReservations('No reservations in the system\n'), [])
   assert.equal(parseReservations('slurm_load_reservations error\n'), undefined)
   const text =

@@ -1,5 +1,5 @@
-// Who counts a task's walltime while its site suspends the job. That a real task keeps its time is
-// tested in test/real/slurm-setups.test.ts.
+// Tests how a task's walltime is counted while its site suspends the job.
+// test/real/slurm-setups.test.ts tests that a real task keeps its walltime.
 
 import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
 import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
@@ -10,7 +10,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('walltime of suspended jobs')
 
-t('the script gives the time back where the scheduler does, and else timeout(1) counts it', () => {
+t('the script excludes suspended time if the scheduler does, and otherwise uses timeout(1)', () => {
   const submission = {
     tag: 'feedfacefeedface',
     jobName: 'j',

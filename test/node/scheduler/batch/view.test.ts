@@ -1,5 +1,5 @@
-// Tests that a task sees its directory under another path, with a real bubblewrap, for paths that
-// exist, that do not, and that may not be entered.
+// Tests with a real bubblewrap that a task sees its directory under another path, whether that path
+// exists, is missing, or is inaccessible.
 
 import { spawn, spawnSync } from 'node:child_process'
 import {
@@ -23,7 +23,7 @@ function need(ctx: Context): void {
   ctx.skip('needs bwrap')
 }
 
-t('the directory under any path, and nothing made on the way', (ctx) => {
+t('the directory appears under any path, and no directory is created on the host', (ctx) => {
   need(ctx)
   const folder = ctx.tmp()
   chmodSync(folder, 0o755)
@@ -50,20 +50,24 @@ t('the directory under any path, and nothing made on the way', (ctx) => {
   assert.equal(made, [[], [], false])
 })
 
-t('signals for the group reach the command alone, and its end is its own', async (ctx) => {
-  need(ctx)
-  const work = ctx.tmp()
-  const script =
-    "trap 'echo usr1 >got' USR1; trap 'exit 5' TERM; echo >ready; " + 'while :; do sleep 0.1; done'
-  const [program, ...words] = [...viewArguments('/not/here'), 'bash', '-c', script]
-  const child = spawn(program, words, { cwd: work, detached: true, stdio: 'ignore' })
-  const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))
-  await eventually(() => existsSync(join(work, 'ready')))
-  process.kill(-child.pid!, 'SIGUSR1')
-  await eventually(() => existsSync(join(work, 'got')))
-  process.kill(-child.pid!, 'SIGTERM')
-  assert.equal(await ended, 5)
-})
+t(
+  'a signal to the process group reaches only the command, whose exit code is preserved',
+  async (ctx) => {
+    need(ctx)
+    const work = ctx.tmp()
+    const script =
+      "trap 'echo usr1 >got' USR1; trap 'exit 5' TERM; echo >ready; " +
+      'while :; do sleep 0.1; done'
+    const [program, ...words] = [...viewArguments('/not/here'), 'bash', '-c', script]
+    const child = spawn(program, words, { cwd: work, detached: true, stdio: 'ignore' })
+    const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))
+    await eventually(() => existsSync(join(work, 'ready')))
+    process.kill(-child.pid!, 'SIGUSR1')
+    await eventually(() => existsSync(join(work, 'got')))
+    process.kill(-child.pid!, 'SIGTERM')
+    assert.equal(await ended, 5)
+  },
+)
 
 for (const shell of ['dash', 'bash']) {
   t(`${shell} mounts roots below linked, unreadable and very large directories`, (ctx) => {

@@ -1,5 +1,5 @@
-// Tests which tasks may start: by hand for each rule, then on random queues, where the first
-// waiting task must never be delayed.
+// Tests which tasks may start: with examples for each rule, and with random queues, in which the
+// first waiting task must never be delayed.
 
 import {
   startable,
@@ -34,31 +34,31 @@ function starts(
   return startable({ free, running: () => running, queue, nowEpochMs: 0 })
 }
 
-t('starts in order what fits', () => {
+t('starts the tasks that fit, in queue order', () => {
   assert.equal(starts(8, [], [entry(1, 10, 3), entry(2, 10, 2), entry(1, 10)]), [3, 2, 1])
   assert.equal(starts(4, [], [entry(1, 10, 9)]), [4])
 })
 
-t('lets a short task pass one that waits', () => {
+t('backfills a short task ahead of a waiting one', () => {
   assert.equal(starts(8, [busy(6, 100)], [entry(8, 50), entry(2, 100)]), [0, 1])
 })
 
-t('lets no long task pass into the cores that the first one waits for', () => {
+t('does not backfill a long task onto cores that the first waiting task needs', () => {
   assert.equal(starts(8, [busy(6, 100)], [entry(8, 50), entry(2, 101)]), [0, 0])
 })
 
-t('lets a long task pass on cores that the first one will not need', () => {
+t('backfills a long task onto cores that the first waiting task will not need', () => {
   assert.equal(starts(8, [busy(5, 100)], [entry(4, 50), entry(1, 9_999, 9)]), [0, 3])
   assert.equal(starts(8, [busy(5, 100)], [entry(6, 50), entry(1, 9_999, 9)]), [0, 2])
 })
 
-t('counts memory as it counts cores', () => {
+t('limits starts by memory as well as by cores', () => {
   const free = { cores: 8, memoryBytes: 10 }
   const queue = [{ cores: 1, memoryBytes: 4, walltimeMs: 1, count: 9 }]
   assert.equal(startable({ free, running: () => [], queue, nowEpochMs: 0 }), [2])
 })
 
-/** When the first entry could start if nothing else ever did. */
+/** Returns the earliest start of the first entry if no other task starts. */
 function promised(total: number, running: readonly RunningTask[], first: QueueEntry): number {
   let free = total - running.reduce((sum, task) => sum + task.cores, 0)
   if (free >= first.cores) return 0
@@ -69,7 +69,7 @@ function promised(total: number, running: readonly RunningTask[], first: QueueEn
   return Infinity
 }
 
-t('never puts off the first one that waits, and never takes more than there is', () => {
+t('never delays the first waiting task, and never overcommits', () => {
   const total = 8
   const cores = fc.integer({ min: 1, max: total })
   const time = fc.integer({ min: 1, max: 100 })
@@ -96,12 +96,15 @@ t('never puts off the first one that waits, and never takes more than there is',
             Array.from({ length: counts[from + i] ?? 0 }, () => busy(one.cores, one.walltimeMs)),
           )
       const all = [...running, ...begun(0, queue.length)]
-      assert.ok(all.reduce((sum, task) => sum + task.cores, 0) <= total, 'within what there is')
+      assert.ok(
+        all.reduce((sum, task) => sum + task.cores, 0) <= total,
+        'the cores are not overcommitted',
+      )
       const waits = queue.findIndex((one, i) => (counts[i] ?? 0) < one.count)
       const first = queue[waits]
       if (!first) return
       const before = promised(total, [...running, ...begun(0, waits + 1)], first)
-      assert.ok(promised(total, all, first) <= before, 'the first that waits starts no later')
+      assert.ok(promised(total, all, first) <= before, 'the first waiting task is not delayed')
     }),
   )
 })
@@ -120,7 +123,7 @@ function startsAround(
   return startable({ free, running: () => running, queue, bookings, nowEpochMs: 0 })
 }
 
-t('starts nothing that reaches into the cores or the memory of a booking', () => {
+t('starts no task that would overlap the cores or memory of a booking', () => {
   assert.equal(startsAround([booking(6, 100, 200)], [], [entry(1, 100, 9)]), [8])
   assert.equal(startsAround([booking(6, 100, 200)], [], [entry(1, 101, 9)]), [2])
   assert.equal(startsAround([booking(6, 100, 200)], [busy(2, 150)], [entry(1, 101)]), [0])

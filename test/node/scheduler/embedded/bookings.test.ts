@@ -1,5 +1,5 @@
-// Tests rentals on the embedded executor: what it books, what it starts around a booking, and the
-// start itself, also after a restart.
+// Tests rentals on the embedded executor: which bookings it accepts, which tasks it starts around a
+// booking, and the start of a rental, including after a restart.
 
 import { utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -92,24 +92,27 @@ t('refuses a booking that running tasks or other bookings leave no resources for
   assert.equal({ coresFree, tasksQueued }, { coresFree: 2, tasksQueued: 0 })
 })
 
-t('keeps a booking free after a restart, until it is cancelled or forgotten', async (ctx) => {
-  const { open, task } = executor(ctx)
-  const first = await open()
-  const startsEpochMs = Date.now() + hourMs
-  const rentals = [1, 2].map(() => task('true', { cores: 2, startsEpochMs }))
-  for (const rental of rentals) await first.submit(rental, never)
-  await first.stop()
-  const driver = await open()
-  const long = task('true', { cores: 4, walltimeSeconds: 3_600 })
-  const short = task('true', { cores: 4 })
-  for (const one of [long, short]) await driver.submit(one, never)
-  await stateOf(driver, short, 'ended')
-  await stateOf(driver, long, 'queued')
-  await driver.cancel(rentals[0]!.tag, 'all', never)
-  await driver.forget(rentals[1]!.tag)
-  assert.equal((await stateOf(driver, long, 'ended')).how, 'exited')
-  assert.equal(await driver.find(rentals[1]!.tag, never), undefined)
-})
+t(
+  'keeps booked resources free after a restart, until the booking is cancelled or forgotten',
+  async (ctx) => {
+    const { open, task } = executor(ctx)
+    const first = await open()
+    const startsEpochMs = Date.now() + hourMs
+    const rentals = [1, 2].map(() => task('true', { cores: 2, startsEpochMs }))
+    for (const rental of rentals) await first.submit(rental, never)
+    await first.stop()
+    const driver = await open()
+    const long = task('true', { cores: 4, walltimeSeconds: 3_600 })
+    const short = task('true', { cores: 4 })
+    for (const one of [long, short]) await driver.submit(one, never)
+    await stateOf(driver, short, 'ended')
+    await stateOf(driver, long, 'queued')
+    await driver.cancel(rentals[0]!.tag, 'all', never)
+    await driver.forget(rentals[1]!.tag)
+    assert.equal((await stateOf(driver, long, 'ended')).how, 'exited')
+    assert.equal(await driver.find(rentals[1]!.tag, never), undefined)
+  },
+)
 
 t('starts a rental at its time and not before', async (ctx) => {
   const { open, task } = executor(ctx)
@@ -139,7 +142,7 @@ t('the resolution of the records does not make a rental appear early', (ctx) => 
 })
 
 t(
-  'starts a rental that fell due while it was down, and ends it at the booked time',
+  'starts a rental that became due during downtime, and ends it at the booked time',
   async (ctx) => {
     const { open, task, stateDirectory } = executor(ctx)
     const missed = task('true', { startsEpochMs: Date.now() - 121_000 })

@@ -1,4 +1,5 @@
-// Runs the suite of all drivers for the embedded executor, and then tests what only it promises.
+// Runs the common driver suite for the embedded executor, and then tests the executor's additional
+// guarantees.
 // takes 60 s
 
 import { spawn } from 'node:child_process'
@@ -134,7 +135,7 @@ async function numberIn(path: string): Promise<number> {
   return Number(await eventually(() => existsSync(path) && readFileSync(path, 'utf8').trim()))
 }
 
-t('goes on with its tasks when the node is killed', async (ctx) => {
+t('tasks continue when the daemon is killed', async (ctx) => {
   const { root, config, open, submission } = bench(ctx, { cores: 1 })
   const script = 'echo run >>runs; while [ ! -e ../go ]; do sleep 0.05; done; exit 6'
   writeFileSync(join(root, 'config.json'), JSON.stringify(config))
@@ -167,7 +168,7 @@ t('goes on with its tasks when the node is killed', async (ctx) => {
   assert.equal(readFileSync(join(root, 't1/runs'), 'utf8'), 'run\n')
 })
 
-t('keeps the walltime, and the result, while no node is there', async (ctx) => {
+t('enforces the walltime and keeps the result while the daemon is down', async (ctx) => {
   const script = 'trap "" TERM; echo >ready; while :; do sleep 0.1; done'
   for (let walltimeSeconds = 1; ; walltimeSeconds *= 5) {
     const { root, open, submission, records } = bench(ctx)
@@ -179,16 +180,19 @@ t('keeps the walltime, and the result, while no node is there', async (ctx) => {
     const [task] = await ended(await open())
     assert.ok(task)
     assert.equal(task.how, 'walltime')
-    // On a busy machine it may be over before the script has begun.
+    // On a busy machine, the walltime may expire before the script starts.
     if (!existsSync(join(root, 't0/ready')) && walltimeSeconds < 500) continue
     assert.equal(task.exitCode, 137)
     const lasted = task.endedEpochMs - task.startedEpochMs
-    assert.ok(lasted >= (walltimeSeconds + 1) * 1_000, 'walltime and grace')
+    assert.ok(
+      lasted >= (walltimeSeconds + 1) * 1_000,
+      'the task ran for its walltime and the grace period',
+    )
     break
   }
 })
 
-t('cancels a task that an earlier node started', async (ctx) => {
+t('cancels a task that was started before the daemon restarted', async (ctx) => {
   const { open, submission, records } = bench(ctx)
   const first = await open()
   await first.submit(submission('sleep 600'), never)
@@ -199,35 +203,38 @@ t('cancels a task that an earlier node started', async (ctx) => {
   assert.equal((await ended(second))[0]?.how, 'cancelled')
 })
 
-t('runs a tranche by one supervisor a slot, and counts for each task its own', async (ctx) => {
-  const { open, submission, records } = bench(ctx, { cores: 1 })
-  const driver = await open()
-  const script =
-    '[ $GRIDNODE_TASK_ID != 0 ] || for i in $(seq 500000); do :; done; ' +
-    'pwd >&2; exit $GRIDNODE_TASK_ID'
-  const given = submission(script, { tasks: 4 })
-  await driver.submit(given, never)
-  const over = await ended(driver, 4)
-  assert.equal(
-    over.map(({ exitCode }) => exitCode),
-    [0, 1, 2, 3],
-  )
-  const [first = 0, ...others] = over.map(({ cpuMs }) => cpuMs ?? -1)
-  assert.ok(
-    others.every((cpuMs) => cpuMs >= 0 && cpuMs < first),
-    `${first} ${others.join()}`,
-  )
-  const supervisors = given.tasks.map(
-    ({ taskIndex }) =>
-      readFileSync(join(records, `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1],
-  )
-  assert.equal(new Set(supervisors).size, 1)
-  for (const { taskIndex, directory } of given.tasks) {
-    assert.equal(readOutput(given, taskIndex), { stdout: '', stderr: `${directory}\n` })
-  }
-})
+t(
+  "runs a tranche with one supervisor per slot, and measures each task's usage separately",
+  async (ctx) => {
+    const { open, submission, records } = bench(ctx, { cores: 1 })
+    const driver = await open()
+    const script =
+      '[ $GRIDNODE_TASK_ID != 0 ] || for i in $(seq 500000); do :; done; ' +
+      'pwd >&2; exit $GRIDNODE_TASK_ID'
+    const given = submission(script, { tasks: 4 })
+    await driver.submit(given, never)
+    const over = await ended(driver, 4)
+    assert.equal(
+      over.map(({ exitCode }) => exitCode),
+      [0, 1, 2, 3],
+    )
+    const [first = 0, ...others] = over.map(({ cpuMs }) => cpuMs ?? -1)
+    assert.ok(
+      others.every((cpuMs) => cpuMs >= 0 && cpuMs < first),
+      `${first} ${others.join()}`,
+    )
+    const supervisors = given.tasks.map(
+      ({ taskIndex }) =>
+        readFileSync(join(records, `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1],
+    )
+    assert.equal(new Set(supervisors).size, 1)
+    for (const { taskIndex, directory } of given.tasks) {
+      assert.equal(readOutput(given, taskIndex), { stdout: '', stderr: `${directory}\n` })
+    }
+  },
+)
 
-t('a supervisor goes on with the next tranche where that is of the same kind', async (ctx) => {
+t('a supervisor continues with the next tranche if it is of the same kind', async (ctx) => {
   const { root, open, submission, records } = bench(ctx, { cores: 1 })
   const driver = await open()
   const alike = submission(
@@ -256,7 +263,7 @@ t('a supervisor goes on with the next tranche where that is of the same kind', a
   assert.equal(first, second)
 })
 
-t("a claim that is just being written is nobody's loss", async (ctx) => {
+t('a task whose start record is still being written is not reported as lost', async (ctx) => {
   const { open, submission, records } = bench(ctx)
   await (await open()).stop()
   writeFileSync(
@@ -283,7 +290,7 @@ t("a claim that is just being written is nobody's loss", async (ctx) => {
   )
 })
 
-t("variables are the command's, also those that a shell keeps to itself", async (ctx) => {
+t('the command receives all its variables, including those that a shell reserves', async (ctx) => {
   const { open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const environment = {
@@ -320,7 +327,7 @@ t('runs a program whose name looks like a variable', async (ctx) => {
   assert.equal(readOutput(first, 0).stdout, 'here 7\n')
 })
 
-t('a loss that cannot be recorded is one all the same', async (ctx) => {
+t('a task is reported as lost even if the loss cannot be recorded', async (ctx) => {
   const base = join(ctx.tmp(), 'torn.0')
   writeFileSync(`${base}.start`, '')
   mkdirSync(`${base}.end`)
@@ -336,7 +343,7 @@ t('a task that stops its supervisor keeps its slot no longer than its walltime',
   assert.equal((await ended(driver)).length, 1)
 })
 
-t('holds tasks that a supervisor could have gone on with', async (ctx) => {
+t('a job hold applies to tasks that a running supervisor could start next', async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const script = 'while [ ! -e ../go ]; do sleep 0.05; done'
@@ -354,7 +361,7 @@ t('holds tasks that a supervisor could have gone on with', async (ctx) => {
   assert.equal(held, [false, true, true, false, false])
 })
 
-t('guests wait behind the jobs of the site itself', async (ctx) => {
+t("guest jobs wait behind the site's own jobs", async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const scripts = [
@@ -380,7 +387,7 @@ t('ends the whole process group of a task', async (ctx) => {
   await eventually(() => readProcess(child) === undefined)
 })
 
-t('leaves no supervisor behind whose records are gone', async (ctx) => {
+t('a supervisor exits when its records are removed', async (ctx) => {
   const { open, submission, records } = bench(ctx)
   const driver = await open()
   await driver.submit(submission('sleep 600'), never)
@@ -395,7 +402,7 @@ t('leaves no supervisor behind whose records are gone', async (ctx) => {
   await eventually(() => readProcess(pid) === undefined)
 })
 
-t('ends what a task leaves in the background', async (ctx) => {
+t("terminates a task's background processes when the task ends", async (ctx) => {
   const { root, open, submission } = bench(ctx)
   const driver = await open()
   await driver.submit(submission('sleep 600 & echo $! >child'), never)
@@ -404,7 +411,7 @@ t('ends what a task leaves in the background', async (ctx) => {
   await eventually(() => readProcess(child) === undefined)
 })
 
-t('ends it before its supervisor goes on with the next task', async (ctx) => {
+t('terminates background processes before the supervisor starts the next task', async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const script =
@@ -418,20 +425,23 @@ t('ends it before its supervisor goes on with the next task', async (ctx) => {
   assert.ok(existsSync(join(root, 'left')))
 })
 
-t('lets a cancelled task save what it has, and kills one that does not end', async (ctx) => {
-  const { root, open, submission } = bench(ctx, { graceSeconds: 300 })
-  const driver = await open()
-  const script =
-    'trap "sleep 1; echo >saved; exit 7" TERM; echo >ready; ' + 'while :; do sleep 0.1; done'
-  await driver.submit({ ...submission(''), command: ['bash', '-c', script] }, never)
-  await eventually(() => existsSync(join(root, 't0/ready')))
-  await driver.cancel(tag, 'all', never)
-  const [task] = await ended(driver)
-  assert.equal([task?.how, task?.exitCode], ['cancelled', 7])
-  assert.ok(existsSync(join(root, 't0/saved')))
-})
+t(
+  'gives a cancelled task time to save its state, and kills one that does not exit',
+  async (ctx) => {
+    const { root, open, submission } = bench(ctx, { graceSeconds: 300 })
+    const driver = await open()
+    const script =
+      'trap "sleep 1; echo >saved; exit 7" TERM; echo >ready; ' + 'while :; do sleep 0.1; done'
+    await driver.submit({ ...submission(''), command: ['bash', '-c', script] }, never)
+    await eventually(() => existsSync(join(root, 't0/ready')))
+    await driver.cancel(tag, 'all', never)
+    const [task] = await ended(driver)
+    assert.equal([task?.how, task?.exitCode], ['cancelled', 7])
+    assert.ok(existsSync(join(root, 't0/saved')))
+  },
+)
 
-t('a task that kills its whole process group has ended by a signal', async (ctx) => {
+t('a task that kills its own process group is reported as ended by a signal', async (ctx) => {
   const { open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const script = 'case $GRIDNODE_TASK_ID in 0) kill -9 0 ;; 1) kill 0 ;; esac; exit 0'
@@ -447,7 +457,7 @@ t('a task that kills its whole process group has ended by a signal', async (ctx)
   )
 })
 
-t('takes no command for one of the shell that supervises it', async (ctx) => {
+t("does not run a command as a builtin of the supervisor's shell", async (ctx) => {
   const { open, submission } = bench(ctx)
   const driver = await open()
   await driver.submit({ ...submission(''), command: ['exit', '3'] }, never)
@@ -457,7 +467,7 @@ t('takes no command for one of the shell that supervises it', async (ctx) => {
   )
 })
 
-t('holds tasks to their limits when the process that started them is gone', async (ctx) => {
+t('enforces task limits after the process that started the tasks has exited', async (ctx) => {
   const { open, submission, records } = bench(ctx)
   const driver = await open()
   const long = submission('exec sleep 8000', { walltimeSeconds: 9_000 })
@@ -494,7 +504,7 @@ t('reports a task as lost when its supervisor was killed, and first ends the tas
   assert.equal([again?.how, again?.endedEpochMs], ['lost', task?.endedEpochMs])
 })
 
-t('takes no other process for a supervisor', async (ctx) => {
+t('does not mistake an unrelated process for a supervisor', async (ctx) => {
   const own = readProcess(process.pid)
   assert.ok(own)
   const cases = [
@@ -530,7 +540,7 @@ t('never starts a task that has been claimed', async (ctx) => {
   const own = readProcess(process.pid)
   assert.ok(own)
   const driver = await open()
-  // Another supervisor, started by a node that was killed, is quicker than ours.
+  // Another supervisor, started by a daemon that was killed, claims the task first.
   writeFileSync(join(records, `${tag}.0.start`), `start ${process.pid} ${own.born} ${bootId()}\n`)
   await driver.submit(submission('echo >ran'), never)
   await eventually(async () => (await driver.query(never))[0]?.status.kind === 'running')
@@ -540,7 +550,7 @@ t('never starts a task that has been claimed', async (ctx) => {
   assert.ok(!existsSync(join(root, 't0/ran')))
 })
 
-t('ends a task that uses more memory than it asked for', async (ctx) => {
+t('terminates a task that uses more memory than it requested', async (ctx) => {
   const { open, submission } = bench(ctx)
   const driver = await open()
   const script = 'head -c 200000000 /dev/zero | tail -c 199999999 | { sleep 600; cat; }'
@@ -551,7 +561,7 @@ t('ends a task that uses more memory than it asked for', async (ctx) => {
   assert.ok((task.memoryBytesPeak ?? 0) > 2 ** 26)
 })
 
-t('bounds the output that it keeps', async (ctx) => {
+t('limits the size of the stored output', async (ctx) => {
   const { root, open, submission } = bench(ctx, { outputBytesMax: 10_000 })
   const driver = await open()
   await driver.submit(submission('yes | head -c 1000000; echo short >&2'), never)
@@ -561,7 +571,7 @@ t('bounds the output that it keeps', async (ctx) => {
   assert.equal(readFileSync(join(root, 't0/.gridnode/stderr'), 'utf8'), 'short\n')
 })
 
-t('gives a task none of the secrets of the node', async (ctx) => {
+t("passes none of the daemon's secrets to a task", async (ctx) => {
   process.env['GRIDNODE_TEST_SECRET'] = 'secret'
   ctx.after(() => {
     delete process.env['GRIDNODE_TEST_SECRET']
@@ -575,14 +585,14 @@ t('gives a task none of the secrets of the node', async (ctx) => {
   assert.notMatch(text, /SECRET/)
 })
 
-t('tells apart a command that is missing and one that fails', async (ctx) => {
+t('reports exit code 127 for a missing command', async (ctx) => {
   const { open, submission } = bench(ctx)
   const driver = await open()
   await driver.submit({ ...submission(''), command: ['/no/such/command'] }, never)
   assert.equal((await ended(driver))[0]?.exitCode, 127)
 })
 
-t('takes no more than may wait', async (ctx) => {
+t('rejects a submission that exceeds the limit on queued tasks', async (ctx) => {
   const { open, submission } = bench(ctx, { tasksQueuedMax: 3 })
   const driver = await open()
   assert.refused(await driver.submit(submission('true', { tasks: 4 }), never), 'full')

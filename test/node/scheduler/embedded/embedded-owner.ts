@@ -1,5 +1,5 @@
-// Runs in place of a node that will be killed: starts the embedded executor on a state directory,
-// and submits what it reads from a file. `node embedded-owner.ts CONFIG.json SUBMISSION.json`
+// Replaces a daemon that will be killed: starts the embedded executor on a state directory, and
+// submits what it reads from a file. `node embedded-owner.ts CONFIG.json SUBMISSION.json`
 
 import { readFileSync } from 'node:fs'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'

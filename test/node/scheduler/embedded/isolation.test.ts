@@ -1,7 +1,7 @@
 // Tests that one task of the embedded executor cannot exhaust the whole machine, for each kind of
-// isolation: by an account, in the sandbox of a plain account and without one, as root. Needs
-// bubblewrap and root. The test's own process bombs end by themselves: they grow to 1,023 processes
-// and live for seconds.
+// isolation: a separate account, an unprivileged account with and without a sandbox, and root.
+// Needs bubblewrap and root. The test's fork bombs are self-limiting: they grow to 1,023 processes
+// and last only seconds.
 // takes 30 s
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -26,7 +26,7 @@ import { assert, eventually, exitOf, suite, type Context } from '../../../harnes
 import { withReadableCheckout } from '../../../readable-tree.ts'
 
 const never = new AbortController().signal
-/** The kernel counts all processes of an account, so no other test may have this one. */
+/** The kernel counts all processes of an account, so no other test may use this one. */
 const uid = 70_000_000 + process.pid
 const nobody: LocalAccount = {
   name: 'nobody',
@@ -39,8 +39,8 @@ const processesMax = 100
 const bombsMost = 1_023
 
 /**
- * Every process leaves a letter and begins two more; all live at the same time. Who cannot begin
- * one ends, which makes room for another: so more than the limit come to be, one after the other.
+ * Each process writes one character and starts two more; all run concurrently. A process that
+ * cannot fork exits, which frees capacity for another, so the total over time exceeds the limit.
  */
 const bomb = `bomb() {
   printf x >>grown
@@ -49,13 +49,13 @@ const bomb = `bomb() {
 }
 bomb 1; wait; ulimit -n; echo over`
 
-const t = suite('embedded, kept')
+const t = suite('isolation in the embedded executor')
 
 function needs(ctx: Context): string {
   const works =
     process.getuid?.() === 0 && spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
   if (!works && process.env['CI'] === undefined) ctx.skip('needs root and bubblewrap')
-  assert.ok(works, 'root and bubblewrap')
+  assert.ok(works, 'needs root and bubblewrap')
   const root = ctx.tmp()
   chmodSync(root, 0o755)
   return root
@@ -117,7 +117,7 @@ async function opened(ctx: Context, config: EmbeddedConfig): Promise<EmbeddedDri
   return driver
 }
 
-t('under another account it grows to its limit, and others run on', async (ctx) => {
+t('a fork bomb under another account stops at its limit, and other tasks continue', async (ctx) => {
   const root = needs(ctx)
   const driver = await opened(ctx, configOf(root, true))
   const grows = taskOf(root, 'a'.repeat(16), bomb, nobody)
@@ -130,7 +130,7 @@ t('under another account it grows to its limit, and others run on', async (ctx) 
   assert.ok(grown > 10 && grown < bombsMost / 2, `${grown} processes`)
 })
 
-/** A node of a plain account, whose directory is `root`, runs the task to its end. */
+/** Runs the task to completion with an unprivileged daemon whose directory is `root`. */
 async function runByNobody(
   ctx: Context,
   root: string,
@@ -164,9 +164,9 @@ async function runByNobody(
   await eventually(() => parseEnd(readFileSync(end, 'utf8'), 0), { unless: exitOf(node) })
 }
 
-t('a plain account has its sandbox also below what it may enter and not read', async (ctx) => {
+t("an unprivileged account's sandbox works below an execute-only directory", async (ctx) => {
   needs(ctx)
-  // Not in /tmp, which the sandbox has anew.
+  // Not in /tmp, which the sandbox replaces with a new one.
   const closed = mkdtempSync('/var/lib/gridnode-test-')
   ctx.after(() => rmSync(closed, { recursive: true, force: true }))
   chmodSync(closed, 0o711)
@@ -190,11 +190,11 @@ for (const sandboxed of [true, false]) {
   })
 }
 
-t('as root it is ended when it is seen', async (ctx) => {
+t('a fork bomb that runs as root is terminated when it is detected', async (ctx) => {
   const root = needs(ctx)
   const driver = await opened(ctx, configOf(root, true))
   assert.equal(driver.isolation?.processesMax, undefined)
-  // It is ended as soon as all of it is there.
+  // The task is terminated as soon as all of its processes exist.
   const grows = taskOf(root, 'd'.repeat(16), bomb.replace('sleep 12', 'sleep 500'))
   assert.accepted(await driver.submit(grows, never))
   const { how, exitCode } = await endOf(driver, grows)
@@ -202,7 +202,7 @@ t('as root it is ended when it is seen', async (ctx) => {
   assert.ok(grownIn(grows) <= bombsMost)
 })
 
-t('no file and no number of open files grows beyond its limit', async (ctx) => {
+t('the limits on file size and open files are enforced', async (ctx) => {
   const root = needs(ctx)
   const driver = await opened(ctx, configOf(root, false))
   const { openFilesMax, fileBytesMax } = driver.isolation ?? {}

@@ -1,5 +1,5 @@
-// Counts the programs and mounts that a task of the embedded executor costs, by running a supervisor
-// under strace. They determine the rate of short tasks.
+// Counts the programs and mounts that each task of the embedded executor needs, by running a
+// supervisor under strace. They determine the rate of short tasks.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'

@@ -20,7 +20,7 @@ import { never } from '../../../suites/driver-rig.ts'
 
 const t = suite('federation driver')
 
-/** Responds with what a test chooses, as a dishonest site could. */
+/** Returns the responses that a test specifies, as a dishonest site could. */
 class ScriptedClient extends Client {
   readonly #respond: (call: Call) => unknown
 

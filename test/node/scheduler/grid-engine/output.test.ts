@@ -1,4 +1,4 @@
-// Tests the readers of Grid Engine's output, with output captured from 8.1.9
+// Tests the parsers of Grid Engine's output, with output captured from 8.1.9
 // (test/fixtures/grid-engine).
 
 import { readFileSync } from 'node:fs'
@@ -18,12 +18,12 @@ import {
 } from '../../../../node/scheduler/grid-engine/output.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('grid engine output')
+const t = suite('Grid Engine output')
 const fixture = (name: string): string =>
   readFileSync(join(import.meta.dirname, '../../../fixtures/grid-engine', name), 'utf8')
 const tagOf = (number: number): string => String(number).padStart(16, '0')
 
-t('reads jobs, array tasks and what is not ours', () => {
+t('parses jobs and array tasks, and ignores foreign jobs', () => {
   const rows = parseJobs(fixture('qstat.xml'))
   assert.ok(rows)
   const seen = (number: number): unknown[] =>
@@ -43,7 +43,7 @@ t('reads jobs, array tasks and what is not ours', () => {
   assert.equal(rows[0]?.startEpochMs, Date.UTC(2026, 10, 20, 18, 46, 10))
 })
 
-t('concludes nothing from what is cut off or unknown', () => {
+t('rejects truncated or unrecognized output', () => {
   const whole = fixture('qstat.xml')
   assert.equal(parseJobs(whole.slice(0, whole.length / 2)), undefined)
   assert.equal(parseJobs(''), undefined)
@@ -51,7 +51,7 @@ t('concludes nothing from what is cut off or unknown', () => {
   assert.equal(parseJobs(whole.replace('<tasks>7</tasks>', '<tasks>7-</tasks>')), undefined)
 })
 
-t('reads states', () => {
+t('maps job states to phases', () => {
   const states = {
     r: 'running',
     t: 'running',
@@ -71,7 +71,7 @@ t('reads states', () => {
   assert.equal(phaseOf('x'), undefined)
 })
 
-t('reads how tasks ended from the accounting', () => {
+t('parses task outcomes from the accounting', () => {
   const rows = parseAccounting(fixture('qacct.txt'))
   const seen = rows.map(({ tag, jobId, positions, phase, exitCode }) => [
     Number(tag),
@@ -86,7 +86,8 @@ t('reads how tasks ended from the accounting', () => {
     [2, '2', [1], 'exited', 2],
     [2, '2', [2], 'exited', 3],
     [3, '3', undefined, 'cancelled', 137],
-    // Put back by itself: no end, so it is left out. Then h_rt.
+    // The record of a job that requeued itself is not an end, so it is omitted. The job then
+    // reaches h_rt.
     [4, '4', undefined, 'walltime', 137],
   ])
   assert.match(rows.at(-1)?.reason ?? '', /enforced h_rt/)
@@ -94,12 +95,12 @@ t('reads how tasks ended from the accounting', () => {
   const peaks = rows.map((row) => row.memoryBytesPeak ?? 0)
   assert.ok(
     peaks.some((bytes) => bytes > 1_000_000),
-    'a shell takes more than a megabyte',
+    'a shell uses more than a megabyte',
   )
   assert.equal(parseAccounting('error: no jobs running since startup'), [])
 })
 
-t('knows a job that took too much memory from one whose time was over', () => {
+t('distinguishes an exceeded memory limit from an exceeded walltime', () => {
   const ended = (second: string, maxvmem: string, category: string): unknown =>
     parseAccounting(`
 jobname      gn-${tagOf(1)}
@@ -118,10 +119,10 @@ category     ${category}
   assert.equal(ended('51', '204.100MB', '-l h_vmem=102400K,h_rt=600 -pe smp 2'), memory)
   assert.equal(ended('51', '3.211MB', '-l h_rt=5,h_vmem=1G'), walltime)
   assert.equal(ended('51', '150.000MB', '-l h_rt=5,h_vmem=100M -pe smp 2'), walltime)
-  assert.equal(ended('51', '102.953MB', '-l h_rt=600'), walltime, 'a limit that was not asked for')
+  assert.equal(ended('51', '102.953MB', '-l h_rt=600'), walltime, 'no memory limit was requested')
 })
 
-t('reads queues, hosts and what waits', () => {
+t('parses queues, hosts and pending jobs', () => {
   const seen = parseQueues(fixture('qstat-queues.xml'))
   assert.ok(seen)
   assert.equal([seen.coresTotal, seen.coresFree, seen.nodesTotal], [4, 0, 1])
@@ -136,7 +137,7 @@ t('reads queues, hosts and what waits', () => {
   assert.equal(parseQueues(silent)?.coresTotal, 0)
 })
 
-t('reads ids, limits and sizes', () => {
+t('parses job ids, limits and sizes', () => {
   assert.equal(['12\n', 'warning\n12.1-8:1\n', '', 'Your job 12'].map(parseSubmitted), [
     '12',
     '12',
@@ -161,7 +162,7 @@ t('reads ids, limits and sizes', () => {
   assert.equal(['4.762KB', '4876', '0'].map(parseResident), [4_993_024, 4_993_024, undefined])
 })
 
-t('several queues can be named, and one that is not there is told', () => {
+t('accepts several queue names, and reports one that does not exist', () => {
   const element = (queue: string, host: string, slots: number): string =>
     `<Queue-List><name>${queue}@${host}</name><slots_used>0</slots_used><slots_resv>0</slots_resv>` +
     `<slots_total>${slots}</slots_total></Queue-List>`
@@ -178,7 +179,7 @@ t('several queues can be named, and one that is not there is told', () => {
   ])
 })
 
-t('reads the times of Cluster Scheduler 9', () => {
+t('parses the timestamps of Cluster Scheduler 9', () => {
   const [row] = parseAccounting(`==============================================================
 jobname      gn-${'0'.repeat(16)}
 jobnumber    12
@@ -192,7 +193,7 @@ exit_status  0
   assert.equal([row?.startEpochMs, row?.endEpochMs], [began, began + 750])
 })
 
-t('says why a job is stuck', () => {
+t('reports why a job is in the error state', () => {
   assert.equal(parseReasons(fixture('qstat-reasons.txt')).size, 0)
   const text =
     'job_number:                 11\nowner: root\n' +
@@ -200,7 +201,7 @@ t('says why a job is stuck', () => {
   assert.match(parseReasons(text).get('11') ?? '', /can't chdir to \/nosuch/)
 })
 
-t('tells a refusal from a master that does not answer', () => {
+t('distinguishes a rejection from an unreachable qmaster', () => {
   const said = new Map(
     fixture('errors.txt')
       .split(/^# /m)

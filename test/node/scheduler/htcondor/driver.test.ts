@@ -1,4 +1,4 @@
-// Runs the suite of all drivers for HTCondor, on fake commands.
+// Runs the common driver suite for HTCondor, with fake commands.
 // full suite only
 // takes 50 s
 
@@ -21,9 +21,9 @@ driverSuite(
   { outages: true },
 )
 
-const t = suite('htcondor driver')
+const t = suite('HTCondor driver')
 
-t('licences are the limits of the negotiator, and one that it has not is told', async (ctx) => {
+t("licenses map to the negotiator's limits, and an unknown one is reported", async (ctx) => {
   const rig = await fakeRig(ctx, {
     dialect: condor,
     query: 'condor_q',
@@ -42,7 +42,7 @@ t('licences are the limits of the negotiator, and one that it has not is told', 
   ])
 })
 
-t('condor_q shows whose job it is', () => {
+t("the job description in condor_q shows the job's owner", () => {
   const text = submitFile(
     {
       tag: '00000000000000aa',
@@ -59,7 +59,7 @@ t('condor_q shows whose job it is', () => {
   assert.match(text, /^description = gridnode 00000000000000aa ada@a\.example a __x_ _b_$/m)
 })
 
-t('a job of another account gets its variables, whether the node has its own or not', () => {
+t("another account's job gets that account's variables, whether or not the daemon has them", () => {
   const account = { name: 'ada', uid: 7, gid: 7, groups: [7], home: '/home/ada' }
   const text = submitFile(
     {

@@ -1,4 +1,4 @@
-// Tests the readers of HTCondor's output (test/fixtures/htcondor), and the arguments of its
+// Tests the parsers of HTCondor's output (test/fixtures/htcondor), and the arguments of its
 // commands.
 
 import type { Submission } from '../../../../node/scheduler/driver.ts'
@@ -15,10 +15,10 @@ import { readSubmitFile } from '../../../fakes/condor-commands/submit-file.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('htcondor output')
+const t = suite('HTCondor output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
 
-t('reads jobs, and how each ended', () => {
+t('parses jobs and their outcomes', () => {
   const rows = parseJobs(fixture('htcondor', 'condor_q-23.json'))
   const seen = rows?.map(({ jobId, positions, phase, exitCode }) => [
     jobId,
@@ -39,7 +39,7 @@ t('reads jobs, and how each ended', () => {
     ['73', '0', 'memory', undefined],
     ['74', '0', 'lost', undefined],
     ['75', '0', 'cancelled', undefined],
-    // Marked for removal, and its machine is not rid of it yet.
+    // The job is marked for removal, but is still on its execute node.
     ['76', '0', 'running', undefined],
   ])
   assert.equal(
@@ -48,7 +48,7 @@ t('reads jobs, and how each ended', () => {
   )
 })
 
-t('takes nothing printed for an empty list, and other text for none', () => {
+t('treats empty output as an empty list, and rejects other text', () => {
   assert.equal([parseAds(''), parseAds('[\n]\n')], [[], []])
   for (const text of ['-- Failed to fetch ads', '{}', '[3]', '[{']) {
     assert.equal(parseAds(text), undefined, text)
@@ -57,7 +57,7 @@ t('takes nothing printed for an empty list, and other text for none', () => {
   assert.equal(parseJobs(JSON.stringify([odd])), undefined)
 })
 
-t('adds up slots once, whether divided or not', () => {
+t('counts each slot once, whether or not it is partitioned', () => {
   const capacity = parseCapacity(
     fixture('htcondor', 'condor_status-23.json'),
     fixture('htcondor', 'condor_schedd-23.json'),
@@ -72,7 +72,7 @@ t('adds up slots once, whether divided or not', () => {
   )
 })
 
-t('reads ids, and tells a refusal from a scheduler that does not answer', () => {
+t('parses job ids, and distinguishes a rejection from an unreachable scheduler', () => {
   assert.equal(['12.0 - 12.3\n', '12.0 - 13.3', '1 job(s) submitted'].map(parseSubmitted), [
     '12',
     undefined,
@@ -84,7 +84,7 @@ t('reads ids, and tells a refusal from a scheduler that does not answer', () => 
   assert.equal(reasons, ['full', 'refused', 'refused', undefined, undefined, undefined])
 })
 
-t('knows a memory policy of the machines, what had ended before condor_rm, and suspensions', () => {
+t("recognizes a node's memory policy, jobs that ended before condor_rm, and suspensions", () => {
   const tag = tagOf('1')
   const rowOf = (ad: Ad): unknown => {
     const [row] = parseJobs(JSON.stringify([{ ClusterId: 1, GridnodeTranche: tag, ...ad }])) ?? []
@@ -135,7 +135,7 @@ function submission(changes: Partial<Submission> = {}): Submission {
   }
 }
 
-t('writes a submit description that carries any path, and its own policy', () => {
+t('writes a submit description that quotes any path and includes its own policy', () => {
   const path = `/data/it's "0" $(HOME)/x.sh`
   const text = submitFile(
     submission({
@@ -184,7 +184,7 @@ t('writes a submit description that carries any path, and its own policy', () =>
   assert.equal(removes({ JobStatus: 5, HoldReasonCode: 21, HoldReasonSubCode: 0 }), false)
 })
 
-t('asks for the jobs of its users alone, and gives leave before it requeues', () => {
+t("queries only its users' jobs, and permits a restart before it requeues", () => {
   const dialect = htcondorDialect(config)
   const { argv } = dialect.query({ users: ['ann', 'bob'], jobs: [], onlyTag: tagOf('1') })
   assert.ok(

@@ -1,4 +1,4 @@
-// The Job that a submission becomes, and the paths that its pods may mount.
+// Tests the Job that is generated for a submission, and the paths that its pods may mount.
 
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'

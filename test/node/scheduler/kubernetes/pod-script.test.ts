@@ -63,7 +63,7 @@ for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix']]) {
     assert.equal([await start(), readEnd(base)?.how, stdout()], [143, 'cancelled', 'saved\n'])
   })
 
-  test('ends a task at its walltime, and passes on a signal', async (ctx) => {
+  test('terminates a task at its walltime, and forwards a signal', async (ctx) => {
     const late = pod(ctx, shell, 'sleep 9000', { walltimeSeconds: 1 })
     const request = `echo KILL >.gridnode/new; mv .gridnode/new .gridnode/${tag}.signal; sleep 9000`
     const signaled = pod(ctx, shell, request)

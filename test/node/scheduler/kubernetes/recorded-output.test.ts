@@ -31,7 +31,7 @@ function edited(text: string, from: string | RegExp, to: string): string {
   return result
 }
 
-t('parses every listing, and none that is cut off', () => {
+t('parses every listing, and rejects every truncated one', () => {
   for (const [name, text] of recorded.listings) {
     assert.ok(phases(text), name)
     for (let length = 0; length < text.length - 1; length++) {

@@ -1,4 +1,4 @@
-// Runs the suite of all drivers for LSF, on fake commands.
+// Runs the common driver suite for LSF, with fake commands.
 // full suite only
 // takes 40 s
 

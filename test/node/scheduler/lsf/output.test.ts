@@ -1,4 +1,4 @@
-// Tests the readers of LSF's output (test/fixtures/lsf), and the arguments of its commands.
+// Tests the parsers of LSF's output (test/fixtures/lsf), and the arguments of its commands.
 
 import type { BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
@@ -21,7 +21,7 @@ import {
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('lsf output')
+const t = suite('LSF output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
 
 function short(rows: readonly BatchRow[] | undefined): unknown[] {
@@ -33,7 +33,7 @@ function short(rows: readonly BatchRow[] | undefined): unknown[] {
   ])
 }
 
-t('reads jobs and elements of arrays', () => {
+t('parses jobs and array elements', () => {
   const rows = parseJobs(fixture('lsf', 'bjobs-10.1.json'))
   assert.equal(short(rows), [
     ['50', 'all', 'running', undefined],
@@ -53,7 +53,7 @@ t('reads jobs and elements of arrays', () => {
   assert.match(rows?.[3]?.reason ?? '', /Job slots/)
 })
 
-t('reads JSON after words on waiting, and concludes nothing from other text', () => {
+t('parses JSON after a "Please wait" message, and rejects other text', () => {
   const words = 'LSF is processing your request. Please wait ...\n'
   assert.equal(parseRecords(`${words}{"COMMAND":"bjobs","JOBS":0,"RECORDS":[]}`), [])
   for (const text of ['', 'No job found', '{"COMMAND":"bjobs"}', '{"RECORDS":[3]}']) {
@@ -68,7 +68,7 @@ t('reads JSON after words on waiting, and concludes nothing from other text', ()
   ])
 })
 
-t('knows the termination reasons', () => {
+t('maps termination reasons to task outcomes', () => {
   const ends = [
     'TERM_RUNLIMIT: x',
     'TERM_MEMLIMIT: x',
@@ -100,7 +100,7 @@ t('knows the termination reasons', () => {
   assert.equal([endOf('', '7'), endOf('', '')], ['exited', 'cancelled'])
 })
 
-t('reads the accounting', () => {
+t('parses job outcomes from the accounting', () => {
   assert.equal(short(parseAccounting(fixture('lsf', 'bacct-10.1.txt'))), [
     ['60', 'all', 'exited', 0],
     ['61', '1', 'cancelled', undefined],
@@ -109,7 +109,7 @@ t('reads the accounting', () => {
   assert.equal(parseAccounting('No matching job found'), [])
 })
 
-t('adds up hosts that take jobs, with their memory, and knows the limits of queues', () => {
+t('sums the cores and memory of usable hosts, and parses queue limits', () => {
   const hosts = parseHosts(fixture('lsf', 'bhosts-10.1.json'))
   assert.equal(
     hosts?.map(({ usable, cores, coresBusy }) => [usable, cores, coresBusy]),
@@ -162,7 +162,7 @@ t('adds up hosts that take jobs, with their memory, and knows the limits of queu
   )
 })
 
-t('reads ids, times and sizes', () => {
+t('parses job ids, times and sizes', () => {
   assert.equal(
     [
       'Job <12> is submitted to default queue <normal>.',
@@ -181,7 +181,7 @@ t('reads ids, times and sizes', () => {
   ])
 })
 
-t('tells a refusal of bsub from a daemon that does not answer', () => {
+t('distinguishes a rejection by bsub from an unreachable LSF daemon', () => {
   const reasons = [...messages('lsf', 'errors-10.1.txt')]
     .filter(([command]) => command.startsWith('bsub'))
     .map(([, words]) => refusalOf(words)?.reason)
@@ -211,7 +211,7 @@ function submission(changes: Partial<Submission> = {}): Submission {
 const script = { text: '', path: "/data/it's 0/x.sh" }
 const config = { stateDirectory: '/s' }
 
-t('asks for minutes, slots on one host and memory with its unit', () => {
+t('requests the walltime in minutes, slots on one host, and memory with a unit', () => {
   const words = submitArguments(submission(), script, config)
   const at = (name: string): string | undefined => words[words.indexOf(name) + 1]
   assert.equal(
@@ -235,7 +235,7 @@ t('the account of a job replaces the configured one', () => {
   assert.ok(!words.includes('grid'))
 })
 
-t('asks for chunks, processors and licences', () => {
+t('requests chunks, GPUs and licenses', () => {
   const resources = {
     coresPerTask: 16,
     memoryBytesPerTask: 2 ** 32,
@@ -251,7 +251,7 @@ t('asks for chunks, processors and licences', () => {
   assert.match(words, /-gpu num=2 -R rusage\[matlab=2\] -W 1/)
 })
 
-t('offers what its default queues give, and names a licence that LSF has not', async () => {
+t('offers the capacity of the default queues, and reports a license that LSF lacks', async () => {
   const said: Readonly<Record<string, string>> = {
     bhosts: 'bhosts-10.1.json',
     bqueues: 'bqueues-10.1.txt',
@@ -283,7 +283,7 @@ t('offers what its default queues give, and names a licence that LSF has not', a
   ])
 })
 
-t('counts indexes from 1', () => {
+t('numbers array indexes from 1', () => {
   const dialect = lsfDialect(config)
   const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources: submission().resources }
   assert.equal(dialect.cancel({ ...target, positions: [0, 1, 2, 7] })[0]?.argv, [

@@ -1,5 +1,5 @@
-// Runs the suite of all drivers for OpenPBS, on fake commands, with the server's history and
-// without.
+// Runs the common driver suite for OpenPBS, with fake commands, with and without the server's job
+// history.
 // takes 90 s
 
 import type { Submission } from '../../../../node/scheduler/driver.ts'
@@ -23,9 +23,9 @@ async function prepare(ctx: Context, history: boolean): Promise<FakeRig> {
   })
 }
 
-const t = suite('openpbs driver')
+const t = suite('OpenPBS driver')
 
-t('holds an array as a whole, and says so when only a part is meant', async (ctx) => {
+t('holds an array only as a whole, and reports that for a partial hold', async (ctx) => {
   const rig = await prepare(ctx, true)
   const driver = await rig.open()
   ctx.after(() => driver.stop())
@@ -43,7 +43,7 @@ t('holds an array as a whole, and says so when only a part is meant', async (ctx
       .join()
   assert.accepted(await driver.submit(submission, never))
   await eventually(async () => (await states()) === 'running,running,queued')
-  // Two run: all that waits is the whole of what can be held.
+  // Two tasks are running, so the hold applies to all tasks that can be held.
   assert.accepted(await driver.control(submission.tag, 'all', { kind: 'hold' }, never))
   assert.equal(await states(), 'running,running,held')
   assert.accepted(await driver.control(submission.tag, 'all', { kind: 'release' }, never))

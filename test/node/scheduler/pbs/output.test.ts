@@ -1,4 +1,4 @@
-// Tests the readers of the output of OpenPBS and Torque (test/fixtures/openpbs,
+// Tests the parsers of the output of OpenPBS and Torque (test/fixtures/openpbs,
 // test/fixtures/torque), and the arguments of their commands.
 
 import type { BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
@@ -39,7 +39,7 @@ import {
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('pbs and torque output')
+const t = suite('PBS and Torque output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
 
 function short(rows: readonly BatchRow[] | undefined): unknown[] {
@@ -51,7 +51,7 @@ function short(rows: readonly BatchRow[] | undefined): unknown[] {
   ])
 }
 
-t('reads jobs, arrays and subjobs of OpenPBS, and leaves out what is not ours', () => {
+t('parses the jobs, arrays and subjobs of OpenPBS, and ignores foreign jobs', () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
   assert.equal(short(rows), [
@@ -74,8 +74,8 @@ t('reads jobs, arrays and subjobs of OpenPBS, and leaves out what is not ours', 
   )
 })
 
-t('takes the exit status of an array for no word on a subjob that has no record', () => {
-  // 0 had ended with 7, 1 was cancelled while it ran, 5 before it could.
+t("does not apply an array's exit status to a subjob that has no record", () => {
+  // Subjob 0 exited with 7, subjob 1 was cancelled while running, and subjob 5 before it started.
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-no-history-23.06.json'), 'Jobs')
   const ended = (jobs ?? []).filter(({ attributes }) => attributes.get('job_state') === 'X')
   assert.equal(
@@ -85,7 +85,7 @@ t('takes the exit status of an array for no word on a subjob that has no record'
   assert.equal(pbsRows(ended), [])
 })
 
-t("reads the server's history: how each job ended", () => {
+t("parses job outcomes from the server's history", () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-x-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
   assert.equal(short(rows), [
@@ -101,7 +101,7 @@ t("reads the server's history: how each job ended", () => {
   )
 })
 
-t('concludes nothing from what it cannot read', () => {
+t('rejects unparsable output', () => {
   for (const text of ['', 'upgrade', '{', '[]', '{"Jobs":{}}', '{"pbs_version":"1","Jobs":[]}']) {
     assert.equal(parsePbsJson(text, 'Jobs'), undefined, text)
   }
@@ -110,7 +110,7 @@ t('concludes nothing from what it cannot read', () => {
   assert.equal(pbsRows(parsePbsJson(odd, 'Jobs') ?? []), undefined)
 })
 
-t('reads numbers, times, sizes and ids of PBS', () => {
+t('parses the numbers, times, sizes and job ids of PBS', () => {
   assert.equal(['12.h', '12[].h', '12[3].h', '12', 'x.h', ''].map(parseId), [
     { number: '12', index: undefined, array: false },
     { number: '12', index: undefined, array: true },
@@ -142,7 +142,7 @@ t('reads numbers, times, sizes and ids of PBS', () => {
   )
 })
 
-t('adds up the nodes of a queue, and none that is down', () => {
+t('sums the nodes of a queue, except those that are down', () => {
   const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
   assert.equal(
     nodes.map((node) => [node.name, node.usable, node.cores, node.coresBusy]),
@@ -179,7 +179,7 @@ t('adds up the nodes of a queue, and none that is down', () => {
   )
 })
 
-t('a routing queue gives what the queues behind it give, and none is asked for by itself', () => {
+t('a routing queue offers the capacity of its destinations, which are not used directly', () => {
   const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
   const text = fixture('openpbs', 'qstat-queues-23.06.json')
   const queues = pbsQueues(parsePbsJson(text, 'Queue') ?? [])
@@ -202,11 +202,11 @@ t('a routing queue gives what the queues behind it give, and none is asked for b
   ])
 })
 
-t('reads what versions before 22.05 print as JSON', () => {
+t('parses the invalid JSON of versions before 22.05', () => {
   const bare = '{"pbs_version":"20.0","nodes":{"n1":{"resources_available":{"rack":07}}}}'
   const [node] = parsePbsJson(bare, 'nodes') ?? []
   assert.equal(node && resourceAt(node.attributes, 'resources_available', 'rack'), '07')
-  // As 18.1 prints a comment that somebody wrote with quotes and a backslash.
+  // Version 18.1 prints a comment with quotes and a backslash like this.
   const quoted = `{
     "timestamp":1600000000,
     "pbs_version":"18.1.4",
@@ -228,7 +228,7 @@ t('reads what versions before 22.05 print as JSON', () => {
   )
 })
 
-t('tells a refusal of qsub from a server that does not answer', () => {
+t('distinguishes a rejection by qsub from an unreachable server', () => {
   const reasons = (scheduler: string, name: string): unknown[] =>
     [...messages(scheduler, name)]
       .filter(([command]) => command.startsWith('qsub'))
@@ -258,7 +258,7 @@ t('tells a refusal of qsub from a server that does not answer', () => {
   ])
 })
 
-t('reads the XML of Torque', () => {
+t('parses the XML job list of Torque', () => {
   const rows = torqueRows(fixture('torque', 'qstat-6.1.xml'))
   assert.equal(short(rows), [
     ['40', 'all', 'running', undefined],
@@ -282,7 +282,7 @@ t('reads the XML of Torque', () => {
   }
 })
 
-t('reads the nodes and queues of Torque', () => {
+t('parses the nodes and queues of Torque', () => {
   const nodes = torqueNodes(fixture('torque', 'pbsnodes-6.1.xml'))
   assert.equal(
     nodes?.map(({ usable, cores, coresBusy, jobs }) => [usable, cores, coresBusy, jobs.length]),
@@ -329,7 +329,7 @@ const chunks = [
   { nodes: 1, coresPerNode: 8, memoryBytesPerNode: 2 ** 31, gpusPerNode: 0 },
 ]
 
-t('asks OpenPBS for chunks, licences and arrays in its words', () => {
+t('requests chunks, licenses and arrays in the syntax of OpenPBS', () => {
   const plain = pbsArguments(submission(), config).join(' ')
   assert.match(plain, /-r n -l select=1:ncpus=2:mem=2mb -l walltime=61$/)
   const resources = {
@@ -353,11 +353,11 @@ t('asks OpenPBS for chunks, licences and arrays in its words', () => {
     /ngpus=1:mpiprocs=1\+1:ncpus=8:mem=2048mb:mpiprocs=2 /,
   )
   assert.match(large, /-l place=scatter -l walltime=3600 -l matlab=2 -q big -J 0-1 -A grid$/)
-  // Of an array PBS demands that it may be run again.
+  // PBS requires an array to be rerunnable.
   assert.match(large, / -r y /)
 })
 
-t('asks Torque for the same in its own', () => {
+t('requests chunks and arrays in the syntax of Torque', () => {
   const resources = {
     coresPerTask: 16,
     memoryBytesPerTask: 2 ** 32,
@@ -370,14 +370,14 @@ t('asks Torque for the same in its own', () => {
   assert.match(torqueArguments(submission(), script, config).join(' '), /-o \/dev\/null /)
 })
 
-t('shows the owner among the variables, where blanks and commas would end the value', () => {
+t('passes the owner as a variable, with spaces and commas replaced', () => {
   const owned = submission({ owner: { user: 'Ada, L', home: 'b.example' } })
   const wanted = /-V -v GRIDNODE_OWNER=Ada__L@b\.example /
   assert.match(pbsArguments(owned, config).join(' '), wanted)
   assert.match(torqueArguments(owned, script, config).join(' '), wanted)
 })
 
-t('asks Torque for all subjobs at once where it can', () => {
+t('requests all subjobs at once if the Torque version supports it', () => {
   const server = (lines: string): string => `Server: head\n    server_state = Active\n${lines}\n`
   const asked = [
     '    pbs_version = 6.1.2',
@@ -390,7 +390,7 @@ t('asks Torque for all subjobs at once where it can', () => {
   assert.equal(asked, [true, true, false, false, false, false])
 })
 
-t('reads processors and memory of a Torque node in use', () => {
+t('parses the used cores and memory of a Torque node', () => {
   const [node] =
     torqueNodes(
       '<Data><Node><name>n1</name><state>free</state><np>4</np>' +
@@ -413,7 +413,7 @@ t('counts the GPUs of Torque that are not unallocated as busy', () => {
   assert.equal([node?.gpus, node?.gpusBusy], [3, 2])
 })
 
-t('offers what the default queue gives, and names a licence that the server has not', async () => {
+t("offers the default queue's capacity, and reports a license that the server lacks", async () => {
   const signal = new AbortController().signal
   const shell = (answers: Readonly<Record<string, string>>) => ({
     ...batchShell({}, {}),
@@ -459,7 +459,7 @@ t('offers what the default queue gives, and names a licence that the server has 
   assert.equal(await torque('-q', 'batch'), [['batch'], undefined], 'the arguments name a queue')
 })
 
-t('names jobs, arrays and some subjobs', () => {
+t('formats the ids of jobs, arrays and selected subjobs', () => {
   const dialect = pbsDialect(config)
   const { resources } = submission()
   const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources }

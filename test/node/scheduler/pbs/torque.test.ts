@@ -1,4 +1,4 @@
-// Runs the suite of all drivers for Torque, on fake commands.
+// Runs the common driver suite for Torque, with fake commands.
 // full suite only
 // takes 40 s
 

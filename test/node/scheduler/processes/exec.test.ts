@@ -14,19 +14,19 @@ t.after(() => starter.close())
 const timeoutMs = 600_000
 const codeOf = (error: Error): string => (error as { code?: string }).code ?? ''
 
-/** By ourselves, and by a small process. */
+/** Runs the test twice: with commands spawned directly, and through the small starter process. */
 function runs(name: string, fn: (run: typeof runByItself, ctx: Context) => Promise<void>): void {
   t(name, (ctx) => fn(runByItself, ctx))
   t(`${name}, by a starter`, (ctx) => fn(starter.run, ctx))
 }
 
-/** The parent of a process that lives. */
+/** Returns the parent of a live process. */
 function parentOf(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
   return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1])
 }
 
-/** Runs a command that notes its process id and sleeps. */
+/** Runs a command that records its process id and sleeps. */
 async function sleeper(
   run: typeof runByItself,
   ctx: Context,
@@ -38,35 +38,35 @@ async function sleeper(
   return { pid: Number(readFileSync(note, 'utf8')), ended }
 }
 
-runs('gives code, output and error', async (run) => {
+runs('returns the exit code, stdout and stderr', async (run) => {
   const script = 'cat; echo wrong >&2; exit 3'
   const answer = await run(['sh', '-c', script], { timeoutMs, input: 'given' })
   assert.equal(answer, { code: 3, stdout: 'given', stderr: 'wrong\n' })
 })
 
-runs('uses no shell of its own', async (run) => {
+runs('does not pass the arguments through a shell', async (run) => {
   const { stdout } = await run(['echo', '$HOME; ls', '`id`'], { timeoutMs })
   assert.equal(stdout, '$HOME; ls `id`\n')
 })
 
-runs('hands on exactly the environment it was given', async (run) => {
+runs('passes exactly the given environment', async (run) => {
   const { stdout } = await run(['/usr/bin/env'], { timeoutMs, env: { ONLY: 'this' } })
   assert.equal(stdout, 'ONLY=this\n')
 })
 
-runs('tells a signal by 128 and its number', async (run) => {
+runs('reports a signal as exit code 128 plus its number', async (run) => {
   assert.equal((await run(['sh', '-c', 'kill -9 $$'], { timeoutMs })).code, 137)
 })
 
-runs('says that a program is missing', async (run) => {
+runs('reports a missing program', async (run) => {
   const error = await assert.rejects(run(['/no/such/program'], { timeoutMs }), /is it installed/)
   assert.equal(codeOf(error), 'missing')
 })
 
-runs('ends a command that takes too long, with everything it started', async (run, ctx) => {
+runs('kills a command that times out, with all its descendants', async (run, ctx) => {
   const note = join(ctx.tmp(), 'pid')
   const script = `trap '' TERM; sleep 1000 & echo $! >'${note}'; wait`
-  // Nobody knows how long the script takes to begin.
+  // The script's startup time is unknown.
   let briefMs = 300
   const hasBegun = (): boolean => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n')
   while (!hasBegun() && briefMs < 500_000) {
@@ -79,60 +79,66 @@ runs('ends a command that takes too long, with everything it started', async (ru
   await eventually(() => readProcess(grandchild) === undefined)
 })
 
-runs('ends a command when the caller gives up', async (run) => {
+runs('terminates a command when the caller aborts', async (run) => {
   const caller = new AbortController()
   const running = run(['sleep', '1000'], { timeoutMs, signal: caller.signal })
   caller.abort(new Error('no longer wanted'))
   assert.equal(codeOf(await assert.rejects(running, /sleep was aborted/)), 'aborted')
 })
 
-runs('reads no more than it was allowed to', async (run) => {
+runs('fails if the output exceeds its limit', async (run) => {
   const options = { timeoutMs, outputBytesMax: 10_000 }
   const error = await assert.rejects(run(['yes'], options), /exceeds 10000 bytes/)
   assert.equal(codeOf(error), 'malformed')
 })
 
-runs('does not mind a command that ignores its input', async (run) => {
+runs('tolerates a command that ignores its input', async (run) => {
   const answer = await run(['true'], { timeoutMs, input: 'x'.repeat(1_000_000) })
   assert.equal(answer.code, 0)
 })
 
-runs('hands on a large input and a large answer as they are', async (run) => {
+runs('passes large input and output unchanged', async (run) => {
   const input = 'ä€😀'.repeat(500_000)
   const { stdout } = await run(['cat'], { timeoutMs, input })
   assert.ok(stdout === input)
 })
 
-runs('answers many at once, each its own', async (run) => {
+runs('concurrent commands each return their own output', async (run) => {
   const asked = Array.from({ length: 20 }, (_, i) => run(['echo', String(i)], { timeoutMs }))
   const said = (await Promise.all(asked)).map(({ stdout }) => Number(stdout))
   assert.equal(said, Array.from(said.keys()))
 })
 
-t('a command of a starter that is gone is unknown and ends; the next has another', async (ctx) => {
-  const { pid, ended } = await sleeper(starter.run, ctx)
-  // News come in order: after this answer we know of the sleeper, and can end it.
-  await starter.run(['true'], { timeoutMs })
-  const first = parentOf(pid)
-  assert.ok(first !== process.pid)
-  process.kill(first, 'SIGKILL')
-  assert.equal(codeOf(await assert.rejects(ended, /command starter process exited/)), 'unreachable')
-  await eventually(() => readProcess(pid) === undefined)
-  assert.equal((await starter.run(['true'], { timeoutMs })).code, 0)
-})
+t(
+  'if the starter dies, its command is killed with an unknown outcome, and it is replaced',
+  async (ctx) => {
+    const { pid, ended } = await sleeper(starter.run, ctx)
+    // Messages arrive in order, so after this response the sleeper is known and can be killed.
+    await starter.run(['true'], { timeoutMs })
+    const first = parentOf(pid)
+    assert.ok(first !== process.pid)
+    process.kill(first, 'SIGKILL')
+    assert.equal(
+      codeOf(await assert.rejects(ended, /command starter process exited/)),
+      'unreachable',
+    )
+    await eventually(() => readProcess(pid) === undefined)
+    assert.equal((await starter.run(['true'], { timeoutMs })).code, 0)
+  },
+)
 
-t('lets a command come to its end when it is closed, and is gone then', async (ctx) => {
+t('a closed starter waits for its running command, and then exits', async (ctx) => {
   const closing = openStarter()
   const { pid, ended } = await sleeper(closing.run, ctx)
   const parent = parentOf(pid)
   closing.close()
   assert.equal(codeOf(await assert.rejects(ended, /command starter was closed/)), 'aborted')
-  assert.ok(readProcess(pid) && readProcess(parent), 'it waits for the command')
+  assert.ok(readProcess(pid) && readProcess(parent), 'the starter waits for the command')
   process.kill(pid)
   await eventually(() => readProcess(pid) === undefined && readProcess(parent) === undefined)
 })
 
-t('leaves no process when the one that asked is killed', async (ctx) => {
+t('leaves no process behind when the calling process is killed', async (ctx) => {
   const module = join(import.meta.dirname, '../../../../node/scheduler/processes/starter.ts')
   const script = `const { openStarter } = await import('${module}')
     const starter = openStarter()
@@ -154,7 +160,7 @@ t('leaves no process when the one that asked is killed', async (ctx) => {
   await eventually(() => noted().every((pid) => readProcess(pid) === undefined))
 })
 
-/** Does what the line says that it is given, once. */
+/** A supervisor that reads one line and executes it. */
 const supervisors = {
   argv: ['sh', '-c', 'read -r order && eval "$order"'],
   program: '',
@@ -169,7 +175,7 @@ const workOf = (input: string): Pick<WatchedWork, 'pool' | 'input' | 'limits'> =
   limits: { base: '/no/task', walltimeMs: 9_000_000, graceMs: 1_000 },
 })
 
-t('starts a supervisor in a session of its own and tells when it ended', async (ctx) => {
+t('starts a supervisor in its own session, and reports its exit', async (ctx) => {
   const starter = openStarter({ supervisors })
   ctx.after(() => starter.close())
   const told: (number | undefined)[] = []
@@ -186,7 +192,7 @@ t('starts a supervisor in a session of its own and tells when it ended', async (
   assert.equal(told, [1, 5])
 })
 
-t('tells that a supervisor cannot be started', async (ctx) => {
+t('reports a supervisor that cannot be started', async (ctx) => {
   const starter = openStarter({ supervisors: { ...supervisors, argv: ['/no/such/program'] } })
   ctx.after(() => starter.close())
   const told: (number | undefined)[] = []
@@ -199,7 +205,7 @@ t('tells that a supervisor cannot be started', async (ctx) => {
   assert.equal(told, [undefined])
 })
 
-t('keeps supervisors ready, which end with it', async (ctx) => {
+t('keeps spare supervisors, which exit with the starter', async (ctx) => {
   const starter = openStarter({
     supervisors: {
       ...supervisors,
@@ -222,7 +228,7 @@ t('keeps supervisors ready, which end with it', async (ctx) => {
   const children = (): number[] => readDescendants(parent)
   await eventually(() => children().length === 3)
   const ready = children()
-  assert.ok(ready.includes(await work()), 'it is used')
+  assert.ok(ready.includes(await work()), 'a spare supervisor is used')
   await eventually(() => children().length === 3)
   const last = children()
   starter.close()
@@ -235,7 +241,7 @@ t('keeps supervisors ready, which end with it', async (ctx) => {
   }
 })
 
-t('a starter that is gone says so, and the next start has a new one', async (ctx) => {
+t('reports the death of a starter, and uses a new one for the next start', async (ctx) => {
   const starter = openStarter({ supervisors })
   ctx.after(() => starter.close())
   const startOne = (command: string): Promise<{ pid: number; ended: Promise<unknown> }> =>
@@ -252,12 +258,12 @@ t('a starter that is gone says so, and the next start has a new one', async (ctx
   ctx.after(() => process.kill(first.pid))
   process.kill(parentOf(first.pid), 'SIGKILL')
   assert.equal(await first.ended, undefined)
-  assert.ok(readProcess(first.pid), 'what it has started goes on')
+  assert.ok(readProcess(first.pid), 'the process that it started keeps running')
   const second = await startOne('exit 3')
   assert.equal(await second.ended, 3)
 })
 
-t('a process of a pool takes over what was offered', async (ctx) => {
+t('a pooled process picks up the work that is offered to it', async (ctx) => {
   const directory = ctx.tmp()
   const script =
     'while read -r name; do ' +

@@ -12,9 +12,9 @@ import {
 } from '../../../../node/scheduler/processes/process-table.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
-const t = suite('ending tasks')
+const t = suite('terminating tasks')
 
-t('a walltime counts also for a task that was claimed after it', async (ctx) => {
+t('the walltime is enforced for a task that is claimed after it has expired', async (ctx) => {
   const base = join(ctx.tmp(), 'late.0')
   const timer = enforceWalltime({ base, walltimeMs: 10, graceMs: 0 })
   const supervisor = spawn('sh', ['-c', 'sleep 600; exit 3'], { detached: true, stdio: 'ignore' })
@@ -26,6 +26,6 @@ t('a walltime counts also for a task that was claimed after it', async (ctx) => 
   const pid = supervisor.pid!
   await eventually(() => readDescendants(pid).length === 1)
   writeFileSync(`${base}.start`, `start ${pid} ${readProcess(pid)!.born} ${bootId()}\n`)
-  assert.equal(await code, [3, null], 'what it had started was ended')
+  assert.equal(await code, [3, null], "the supervisor's child was terminated")
   assert.equal(readFileSync(`${base}.halt`, 'utf8'), 'walltime\n')
 })

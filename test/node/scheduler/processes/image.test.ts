@@ -56,17 +56,17 @@ t('a task runs in its image inside the sandbox, and leaves the image unchanged',
   assert.equal(readdirSync(image.root), ['bin', 'opt'])
 })
 
-t('under a job account and at the submission path', async (ctx) => {
+t('a task runs in its image under a job account and at the submission path', async (ctx) => {
   const more = { image: busyboxImage(ctx, 'bubblewrap'), seenAt: '/opt/ada/run 1' }
   await checkImageTask(ctx, await openDriver(ctx), { ...more, ...(isRoot && { account: nobody }) })
 })
 
-t('with bubblewrap and no sandbox', async (ctx) => {
+t('a task runs in its image with bubblewrap and no sandbox', async (ctx) => {
   const driver = await openDriver(ctx, { isSandboxed: false })
   await checkImageTask(ctx, driver, { image: busyboxImage(ctx, 'bubblewrap') })
 })
 
-t('with Apptainer', async (ctx) => {
+t('a task runs in its image with Apptainer', async (ctx) => {
   usesProgram(ctx, 'apptainer')
   const driver = await openDriver(ctx, { isSandboxed: false })
   await checkImageTask(ctx, driver, { image: busyboxImage(ctx, 'apptainer'), seenAt: '/home/ada' })

@@ -23,7 +23,7 @@ t("[ACCOUNT-5] a second account cannot leave start-up files in the account's hom
     ${as(uid)} touch home/own shared/own
     ${as(uid)} sh -c "$0" sh ${uid} "$PWD/home" "$PWD/shared"`
   const { stdout, status } = spawnSync('sh', ['-c', script, deleteFiles], { cwd, encoding: 'utf8' })
-  // The account cannot empty a directory of another, so it renames and reports it.
+  // The account cannot empty another account's directory, so it renames and reports it.
   const [moved = '', ...rest] = readdirSync(`${cwd}/home`).sort()
   assert.match(moved, /^\.gridnode-left-/)
   assert.equal([status, rest, readdirSync(`${cwd}/shared`)], [0, ['of-root'], ['other']])

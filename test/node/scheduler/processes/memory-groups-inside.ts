@@ -26,7 +26,7 @@ async function open(sandboxed: boolean): Promise<EmbeddedDriver> {
     cores: 1,
     memoryBytes: 2 ** 30,
     walltimeSecondsMax: 3_600,
-    // Nobody looks at memory while this runs: what ends a task for it is the kernel.
+    // Memory is not sampled during this run, so only the kernel can kill a task for its memory use.
     speedPermille: 1_000,
     sampleMs: 3_600_000,
     graceSeconds: 1,
@@ -83,7 +83,7 @@ const groups = (): string[] =>
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
 
-// Of an earlier node, with a process in it.
+// A group left by an earlier daemon, with a process in it.
 mkdirSync(join(tree, 'left.0'))
 const left = spawn('sleep', ['1000'])
 writeFileSync(join(tree, 'left.0/cgroup.procs'), String(left.pid))
@@ -100,7 +100,7 @@ const escaped = Number(readFileSync(join(small.directory, 'pid'), 'utf8'))
 await until(() => !existsSync(`/proc/${escaped}`) && groups().length === 1)
 const afterwards = groups()
 
-// At most 120 processes, whatever holds them.
+// Starts at most 120 processes, even if no limit applies.
 const many = await submit(first, 'i=0; while [ $((i += 1)) -le 120 ]; do sleep 300 & echo; done')
 await end(first, many.tag)
 const begun = readFileSync(join(many.directory, '.gridnode/stdout'), 'utf8').length

@@ -1,6 +1,6 @@
-// Tests exact limits of memory and processes by control groups, of both versions. The tree of
-// groups belongs to the whole machine. So each version has a virtual machine: a kernel that runs as
-// a process (User Mode Linux), reads the files of this machine and changes none.
+// Tests exact memory and process limits with control groups of both versions. The cgroup tree
+// belongs to the whole machine, so each version gets a virtual machine: a User Mode Linux kernel
+// that runs as a process and has read-only access to this machine's files.
 // full suite only
 // takes 90 s
 
@@ -20,9 +20,12 @@ interface Seen {
   readonly small: string
   readonly afterwards: readonly string[]
   readonly adopted: EndedTask
-  /** What a task in the sandbox said that tried to leave its group, as root and as nobody. */
+  /** The output of a sandboxed task that tried to leave its group, as root and as `nobody`. */
   readonly leaving: readonly string[]
-  /** Of 120 processes that one task wanted, with a limit of 100; and what is told of the limit. */
+  /**
+   * How many of a task's 120 processes started under a limit of 100. `counts` is the reported
+   * limit.
+   */
   readonly begun: number
   readonly counts?: number
 }
@@ -82,7 +85,7 @@ while :; do sleep 1; done
       assert.equal(seen.afterwards, ['gridnode-node'])
       assert.equal([seen.adopted.how, seen.adopted.exitCode], ['memory', 137])
       assert.equal(seen.leaving, ['refused\nown.0', 'refused\nown.0'])
-      // Version 1 counts processes in another tree than memory.
+      // Version 1 counts processes in a different hierarchy from memory.
       assert.equal(
         [seen.begun < 100, seen.counts],
         version === 2 ? [true, 100] : [false, undefined],

@@ -48,7 +48,7 @@ function install(ctx: Context, programs: Readonly<Record<string, string>>): stri
   return bin
 }
 
-/** The command ignores no signal, and handles a SIGTERM for the whole process group. */
+/** Asserts that the command ignores no signal, and handles a SIGTERM to the whole process group. */
 async function expectSignals(prefix: readonly string[], work: string): Promise<void> {
   const script =
     'grep -q "SigIgn:.0*$" /proc/self/status || exit 3; ' +
@@ -62,7 +62,7 @@ async function expectSignals(prefix: readonly string[], work: string): Promise<v
   assert.equal(await ended, 5)
 }
 
-t('the sandbox works', async (ctx) => {
+t('the sandbox works with the old tools', async (ctx) => {
   const bin = install(ctx, oldTools)
   const directory = ctx.tmp()
   mkdirSync(join(directory, temporaryName), { recursive: true })
@@ -81,7 +81,7 @@ t('the sandbox works', async (ctx) => {
   )
 })
 
-t('the view works', async (ctx) => {
+t('the view works with the old tools', async (ctx) => {
   install(ctx, oldTools)
   await expectSignals(viewArguments('/not/here'), ctx.tmp())
 })

@@ -1,5 +1,5 @@
-// Runs the sandbox tests for a node that is not root, as most are. bubblewrap then needs user
-// namespaces, and the namespace of a task cannot be entered in the same way.
+// Runs the sandbox tests for a daemon that is not root, which is the common case. bubblewrap then
+// needs user namespaces, and a task's namespace must be entered differently.
 // full suite only
 // takes 50 s
 
@@ -9,7 +9,7 @@ import { passesWithoutRoot } from '../../../without-root.ts'
 
 const t = suite('sandbox, without root')
 
-t('all of it works', async (ctx) => {
+t('all sandbox tests pass as an unprivileged user', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('without root its own tests show it')
   const passed = await passesWithoutRoot(ctx, join(import.meta.dirname, 'sandbox.test.ts'))
   assert.ok(passed > 30, String(passed))

@@ -1,4 +1,4 @@
-// Runs the suite of all drivers for the embedded executor with bubblewrap, and then tests what a
+// Runs the common driver suite for the embedded executor with bubblewrap, and then tests what a
 // task can see and do. Needs bubblewrap, and root for tasks of other accounts.
 // takes 60 s
 
@@ -100,7 +100,7 @@ driverSuite(
 
 const t = suite('sandbox')
 
-t('shows what the site wants to show, also below /tmp', async (ctx) => {
+t('exposes the paths that the site configures, including below /tmp', async (ctx) => {
   const software = join(ctx.tmp(), 'software')
   mkdirSync(software)
   writeFileSync(join(software, 'version'), '7\n')
@@ -111,7 +111,7 @@ t('shows what the site wants to show, also below /tmp', async (ctx) => {
   assert.equal([stdout, ended.exitCode], ['7\n/tmp/own\n', 1])
 })
 
-/** Runs a script to its end as one task. */
+/** Runs a script to completion as one task. */
 async function ran(
   ctx: Context,
   { open, taskDirectory }: Bench,
@@ -139,7 +139,7 @@ async function ran(
   return { ended, stdout: stdout + stderr, directory }
 }
 
-t('a task sees its own directory and nothing of the node or of other tasks', async (ctx) => {
+t('a task sees its own directory, and nothing of the daemon or of other tasks', async (ctx) => {
   const here = bench(ctx)
   const other = here.taskDirectory()
   writeFileSync(join(other, 'secret'), 'not for others')
@@ -161,70 +161,78 @@ t('a task sees its own directory and nothing of the node or of other tasks', asy
   assert.equal(lines[1], 'task 1')
   assert.equal(stdout.includes('not for'), false)
   assert.match(stdout, '/usr/x')
-  assert.ok(Number(lines.findLast((line) => /^\s*\d+$/.test(line))) < 10, 'no other process')
-  assert.ok(!existsSync('/tmp/t'), 'its /tmp is its own')
+  assert.ok(
+    Number(lines.findLast((line) => /^\s*\d+$/.test(line))) < 10,
+    'no other process is visible',
+  )
+  assert.ok(!existsSync('/tmp/t'), 'the task has a private /tmp')
 })
 
-t('a task sees its directory where it was submitted from', async (ctx) => {
+t('a task sees its directory at the path from which it was submitted', async (ctx) => {
   const here = bench(ctx)
   const elsewhere = join(here.root, 'no', 'such', 'place')
   const { stdout, directory } = await ran(ctx, here, 'pwd; echo x >result', { seenAt: elsewhere })
   assert.equal(stdout, `${elsewhere}\n`)
   assert.equal(readFileSync(join(directory, 'result'), 'utf8'), 'x\n')
-  assert.ok(!existsSync(dirname(elsewhere)), 'nothing of it is outside')
+  assert.ok(!existsSync(dirname(elsewhere)), 'the path is not created outside the sandbox')
 })
 
-t('a supervisor goes on with the next task, and each sees its own directory alone', async (ctx) => {
-  const here = bench(ctx)
-  const driver = await here.open()
-  ctx.after(() => driver.stop())
-  const tag = 'feedfacefeedface'
-  const parent = join(here.root, 'it\'s a "$place"')
-  const tasks = Array.from({ length: 12 }, (_, taskIndex) => {
-    const directory = join(parent, `task ${taskIndex}`)
-    mkdirSync(directory, { recursive: true })
-    return { taskIndex, directory }
-  })
-  assert.accepted(
-    await driver.submit(
-      {
-        tag,
-        jobName: 'x',
-        tasks,
-        environment: { COLOUR: 'deep blue' },
-        command: [
-          'sh',
-          '-c',
-          'echo "$GRIDNODE_TASK_ID $COLOUR"; pwd; ls ..; ' +
-            '[ ! -e /tmp/mine ] || echo theirs; : >/tmp/mine',
-        ],
-        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-      },
-      never,
-    ),
-  )
-  await eventually(async () =>
-    (await driver.query(never)).every(({ status }) => status.kind === 'ended'),
-  )
-  for (const { taskIndex, directory } of tasks) {
-    const wanted = `${taskIndex} deep blue\n${directory}\ntask ${taskIndex}\n`
-    assert.equal(outputOf(directory), { stdout: wanted, stderr: '' })
-  }
-  const supervisors = tasks.map(
-    ({ taskIndex }) =>
-      readFileSync(join(here.state, 'records', `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1],
-  )
-  assert.equal(new Set(supervisors).size, 4)
-})
+t(
+  'a supervisor continues with the next task, and each task sees only its own directory',
+  async (ctx) => {
+    const here = bench(ctx)
+    const driver = await here.open()
+    ctx.after(() => driver.stop())
+    const tag = 'feedfacefeedface'
+    const parent = join(here.root, 'it\'s a "$place"')
+    const tasks = Array.from({ length: 12 }, (_, taskIndex) => {
+      const directory = join(parent, `task ${taskIndex}`)
+      mkdirSync(directory, { recursive: true })
+      return { taskIndex, directory }
+    })
+    assert.accepted(
+      await driver.submit(
+        {
+          tag,
+          jobName: 'x',
+          tasks,
+          environment: { COLOUR: 'deep blue' },
+          command: [
+            'sh',
+            '-c',
+            'echo "$GRIDNODE_TASK_ID $COLOUR"; pwd; ls ..; ' +
+              '[ ! -e /tmp/mine ] || echo theirs; : >/tmp/mine',
+          ],
+          resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+        },
+        never,
+      ),
+    )
+    await eventually(async () =>
+      (await driver.query(never)).every(({ status }) => status.kind === 'ended'),
+    )
+    for (const { taskIndex, directory } of tasks) {
+      const wanted = `${taskIndex} deep blue\n${directory}\ntask ${taskIndex}\n`
+      assert.equal(outputOf(directory), { stdout: wanted, stderr: '' })
+    }
+    const supervisors = tasks.map(
+      ({ taskIndex }) =>
+        readFileSync(join(here.state, 'records', `${tag}.${taskIndex}.start`), 'utf8').split(
+          ' ',
+        )[1],
+    )
+    assert.equal(new Set(supervisors).size, 4)
+  },
+)
 
-t('it covers what is there, and is made where nothing like it is', async (ctx) => {
+t('the task directory covers an existing path, and a missing path is created', async (ctx) => {
   for (const seenAt of ['/opt', '/no-such-place/of/ours', '/srv/gridnode-test/w', '/var/tmp/w']) {
     const { stdout } = await ran(ctx, bench(ctx), 'pwd; ls', { seenAt })
     assert.equal(stdout, `${seenAt}\n`)
   }
 })
 
-t('no task sees its directory over the system', async (ctx) => {
+t('rejects a task whose directory would cover a system directory', async (ctx) => {
   const here = bench(ctx)
   const driver = await here.open()
   ctx.after(() => driver.stop())
@@ -245,7 +253,7 @@ t('no task sees its directory over the system', async (ctx) => {
   }
 })
 
-t('a task that is cancelled has its time to clean up, and leaves no process', async (ctx) => {
+t('a cancelled task has time to clean up, and leaves no process', async (ctx) => {
   const here = bench(ctx)
   const driver = await here.open()
   ctx.after(() => driver.stop())
@@ -273,7 +281,7 @@ t('a task that is cancelled has its time to clean up, and leaves no process', as
   await eventually(() => spawnSync('pgrep', ['-f', 'sleep 4321']).status !== 0)
 })
 
-/** As the node lays it out: what is the account's, and a /tmp for it. */
+/** Creates the directory as the daemon does: owned by the account, with a /tmp for the task. */
 function ownedDirectory({ taskDirectory }: Bench): string {
   const directory = taskDirectory()
   mkdirSync(join(directory, temporaryName), { recursive: true })
@@ -287,12 +295,12 @@ function requireRoot(ctx: Context): void {
   if (process.getuid?.() !== 0) ctx.skip('needs root')
 }
 
-t('what stands around a task says nothing of the signal that ended it', async (ctx) => {
+t("the sandbox's wrappers print nothing about the signal that killed a task", async (ctx) => {
   const { ended, stdout } = await ran(ctx, bench(ctx), 'echo mine; kill -s KILL $$')
   assert.equal([ended.how, ended.exitCode, stdout], ['exited', 137, 'mine\n'])
 })
 
-t('a task runs under its account, with no way back', async (ctx) => {
+t('a task runs under its account, and cannot regain privileges', async (ctx) => {
   requireRoot(ctx)
   const here = bench(ctx)
   const directory = ownedDirectory(here)
@@ -311,9 +319,9 @@ t('a task runs under its account, with no way back', async (ctx) => {
   assert.equal(statSync(join(directory, '.gridnode/stdout')).uid, nobody.uid)
 })
 
-t('a task runs where its account may pass and not look', async (ctx) => {
+t('a task runs below a directory that its account can traverse but not list', async (ctx) => {
   requireRoot(ctx)
-  // Not in /tmp, which the sandbox has anew.
+  // Not in /tmp, which the sandbox replaces with a new one.
   const root = mkdtempSync('/var/lib/gridnode-test-')
   ctx.after(() => rmSync(root, { recursive: true }))
   chmodSync(root, 0o711)
@@ -327,7 +335,10 @@ t('a task runs where its account may pass and not look', async (ctx) => {
   assert.ok(existsSync(join(directory, 'out')))
 })
 
-/** Programs that say that they ran where they should not: as those of ours, found by PATH. */
+/**
+ * Creates decoys on the PATH, named like the sandbox's own programs, that leave a marker if they
+ * run.
+ */
 function lures(here: Bench, directory: string): { readonly mark: string; readonly PATH: string } {
   const mark = join(here.root, 'escaped')
   for (const name of ['timeout', 'env', 'bwrap', 'setpriv', 'nsenter', 'sh', 'cd', 'script']) {
@@ -339,66 +350,69 @@ function lures(here: Bench, directory: string): { readonly mark: string; readonl
 
 for (const account of [undefined, nobody]) {
   const whose = account ? 'another account' : 'no other account'
-  t(`a job's variables choose nothing that runs before it, with ${whose}`, async (ctx) => {
-    if (account) requireRoot(ctx)
-    const here = bench(ctx)
-    const directory = account ? ownedDirectory(here) : here.taskDirectory()
-    const { mark, PATH } = lures(here, directory)
-    const environment = {
-      PATH,
-      LD_PRELOAD: './no-such.so',
-      HOME: '/elsewhere',
-      ODD: `a 'b' "$c" \\\n\`d\``,
-      IFS: 'x',
-      n: '7',
-    }
-    const driver = await here.open()
-    ctx.after(() => driver.stop())
-    const tag = 'feedfacefeedface'
-    assert.accepted(
-      await driver.submit(
+  t(
+    `a job's variables do not affect the programs that run before it, with ${whose}`,
+    async (ctx) => {
+      if (account) requireRoot(ctx)
+      const here = bench(ctx)
+      const directory = account ? ownedDirectory(here) : here.taskDirectory()
+      const { mark, PATH } = lures(here, directory)
+      const environment = {
+        PATH,
+        LD_PRELOAD: './no-such.so',
+        HOME: '/elsewhere',
+        ODD: `a 'b' "$c" \\\n\`d\``,
+        IFS: 'x',
+        n: '7',
+      }
+      const driver = await here.open()
+      ctx.after(() => driver.stop())
+      const tag = 'feedfacefeedface'
+      assert.accepted(
+        await driver.submit(
+          {
+            tag,
+            jobName: 'x',
+            environment,
+            tasks: [{ taskIndex: 0, directory }],
+            command: [
+              '/bin/sh',
+              '-c',
+              'unset LD_PRELOAD; echo "$PATH|$HOME|$ODD|$n"; ' +
+                '/usr/bin/env | /bin/grep -c CARRIED; while [ ! -e go ]; do /bin/sleep 0.05; done',
+            ],
+            resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+            ...(account && { account }),
+          },
+          never,
+        ),
+      )
+      const wanted = `${PATH}|/tmp|${environment.ODD}|7\n0\n`
+      await eventually(() => outputOf(directory).stdout === wanted)
+      const entered = assert.accepted(await driver.enter(tag, 0, never))
+      const [first = '', ...args] = entered.prefix
+      const inside = spawnSync(
+        first,
+        [
+          ...args,
+          '/bin/sh',
+          '-c',
+          'unset LD_PRELOAD; ' +
+            'echo "$PATH|$HOME|$ODD|$n"; /usr/bin/id -u; /bin/grep CapEff /proc/self/status; >go',
+        ],
         {
-          tag,
-          jobName: 'x',
-          environment,
-          tasks: [{ taskIndex: 0, directory }],
-          command: [
-            '/bin/sh',
-            '-c',
-            'unset LD_PRELOAD; echo "$PATH|$HOME|$ODD|$n"; ' +
-              '/usr/bin/env | /bin/grep -c CARRIED; while [ ! -e go ]; do /bin/sleep 0.05; done',
-          ],
-          resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-          ...(account && { account }),
+          env: { ...entered.environment },
+          cwd: entered.cwd,
+          encoding: 'utf8',
         },
-        never,
-      ),
-    )
-    const wanted = `${PATH}|/tmp|${environment.ODD}|7\n0\n`
-    await eventually(() => outputOf(directory).stdout === wanted)
-    const entered = assert.accepted(await driver.enter(tag, 0, never))
-    const [first = '', ...args] = entered.prefix
-    const inside = spawnSync(
-      first,
-      [
-        ...args,
-        '/bin/sh',
-        '-c',
-        'unset LD_PRELOAD; ' +
-          'echo "$PATH|$HOME|$ODD|$n"; /usr/bin/id -u; /bin/grep CapEff /proc/self/status; >go',
-      ],
-      {
-        env: { ...entered.environment },
-        cwd: entered.cwd,
-        encoding: 'utf8',
-      },
-    )
-    assert.equal(existsSync(mark) ? readFileSync(mark, 'utf8') : '', '')
-    const uid = account?.uid ?? process.getuid?.()
-    assert.equal(inside.stdout, `${wanted.slice(0, -2)}${uid}\nCapEff:\t0000000000000000\n`)
-    await eventually(async () => (await driver.query(never))[0]?.status.kind === 'ended')
-    assert.equal(existsSync(mark), false)
-  })
+      )
+      assert.equal(existsSync(mark) ? readFileSync(mark, 'utf8') : '', '')
+      const uid = account?.uid ?? process.getuid?.()
+      assert.equal(inside.stdout, `${wanted.slice(0, -2)}${uid}\nCapEff:\t0000000000000000\n`)
+      await eventually(async () => (await driver.query(never))[0]?.status.kind === 'ended')
+      assert.equal(existsSync(mark), false)
+    },
+  )
 }
 
 t('the privileged programs that enter a task load nothing from its sandbox', async (ctx) => {
@@ -467,7 +481,7 @@ t('a link among the inputs cannot redirect the mount point of a data set', async
   assert.equal([stdout, readdirSync(victim)], ['one\n', []])
 })
 
-t('a task that stays root finds none of the sockets that obey root', async (ctx) => {
+t("a task that runs as root cannot see the sockets of root's services", async (ctx) => {
   requireRoot(ctx)
   const here = bench(ctx)
   const path = `/run/gridnode-test-${process.pid}`
@@ -478,7 +492,7 @@ t('a task that stays root finds none of the sockets that obey root', async (ctx)
   assert.equal((await ran(ctx, here, look)).stdout, 'hidden\nrun\n')
 })
 
-t('an account that puts links where its output goes reaches nothing of root', async (ctx) => {
+t("a link in place of a task's output file gives no access to root's files", async (ctx) => {
   requireRoot(ctx)
   const here = bench(ctx)
   const directory = ownedDirectory(here)

@@ -1,12 +1,12 @@
-// Tests which processes of a task are asked to end first, and which wait for them.
+// Tests which processes of a task are signaled first, and which wait for them.
 
 import type { Member } from '../../../../node/scheduler/processes/task-processes.ts'
 import { planTermination } from '../../../../node/scheduler/processes/termination.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('asking a task to end')
+const t = suite('graceful termination of a task')
 
-/** `PID PARENT PROGRAM`, with a + behind a program that catches SIGTERM; parents first. */
+/** Each line is `PID PARENT PROGRAM`, parents first. A + follows a program that catches SIGTERM. */
 function members(...lines: readonly string[]): Member[] {
   return lines.map((line) => {
     const [pid = '', parent = '', program = ''] = line.split(' ')

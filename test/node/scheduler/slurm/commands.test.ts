@@ -16,11 +16,11 @@ import {
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
-const t = suite('slurm commands')
+const t = suite('Slurm commands')
 const tag = '00000000000000ab'
 const timeoutMs = 600_000
 
-/** Of tasks that are run. A busy machine may need long for one. */
+/** The resources of tasks that really run. On a busy machine, a task may take long. */
 const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 }
 
 function submission(changes: Partial<Submission> = {}): Submission {
@@ -35,7 +35,7 @@ function submission(changes: Partial<Submission> = {}): Submission {
   }
 }
 
-t('asks for what a task needs, rounded up to what Slurm counts', () => {
+t("requests a task's resources, rounded up to Slurm's units", () => {
   const extraArguments = ['--account=grid']
   const options = { partition: 'main', extraArguments }
   const words = submitArguments(submission(), options)
@@ -65,7 +65,7 @@ t('asks for what a task needs, rounded up to what Slurm counts', () => {
   assert.ok(array.includes('--array=0-2') && array.includes('--partition=short'))
 })
 
-t('asks for processes as sbatch is asked for them, and for the model of a processor', () => {
+t('requests nodes, processes and the GPU model with the options of sbatch', () => {
   const asked = (resources: Partial<Submission['resources']>): string =>
     submitArguments(
       submission({ resources: { ...submission().resources, memoryBytesPerTask: 0, ...resources } }),
@@ -100,7 +100,7 @@ t('asks for processes as sbatch is asked for them, and for the model of a proces
   )
 })
 
-t('names array indexes shortly', () => {
+t('formats array indexes as ranges', () => {
   assert.equal(formatIndexes([7, 0, 2, 1, 9, 10]), '0-2,7,9-10')
   assert.equal(cancelArguments('12', [3, 4]), ['12_[3-4]'])
   assert.equal(cancelArguments('12', 'all'), ['12'])
@@ -113,7 +113,7 @@ t('quotes any word for a shell', async () => {
   assert.equal(stdout, words.map((word) => `${word}|`).join(''))
 })
 
-t('runs the right task in the right place, once', async (ctx) => {
+t('runs the selected task once, in its own directory', async (ctx) => {
   const root = ctx.tmp()
   const tasks = [3, 8].map((taskIndex) => ({
     taskIndex,
@@ -149,7 +149,7 @@ t('runs the right task in the right place, once', async (ctx) => {
   assert.equal(readFileSync(join(own, `${tag}.twice`), 'utf8'), '\n')
 })
 
-t("records what the job's own control group says of its memory", async (ctx) => {
+t("records the peak memory from the job's own control group", async (ctx) => {
   const groups = ctx.tmp()
   const put = (group: string, file: string, text: string): void => {
     mkdirSync(join(groups, group), { recursive: true })
@@ -187,14 +187,18 @@ t("records what the job's own control group says of its memory", async (ctx) => 
   put(bySluid, 'memory.stat', 'anon 0\nfile 5')
   assert.equal(await peakIn(`0::/${bySluid}/step_batch/user/task_0\n`), 103, 'Slurm 26.05')
   put(second, 'memory.stat', 'anon 0\nfile 52')
-  assert.equal(await peakIn(two), undefined, 'it was files')
+  assert.equal(await peakIn(two), undefined, 'the memory was page cache')
   assert.equal(await peakIn(`${frozen}4:memory:/\n0::/system.slice/slurmd.service\n`), undefined)
-  assert.equal(await peakIn('0::/slurm/job_711/step_batch\n'), undefined, 'of another job')
+  assert.equal(
+    await peakIn('0::/slurm/job_711/step_batch\n'),
+    undefined,
+    'the group belongs to another job',
+  )
 })
 
-t('hears of the end of its command also when it starts with SIGCHLD blocked', async (ctx) => {
+t('detects the end of its command even if it starts with SIGCHLD blocked', async (ctx) => {
   const directory = ctx.tmp()
-  // As the node makes it: nothing else starts a program before the script waits.
+  // The daemon also creates this directory, so no other program starts before the script waits.
   mkdirSync(join(directory, '.gridnode'))
   const script = batchScript(
     submission({
@@ -210,7 +214,7 @@ t('hears of the end of its command also when it starts with SIGCHLD blocked', as
   assert.equal((await run(argv, { timeoutMs, input: script, env })).code, 3)
 })
 
-t('a task cannot say that another job ran it', async (ctx) => {
+t('a task cannot pretend that another job ran it', async (ctx) => {
   const directory = ctx.tmp()
   const command = ['sh', '-c', `rm -rf .gridnode; exit ${claimedElsewhereCode}`]
   const script = batchScript(
@@ -226,7 +230,7 @@ t('a task cannot say that another job ran it', async (ctx) => {
   assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 1)
 })
 
-t('keeps the walltime to the second and says so', async (ctx) => {
+t('enforces the walltime to the second, and records it as the cause', async (ctx) => {
   const directory = ctx.tmp()
   const script = batchScript(
     submission({
@@ -245,7 +249,7 @@ t('keeps the walltime to the second and says so', async (ctx) => {
   assert.ok((end?.durationMs ?? 0) >= 1_000)
 })
 
-t('lets a program save its data that is signalled before the script is', async (ctx) => {
+t('a program that is signaled before the script has time to save its data', async (ctx) => {
   const directories = [ctx.tmp(), ctx.tmp()]
   const [directory = '', other = ''] = directories
   writeFileSync(
@@ -273,10 +277,10 @@ while :; do sleep 0.1; done`,
   assert.equal(readFileSync(join(directory, 'saved'), 'utf8'), 'saved\n')
   assert.equal(existsSync(join(directory, 'went-on')), false)
   assert.equal(readEnd(join(directory, '.gridnode', tag))?.exitCode, 143)
-  assert.equal(existsSync(join(other, '.gridnode')), false, 'the job begins no other task')
+  assert.equal(existsSync(join(other, '.gridnode')), false, 'the job starts no other task')
 })
 
-t('a signal that came before the command had begun reaches it', async (ctx) => {
+t('a signal that arrives before the command starts is delivered to it', async (ctx) => {
   const directory = ctx.tmp()
   mkdirSync(join(directory, '.gridnode'))
   writeFileSync(join(directory, '.gridnode', `${tag}.signal`), 'KILL\n')
@@ -293,7 +297,7 @@ t('a signal that came before the command had begun reaches it', async (ctx) => {
   assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 137)
 })
 
-t('a signal for a program that has left its process group is given up', async (ctx) => {
+t('stops retrying a signal for a program that has left its process group', async (ctx) => {
   const directory = ctx.tmp()
   const program = `echo USR2 >.gridnode/${tag}.signal; kill -s USR1 "$SCRIPT"
 until [ -s tries ]; do sleep 0.1; done`
@@ -306,7 +310,7 @@ until [ -s tries ]; do sleep 0.1; done`
     slurmScript,
     { graceSeconds: 500, hintPath: '/dev/null' },
   )
-  // Pauses between tries take no time here. After 200 the program ends by itself.
+  // The pauses between attempts take no time here. After 200 of them, the program exits.
   const input = `export SCRIPT=$$ naps=0
 sleep() {
   [ "$1" = 0.2 ] || { command sleep "$@"; return; }

@@ -1,4 +1,4 @@
-// Tests the readers of Slurm's output, with output captured from Slurm 22.05 (test/fixtures/slurm).
+// Tests the parsers of Slurm's output, with output captured from Slurm 22.05 (test/fixtures/slurm).
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,12 +28,12 @@ import {
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('slurm output')
+const t = suite('Slurm output')
 const fixture = (name: string): string =>
   readFileSync(join(import.meta.dirname, '../../../fixtures/slurm', name), 'utf8')
 const tagOf = (digit: number): string => String(digit).padStart(16, '0')
 
-t('reads jobs, arrays and what is not ours', () => {
+t('parses jobs and arrays, and ignores foreign jobs', () => {
   const rows = parseJobs(fixture('squeue-mixed.txt'))
   assert.ok(rows)
   const seen = (digit: number): unknown[] =>
@@ -59,11 +59,11 @@ t('reads jobs, arrays and what is not ours', () => {
   )
 })
 
-t('reads a job that Slurm ended at its walltime', () => {
+t('parses a job that Slurm ended at its walltime', () => {
   const rows = parseJobs(fixture('squeue-timeout.txt'))
   const job = rows?.find((row) => row.tag === tagOf(1))
   assert.equal([job?.phase, job && job.endEpochMs - job.startEpochMs >= 60_000], ['walltime', true])
-  // Array tasks that were cancelled while they waited together are gone without a trace.
+  // Array tasks that were cancelled while pending together leave no row.
   const own = rows?.filter((row) => row.tag === tagOf(3)) ?? []
   const array = own.flatMap((row) => row.positions ?? [])
   assert.equal(
@@ -72,7 +72,7 @@ t('reads a job that Slurm ended at its walltime', () => {
   )
 })
 
-t('gives each task its row, also where the row no longer says whose it is', () => {
+t('assigns each task its row, even if the row no longer has an array index', () => {
   const line = (index: string, state: string): string =>
     `11|${index}|${state}|gn-${tagOf(9)}|5|6|0|None|\n`
   const rows = parseJobs(line('N/A', 'CANCELLED') + line('1', 'RUNNING'))
@@ -82,7 +82,7 @@ t('gives each task its row, also where the row no longer says whose it is', () =
     [0, 1, 2].map((place) => places.get(place)?.phase),
     ['cancelled', 'running', 'cancelled'],
   )
-  assert.equal(indexRows(rows, '12', 3).size, 0, 'an id that was used again is not ours')
+  assert.equal(indexRows(rows, '12', 3).size, 0, 'a reused job id belongs to a foreign job')
 })
 
 t('[RUN-16] reports a pending reason unless the job only waits for its turn', () => {
@@ -93,7 +93,7 @@ t('[RUN-16] reports a pending reason unless the job only waits for its turn', ()
   assert.equal([...delays, ...others].filter(reported), delays)
 })
 
-t('concludes nothing from a line that it cannot read', () => {
+t('rejects output with an unparsable line', () => {
   const tag = tagOf(9)
   for (const line of [
     'slurm is being upgraded',
@@ -106,7 +106,7 @@ t('concludes nothing from a line that it cannot read', () => {
   }
 })
 
-t('knows every state that squeue documents', () => {
+t('recognizes every state that squeue documents', () => {
   const states =
     'BOOT_FAIL CANCELLED COMPLETED CONFIGURING COMPLETING DEADLINE FAILED NODE_FAIL ' +
     'OUT_OF_MEMORY PENDING PREEMPTED RUNNING RESV_DEL_HOLD REQUEUE_FED REQUEUE_HOLD REQUEUED ' +
@@ -116,7 +116,7 @@ t('knows every state that squeue documents', () => {
   assert.equal(phaseOf('NOT_A_STATE'), undefined)
 })
 
-t('calls a job lost that the site ended, and held what Slurm holds', () => {
+t('reports a job that the site ended as lost, and one that Slurm holds as held', () => {
   assert.equal(
     ['PREEMPTED', 'DEADLINE', 'NODE_FAIL'].map((state) => phaseOf(state)),
     ['lost', 'lost', 'lost'],
@@ -125,10 +125,14 @@ t('calls a job lost that the site ended, and held what Slurm holds', () => {
   assert.equal(waits('Resources', '4294901757'), 'queued')
   assert.equal(waits('JobHeldUser', '0'), 'held')
   assert.equal(waits('job requeued in held state', '0'), 'held')
-  assert.equal(waits('launch failed requeued held', '0'), 'stuck', 'nobody will release it')
+  assert.equal(
+    waits('launch failed requeued held', '0'),
+    'stuck',
+    'the job would never be released',
+  )
 })
 
-t('knows a job that its node could not start from one that was cancelled', () => {
+t('distinguishes a job that its node could not start from a cancelled one', () => {
   const line = (exit: string, nodes: string): string =>
     `7|N/A|CANCELLED|gn-${tagOf(1)}|5|6|${exit}|None|4294901757|${nodes}|`
   const failed = (text: string): unknown => parseJobs(text)?.[0]?.startFailed
@@ -138,18 +142,18 @@ t('knows a job that its node could not start from one that was cancelled', () =>
   )
 })
 
-t('reads lists of array indexes', () => {
+t('parses lists of array indexes', () => {
   assert.equal(parseIndexes('7'), [7])
   assert.equal(parseIndexes('0-2,9%3'), [0, 1, 2, 9])
   assert.equal(parseIndexes('1-7:3'), [1, 4, 7])
   for (const text of ['', 'a', '1-', '1,,2', '1-3...']) assert.equal(parseIndexes(text), null, text)
 })
 
-t('reads exit codes of all forms', () => {
+t('parses exit codes in all formats', () => {
   assert.equal(['0', '768', '9', '0:9', '3:0', '65280'].map(parseExit), [0, 3, 137, 137, 3, 255])
 })
 
-t('reads job ids of sbatch', () => {
+t('parses the job id that sbatch prints', () => {
   assert.equal(['17\n', '17;east\n', '', 'Submitted batch job 17'].map(parseSubmitted), [
     '17',
     '17',
@@ -158,7 +162,7 @@ t('reads job ids of sbatch', () => {
   ])
 })
 
-t('reads time limits', () => {
+t('parses time limits', () => {
   assert.equal(['30', '30:00', '1:00:00', '1-00:00:00', '2-12', 'infinite'].map(parseTimeLimit), [
     1_800,
     1_800,
@@ -170,7 +174,7 @@ t('reads time limits', () => {
   assert.equal(parseTimeLimit('n/a'), undefined)
 })
 
-t('adds up nodes once, whatever partitions they are in', () => {
+t('counts each node once, even if it is in several partitions', () => {
   const seen = parseNodes(fixture('sinfo.txt'))
   assert.ok(seen)
   assert.equal([seen.coresTotal, seen.coresFree], [14, 9])
@@ -182,7 +186,7 @@ t('adds up nodes once, whatever partitions they are in', () => {
       queue.coresPerNodeMax,
       queue.walltimeSecondsMax,
     ])
-  assert.equal(queuesOf(), [['main', 14, 8, 86_400]], 'the default partition: tasks go there')
+  assert.equal(queuesOf(), [['main', 14, 8, 86_400]], 'tasks run in the default partition')
   assert.equal(queuesOf('short,endless'), [
     ['short', 6, 4, 1_800],
     ['endless', 8, 8, 366 * 86_400],
@@ -191,7 +195,7 @@ t('adds up nodes once, whatever partitions they are in', () => {
   assert.equal([only?.coresTotal, only?.queues.length], [8, 1])
 })
 
-t('promises no task the cores of one partition and the time of another', () => {
+t('does not combine the cores of one partition with the time limit of another', () => {
   const seen = parseNodes(
     'n1|big*|idle|0/64/0/64|65536|0|1:00:00|\n' + 'n2|long|idle|0/4/0/4|8192|0|7-00:00:00|\n',
     'big,long',
@@ -202,7 +206,7 @@ t('promises no task the cores of one partition and the time of another', () => {
   ])
 })
 
-t('says why there is nothing to offer', () => {
+t('reports why there is no capacity to offer', () => {
   const reasons = (text: string, only?: string): readonly string[] | undefined =>
     parseNodes(text, only)?.reasons
   const sinfo = fixture('sinfo.txt')
@@ -228,7 +232,7 @@ t('says why there is nothing to offer', () => {
   ])
 })
 
-t('counts GPUs in use that have no type, and reads models that are numbers', () => {
+t('counts used GPUs that have no type, and parses numeric model names', () => {
   const seen = (gres: string, used: string) => {
     const nodes = parseNodes(`n1|main*|mixed|0/8/0/8|4096|0|1:00:00|${gres}|${used}|`)
     return [nodes?.gpusTotal, nodes?.gpusFree, nodes?.gpuModels]
@@ -238,7 +242,7 @@ t('counts GPUs in use that have no type, and reads models that are numbers', () 
   assert.equal(seen('gpu:3090:2', 'gpu:3090:0(IDX:N/A)'), [2, 2, ['3090']])
 })
 
-t('knows the models of processors by the names that Slurm has for them', () => {
+t("maps GPU models to Slurm's names for them", () => {
   const gres = 'gpu:v100:4(S:0-1),gpu:nvidia_a100_80gb:2,nvme:1'
   const models = parseNodes(`n1|main*|idle|0/8/0/8|4096|0|1:00:00|${gres}|(null)|`)?.gpuModels
   assert.equal(models, ['nvidia_a100_80gb', 'v100'])
@@ -254,12 +258,12 @@ t('knows the models of processors by the names that Slurm has for them', () => {
   assert.equal(requiredGpuModel('gpu_model == "v100" || gpu_model == "a100"'), undefined)
 })
 
-t('takes no more cores for a task than its partition gives on a node', () => {
+t("limits a task's cores to the partition's maximum per node", () => {
   const seen = parseNodes('n1|main*|idle|0/8/0/8|4096|0|1:00:00|(null)|(null)|up|6|')
   assert.equal([seen?.coresTotal, seen?.queues[0]?.coresPerNodeMax], [8, 6])
 })
 
-t('counts no node that is down, drained or silent', () => {
+t('does not count nodes that are down, drained or not responding', () => {
   const line = (state: string): string => `n1|main*|${state}|0/4/0/4|4096|0|1:00:00|\n`
   for (const state of [
     'down',
@@ -277,15 +281,19 @@ t('counts no node that is down, drained or silent', () => {
   for (const state of ['planned', 'mixed-', 'allocated+', 'idle#', 'mixed@']) {
     assert.equal(parseNodes(line(state))?.coresTotal, 4, state)
   }
-  assert.equal(parseNodes(line('idle~'))?.coresTotal, 4, 'asleep to save power, Slurm wakes it')
+  assert.equal(
+    parseNodes(line('idle~'))?.coresTotal,
+    4,
+    'Slurm resumes a node that is powered down',
+  )
   assert.equal(parseNodes('sinfo: error'), undefined)
 })
 
-t('counts what waits and runs', () => {
+t('counts pending and running jobs', () => {
   assert.equal(parseCounts(fixture('squeue-counts.txt')), { queued: 35, running: 5 })
 })
 
-t('finds the last words on a task in the job completion log', () => {
+t("finds a task's last record in the job completion log", () => {
   const tags = new Set([tagOf(1), tagOf(2), tagOf(3)])
   const found = parseCompletions(fixture('jobcomp.txt'), tags)
   const at = (digit: number, position?: number): unknown => {
@@ -301,11 +309,11 @@ t('finds the last words on a task in the job completion log', () => {
   assert.equal(
     found.some(({ tag }) => tag === tagOf(4)),
     false,
-    'not asked for',
+    'this tag was not requested',
   )
 })
 
-t('finds the last words on a task in the accounting', () => {
+t("finds a task's last record in the accounting", () => {
   const tags = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map(tagOf))
   const rows = parseAccounting(fixture('sacct.txt'), tags)
   const seen = (digit: number, jobId: string, tasks = 1): unknown[] => {
@@ -319,7 +327,7 @@ t('finds the last words on a task in the accounting', () => {
     )
   }
   assert.equal(seen(1, '1001'), [['exited', 3]])
-  assert.equal(seen(10, '1001'), [['exited', 9]], 'ids began anew')
+  assert.equal(seen(10, '1001'), [['exited', 9]], 'job ids have been reset')
   assert.equal(seen(2, '1002'), [['exited', 137]])
   assert.equal(seen(8, '1003'), [['walltime', 0]])
   assert.equal(seen(3, '1004', 4), [
@@ -334,12 +342,16 @@ t('finds the last words on a task in the accounting', () => {
   )
   assert.equal(seen(5, '1006'), [['cancelled', 0]])
   assert.equal(seen(6, '1007'), [['exited', 0]], 'a heterogeneous job')
-  assert.equal(seen(7, '1014'), [['exited', 0]], 'requeued: its last run')
+  assert.equal(seen(7, '1014'), [['exited', 0]], 'the last run of a requeued job counts')
   assert.equal(seen(9, '1009'), [['queued', 0]])
-  assert.equal(parseAccounting(fixture('sacct.txt'), new Set([tagOf(11)])), [], 'not asked for')
+  assert.equal(
+    parseAccounting(fixture('sacct.txt'), new Set([tagOf(11)])),
+    [],
+    'this tag was not requested',
+  )
 })
 
-t('asks the accounting once for all, and takes silence for no answer', async () => {
+t('queries the accounting once for all jobs, and treats empty output as a failure', async () => {
   const asked: (readonly string[])[] = []
   const shell = (accounting: string): BatchShell => ({
     ...batchShell({}, {}),
@@ -370,7 +382,7 @@ t('asks the accounting once for all, and takes silence for no answer', async () 
   )
 })
 
-t('reads times and measures of the accounting, which may be missing', () => {
+t('parses the times and usage in the accounting, which may be missing', () => {
   const rows = parseAccounting(fixture('sacct.txt'), new Set([tagOf(1), tagOf(4)]))
   const of = (digit: number): unknown[] =>
     rows
@@ -397,7 +409,7 @@ t('reads times and measures of the accounting, which may be missing', () => {
   }
 })
 
-t('tells a refusal from a scheduler that does not answer', () => {
+t('distinguishes a rejection from an unreachable scheduler', () => {
   const said = new Map(
     fixture('errors.txt')
       .split(/^# /m)

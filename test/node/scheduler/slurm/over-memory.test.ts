@@ -1,5 +1,5 @@
-// Tests that a task which Slurm kills for its memory is told from one that was killed in another
-// way, in whatever order Slurm's signals reach the task and its job script.
+// Tests that a task that Slurm kills for exceeding its memory is distinguished from one that was
+// killed otherwise, in whatever order Slurm's signals reach the task and its job script.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ import { slurmDialect } from '../../../../node/scheduler/slurm/driver.ts'
 import { parseCompletions } from '../../../../node/scheduler/slurm/output.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('slurm ends a task for its memory')
+const t = suite('out-of-memory kills by Slurm')
 const tag = '00000000000000ab'
 
 function killed(directory: string, command: readonly string[]): Submission {
@@ -30,7 +30,7 @@ function killed(directory: string, command: readonly string[]): Submission {
 }
 
 /**
- * Runs the job script as Slurm would, which kills the script when it waits for that.
+ * Runs the job script as Slurm would, and kills the script once it waits to be killed.
  *
  * @returns the exit code, and whether the script has waited
  */
@@ -77,7 +77,7 @@ async function recorded(ctx: Context): Promise<string> {
   return directory
 }
 
-t('the script lives until its turn comes, and has recorded the end by then', async (ctx) => {
+t("the script records the task's end, and then waits for Slurm to kill it", async (ctx) => {
   const directory = ctx.tmp()
   assert.equal(await ran({ directory, task: 'kill -s KILL $$', kill: true }), [137, true])
   const end = readEnd(join(directory, '.gridnode', tag))
@@ -85,7 +85,7 @@ t('the script lives until its turn comes, and has recorded the end by then', asy
   assert.match(readFileSync(join(directory, '.gridnode', `${tag}.start`), 'utf8'), /^start 7 0/)
 })
 
-t('a script that nobody kills ends as its task did', async (ctx) => {
+t("a script that is not killed exits with its task's exit code", async (ctx) => {
   assert.equal(await ran({ directory: ctx.tmp(), task: 'kill -s KILL $$', kill: false }), [
     137,
     true,
@@ -93,7 +93,7 @@ t('a script that nobody kills ends as its task did', async (ctx) => {
   assert.equal(await ran({ directory: ctx.tmp(), task: 'exit 3', kill: true }), [3, false])
 })
 
-t('it is the memory whether the script or its task was killed first', async (ctx) => {
+t('reports out of memory whether the script or its task was killed first', async (ctx) => {
   const memory = ['memory', 137, undefined]
   for (const directory of [ctx.tmp(), await recorded(ctx)]) {
     assert.equal(statusFrom(directory, shown('9', 'JobLaunchFailure')), memory, 'until 22.05')
@@ -101,7 +101,7 @@ t('it is the memory whether the script or its task was killed first', async (ctx
   }
 })
 
-t('a task that was killed alone has not used too much memory', async (ctx) => {
+t('does not report out of memory if only the task was killed', async (ctx) => {
   const directory = await recorded(ctx)
   const exited = statusFrom(directory, shown(String(137 * 256), 'NonZeroExitCode'))
   assert.equal(exited, ['exited', 137, undefined])
@@ -109,7 +109,7 @@ t('a task that was killed alone has not used too much memory', async (ctx) => {
   assert.equal(unenforced, ['exited', 137, undefined])
 })
 
-t('the accounting and the log of completed jobs tell the two apart, too', async () => {
+t('the accounting and the job completion log also identify an out-of-memory kill', async () => {
   const gone = async (exit: string, memoryEnforced: boolean): Promise<unknown> => {
     const shell: BatchShell = {
       ...batchShell({}, {}),

@@ -18,7 +18,7 @@ function faultWith(spare: string, type = 'preempt/partition_prio'): string {
   return preemptionFault(settings, { queue: 'spare', noticeSeconds: 120 })?.text ?? 'none'
 }
 
-t('[SPARE-5] reports settings with which Slurm cannot keep the terms', () => {
+t('[SPARE-5] reports settings with which Slurm cannot meet the preemption terms', () => {
   assert.equal(faultWith(''), 'none')
   assert.equal(faultWith('PreemptMode=REQUEUE'), 'none')
   assert.equal(faultWith('GraceTime=0', 'preempt/qos'), 'none')

@@ -38,7 +38,7 @@ function daemonOptions(directory: string) {
   return { directory, config, log }
 }
 
-/** Returns a site whose daemon has run once with failover, and a backup that it made. */
+/** Returns a site whose daemon has run once with failover, and a backup that it created. */
 async function ledSite(ctx: Context) {
   const [directory, backup] = [join(ctx.tmp(), 'data'), join(ctx.tmp(), 'backup')]
   await init({ directory, site, listen, found: 'testers' })
@@ -186,29 +186,32 @@ t('[FAILOVER-7] only a successful recovery accepts a copy that lacks commits', a
   assert.equal((await rotate({ directory })).epoch, 2)
 })
 
-t('[FAILOVER-8] lower generations are deleted, and older versions stay out', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  await assert.rejects(openStore(join(directory, 'db')), /db.commits records/)
-  const timers: (() => void)[] = []
-  const removed: string[] = []
-  const done = Promise.withResolvers<void>()
-  await lead(ctx, directory, {
-    after: (_, fn) => (timers.push(fn), noTimer()),
-    list: async (path) => (await systemPorts(directory, log).list(path)).toSorted(),
-    async remove(path) {
-      removed.push(path)
-      if (path === 'db.1.commits') done.resolve()
-    },
-  })
-  await lead(ctx, directory)
-  removed.length = 0
-  for (const fire of timers) fire()
-  await done.promise
-  assert.equal(
-    removed.filter((name) => name !== 'db'),
-    ['db.1', 'db.1.commits'],
-  )
-})
+t(
+  '[FAILOVER-8] lower generations are deleted, and older versions cannot open the database',
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    await assert.rejects(openStore(join(directory, 'db')), /db.commits records/)
+    const timers: (() => void)[] = []
+    const removed: string[] = []
+    const done = Promise.withResolvers<void>()
+    await lead(ctx, directory, {
+      after: (_, fn) => (timers.push(fn), noTimer()),
+      list: async (path) => (await systemPorts(directory, log).list(path)).toSorted(),
+      async remove(path) {
+        removed.push(path)
+        if (path === 'db.1.commits') done.resolve()
+      },
+    })
+    await lead(ctx, directory)
+    removed.length = 0
+    for (const fire of timers) fire()
+    await done.promise
+    assert.equal(
+      removed.filter((name) => name !== 'db'),
+      ['db.1', 'db.1.commits'],
+    )
+  },
+)
 
 t('[FAILOVER-10] a forced takeover is remembered until a daemon has recovered', async (ctx) => {
   const { directory } = await ledSite(ctx)

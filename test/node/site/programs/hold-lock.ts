@@ -1,5 +1,6 @@
-// Takes the lock of the directory it is given, says so, and holds it until it is ended. It first
-// waits for a line on its standard input when told to, so that several can start at one moment.
+// Acquires the lock of the given directory, prints a confirmation, and holds the lock until it is
+// terminated. Optionally, it first waits for a line on standard input, so that several can start
+// simultaneously.
 
 import { acquireLock } from '../../../../node/site/lock.ts'
 import { messageOf } from '../../../../node/system/failure.ts'

@@ -1,4 +1,4 @@
-// Joins with a token, in a process of its own that can be killed.
+// Joins with a token, in a separate process that can be killed.
 
 import { join } from '../../../../node/site/enroll.ts'
 

@@ -1,5 +1,5 @@
-// A list of the console that takes over what was written says what a look at all jobs would say,
-// whatever was written and however often it was asked for.
+// Tests that an incrementally updated job list of the console equals a full scan of all jobs, for
+// any sequence of writes and queries.
 
 import { jobSorts } from '../../../../node/views/jobs/cached-lists.ts'
 import { jobsInOrder, jobsPage } from '../../../../node/views/jobs/console-views.ts'
@@ -14,7 +14,7 @@ import { auctionKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('kept lists')
+const t = suite('cached job lists')
 
 const users = ['ada', 'bob'] as const
 const keyOf = (user: string, at: number): string => `${user}-${at}`
@@ -22,15 +22,15 @@ const states = ['open', 'done', 'failed', 'cancelled', 'expired'] as const
 
 interface Change {
   readonly job: number
-  /** Undefined: it is forgotten. */
+  /** Undefined deletes the job. */
   readonly state: (typeof states)[number] | undefined
   readonly spent: number
   readonly name: string
   /** Only its contract, its queue or its auction is written. */
   readonly now: 'birch.example' | 'cedar.example' | 'day' | 'night' | 'opens' | 'closes' | undefined
-  /** The second key of this person is bound, and taken back the next time. */
+  /** Binds this user's second key, and revokes it the next time. */
   readonly key: string | undefined
-  /** Another page looks at all jobs, or this one looks, too. */
+  /** Whether another page queries all jobs, or this page does too. */
   readonly asks: 'no' | 'another' | 'both'
 }
 
@@ -112,7 +112,7 @@ const by: Readonly<Record<string, (a: Job, b: Job) => number>> = {
   age,
 }
 
-t('say what a look at all jobs says', () => {
+t('a cached list equals a full scan of all jobs', () => {
   const asked = fc.record({
     kind: fc.constantFrom(undefined, 'open', 'failed', 'done', 'cancelled'),
     like: fc.constantFrom(undefined, 'l', 'bl?st'),
@@ -228,7 +228,7 @@ t('say what a look at all jobs says', () => {
   )
 })
 
-t('a list is made anew when it was not asked for while thousands of jobs were written', () => {
+t('a list is rebuilt if thousands of jobs were written since its last query', () => {
   const tables: Tables = new Map()
   const index = openOverview(tables, 'a.example')
   const ended = (): number =>

@@ -1,4 +1,4 @@
-// The end that a job is said to have is the one that it has.
+// Tests that a job's estimated completion time matches the actual one.
 
 import {
   estimateCompletion,
@@ -12,20 +12,20 @@ import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('the pace of a job')
+const t = suite('completion estimates')
 const minute = 60_000
 
 interface Plan {
   readonly tasks: number
   readonly slots: number
-  /** Of the n-th task. */
+  /** The duration of the nth task. */
   readonly ms: (task: number) => number
-  /** Between two tasks of a slot. */
+  /** The gap between two tasks in one slot. */
   readonly betweenMs?: number
   readonly pause?: readonly [fromMs: number, toMs: number]
 }
 
-/** As slots take one task after another. */
+/** Simulates slots that each run one task after another. */
 function runsOf({ tasks, slots, ms, betweenMs = 0, pause: [from, to] = [0, 0] }: Plan) {
   const free = Array.from({ length: slots }, () => 1)
   return Array.from({ length: tasks }, (_, task) => {
@@ -38,7 +38,10 @@ function runsOf({ tasks, slots, ms, betweenMs = 0, pause: [from, to] = [0, 0] }:
   })
 }
 
-/** What is said at a part of its time, over what is true then. */
+/**
+ * Returns the ratio of the estimate to the true remaining time, after a fraction of the job's
+ * duration.
+ */
 function saidOf(plan: Plan, part: number, readOf = 1): number | undefined {
   const all = runsOf(plan)
   const end = Math.max(...all.map(({ endedMs }) => endedMs))
@@ -51,7 +54,7 @@ function saidOf(plan: Plan, part: number, readOf = 1): number | undefined {
   return said === undefined ? undefined : said / (end - nowMs)
 }
 
-t('is right for tasks that are long or short, alike or not, and after a pause', () => {
+t('the estimate is accurate for long, short, uniform and varied tasks, and after a pause', () => {
   const plans: Readonly<Record<string, Plan>> = {
     'long ones that begin together': { tasks: 400, slots: 36, ms: () => 30 * minute },
     'of many lengths': { tasks: 500, slots: 10, ms: (task) => (1 + ((task * 7) % 13)) * minute },
@@ -81,7 +84,7 @@ t('is right for tasks that are long or short, alike or not, and after a pause', 
   }
 })
 
-t('says nothing of few tasks, and of a job that stands still', () => {
+t('gives no estimate for few tasks, or for a job that makes no progress', () => {
   const runs = runsOf({ tasks: 30, slots: 1, ms: () => minute })
   assert.equal(timeLeft(runs.slice(0, 9), { left: 21, nowMs: 10 * minute }), undefined)
   assert.ok(timeLeft(runs.slice(0, 10), { left: 20, nowMs: 10 * minute }))
@@ -99,7 +102,7 @@ t('gives no estimate once tasks have stopped starting and ending', () => {
   assert.ok(after(30_000, { startedMs: lastMs + 29_900 }), 'a task has started again')
 })
 
-t('reads tasks spread over all, whatever their numbers', () => {
+t('samples tasks evenly, regardless of gaps in their numbers', () => {
   assert.equal(
     spread(
       [
@@ -126,7 +129,7 @@ t('reads tasks spread over all, whatever their numbers', () => {
   assert.equal([many.length, many[1], many.at(-1)], [2_000, 50, 99_950])
 })
 
-t('money is told by the same tasks, and both by the records alone', () => {
+t('estimates the cost from the same tasks as the time, using only the records', () => {
   const id = 'aaaabbbbcccc' as JobId
   const runs = runsOf({ tasks: 20, slots: 1, ms: () => minute })
   const homeTasks = new Map(
@@ -166,6 +169,6 @@ t('money is told by the same tasks, and both by the records alone', () => {
   assert.equal(
     [endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)],
     [40 * minute, undefined],
-    'open pages ask each second, and tasks are read each 10 s',
+    'open pages poll every second, but tasks are read only every 10 s',
   )
 })

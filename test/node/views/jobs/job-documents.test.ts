@@ -1,4 +1,4 @@
-// What a home has to show of a job: only what some ledger commits to.
+// Tests which documents of a job its home provides: only those that a ledger commits to.
 
 import { Readable } from 'node:stream'
 import { jobDocuments } from '../../../../node/views/jobs/job-documents.ts'
@@ -8,19 +8,22 @@ import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('job documents')
 
-t('a job that only its home runs has none, and a job elsewhere has', async () => {
-  for (const place of ['home', 'remote'] as const) {
-    const [world, home] = federation(2)
-    submitJob(world, home!, jobWith({ place }))
-    pass(world, 5_000)
-    const [id] = [...view(home!).entries('jobs')][0]!
-    const found = await jobDocuments(home!.tables, { range: () => Readable.from([]) }, id)
-    assert.ok(found.ok)
-    const { lines, missing } = found.value
-    assert.equal(lines.length > 0, place === 'remote')
-    assert.match(
-      missing.join(),
-      place === 'home' ? /^job \w+ did not run at another site/ : /metering records/,
-    )
-  }
-})
+t(
+  'a job that ran at another site has documents, but one that ran at its home has none',
+  async () => {
+    for (const place of ['home', 'remote'] as const) {
+      const [world, home] = federation(2)
+      submitJob(world, home!, jobWith({ place }))
+      pass(world, 5_000)
+      const [id] = [...view(home!).entries('jobs')][0]!
+      const found = await jobDocuments(home!.tables, { range: () => Readable.from([]) }, id)
+      assert.ok(found.ok)
+      const { lines, missing } = found.value
+      assert.equal(lines.length > 0, place === 'remote')
+      assert.match(
+        missing.join(),
+        place === 'home' ? /^job \w+ did not run at another site/ : /metering records/,
+      )
+    }
+  },
+)

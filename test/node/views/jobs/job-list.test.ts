@@ -1,5 +1,4 @@
-// Which jobs the node lists where they are chosen by what they are called, whose they are and where
-// they run.
+// Tests which jobs the daemon lists when they are filtered by name, owner and site.
 
 import { batchText } from '../../../../node/views/jobs/batch-view.ts'
 import { jobsPage, jobValues } from '../../../../node/views/jobs/console-views.ts'
@@ -15,7 +14,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('job list')
 
-/** One that was submitted, and 1,500 newer ones. */
+/** Creates a site with one submitted job and 1,500 newer ones. */
 function crowded(): Site {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ name: 'align-1', queue: 'main' }))
@@ -36,7 +35,7 @@ function crowded(): Site {
   return home!
 }
 
-t('the batch commands get all jobs, and others their answers meanwhile', async () => {
+t('the batch listing returns all jobs, without blocking other requests', async () => {
   const { tables } = crowded()
   const asked = { jobs: undefined, state: 'open', user: undefined } as const
   const parts: Uint8Array[] = []
@@ -62,7 +61,7 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
   }
 })
 
-t('all jobs that match are found, however many others are newer', async () => {
+t('all matching jobs are found, however many newer jobs exist', async () => {
   const home = crowded()
   const names = async (query: Partial<JobsQuery> & { skip?: number }) =>
     (await listJobs(home.tables, { state: 'open', limit: 1_000, ...query })).map(({ name }) => name)
@@ -76,7 +75,7 @@ t('all jobs that match are found, however many others are newer', async () => {
   assert.equal((await names({ queue: 'main', skip: 1_000 })).length, 501)
 })
 
-t('a page of jobs stays what it is while 1,500 newer ones come', () => {
+t('a page of jobs is stable while 1,500 newer jobs arrive', () => {
   const { tables } = crowded()
   const jobs = [...tables.get('jobs')!.values()] as readonly Job[]
   const first = jobs.find(({ name }) => name === 'align-1')!
@@ -89,7 +88,7 @@ t('a page of jobs stays what it is while 1,500 newer ones come', () => {
   assert.equal(jobsPage(tables, asked).newer, 0)
 })
 
-t('jobs that one looks at stay in their places while they change', () => {
+t('displayed jobs keep their positions while they change', () => {
   const { tables } = crowded()
   const asked = { kind: undefined, key: undefined, like: 'align', skip: 0, limit: 3 }
   const rows = jobsPage(tables, asked).rows.map(({ job }) => job)
@@ -103,7 +102,7 @@ t('jobs that one looks at stay in their places while they change', () => {
   assert.equal([forgotten.rows.length, forgotten.isOld], [2, true])
 })
 
-t('jobs are chosen by site, queue, project and user, and left out by the same', () => {
+t('jobs can be included or excluded by site, queue, project and user', () => {
   const home = crowded()
   const { tables } = home
   const counts = (filter: JobFilter): number =>

@@ -1,4 +1,4 @@
-// Which of the files that a host hands over reach the owner of a job.
+// Tests which of the files that a host returns reach the job's owner.
 
 import { storeTree } from '../../../../node/staging/stored-tree.ts'
 import { resultList, resultNamed, resultsPage } from '../../../../node/views/jobs/job-results.ts'
@@ -11,7 +11,7 @@ import { openSite } from '../../staging/sites.ts'
 
 const t = suite('the results of a job')
 
-t('a host cannot slip in what the job has not promised', async (ctx) => {
+t('a host cannot add files that the job did not declare as outputs', async (ctx) => {
   const { store } = await openSite(ctx)
   const bytes = Buffer.from('ssh-ed25519 AAAA evil')
   const hash = sha256Hex(bytes)
@@ -39,7 +39,7 @@ t('a host cannot slip in what the job has not promised', async (ctx) => {
   )
 })
 
-t('promised folders without a file are told apart; a file is found by its name', async (ctx) => {
+t('lists empty output directories separately, and finds a file by its name', async (ctx) => {
   const { store } = await openSite(ctx)
   const files = [{ path: 'out/full/a', executable: 0, sizeBytes: 0, chunks: [] }] as never
   const directories = ['out/empty', 'private']
@@ -65,7 +65,7 @@ t('promised folders without a file are told apart; a file is found by its name',
   }
 })
 
-t('a page of results has whole tasks, and says where the next begins', async (ctx) => {
+t('a page of results contains whole tasks, and gives the start of the next page', async (ctx) => {
   const { store } = await openSite(ctx)
   const file = (path: string): object => ({ path, executable: 0, sizeBytes: 0, chunks: [] })
   const files = [file('stderr'), file('stdout')] as never

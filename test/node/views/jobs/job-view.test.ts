@@ -1,4 +1,4 @@
-// What is shown of a job with more tasks than one answer holds.
+// Tests the view of a job that has more tasks than fit in one response.
 
 import { jobDetail, jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { otherPolicies } from '../../../../node/views/jobs/other-policies.ts'
@@ -11,7 +11,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('job view')
 
-t('of many tasks those that failed or run are shown, and any that are asked for', () => {
+t('a large job shows its failed and running tasks, and any requested ones', () => {
   const [world, home] = federation(2)
   submitJob(world, home!, jobWith({ tasks: '1-500', array: 1 }))
   const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
@@ -36,7 +36,7 @@ t('of many tasks those that failed or run are shown, and any that are asked for'
   assert.equal([script === '', asked.script], [false, ''])
 })
 
-t('tasks whose results are on their way do not run any more', () => {
+t('tasks whose results are being returned are not counted as running', () => {
   const [world, home] = federation(2)
   submitJob(world, home!, jobWith({ tasks: '1-9', array: 1 }))
   const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
@@ -60,7 +60,7 @@ t('tasks whose results are on their way do not run any more', () => {
   assert.match(jobSummary(home!.tables, job).note, /^2 running, 3 returning results/)
 })
 
-t('a job that waits for its begin says when that is', () => {
+t('a job that waits for its scheduled start shows that time', () => {
   const [world, home] = federation(2)
   const begin_ms = Date.UTC(2025, 5, 20, 16, 30)
   submitJob(world, home!, jobWith({ begin_ms }))
@@ -71,7 +71,7 @@ t('a job that waits for its begin says when that is', () => {
   )
 })
 
-t('other policies are told of where they would have chosen otherwise', () => {
+t('other policies are listed if they would have selected differently', () => {
   const bid = (host: string, slots: number, taskCap: bigint, seconds: number, awarded: number) => ({
     kind: 'bid',
     bid: { host, slots, queue_slots: 0 },

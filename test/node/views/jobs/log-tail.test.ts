@@ -1,4 +1,4 @@
-// The last part of a long output, without what was written before it.
+// Tests reading the tail of a long output without reading what precedes it.
 
 import { storeTree } from '../../../../node/staging/stored-tree.ts'
 import { logPart } from '../../../../node/views/jobs/console-views.ts'
@@ -9,10 +9,10 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { openSite } from '../../staging/sites.ts'
 
-const t = suite('the end of a log')
+const t = suite('log tails')
 const mib = 1024 * 1024
 
-t('of a running task it is found in few questions', async () => {
+t("the tail of a running task's log is located in few requests", async () => {
   for (const size of [0, 1, mib, mib + 1, 3 * mib + 7, 1_000 * mib, 2 ** 42 + 5]) {
     let asked = 0
     const begin = await findTailOffset(async (offset) => {
@@ -21,11 +21,11 @@ t('of a running task it is found in few questions', async () => {
     }, mib)
     const left = size - begin
     assert.ok(left <= mib && (begin === 0 || left > mib * 0.7), `${size}: from ${begin} on`)
-    assert.ok(asked <= 50, `${asked} questions`)
+    assert.ok(asked <= 50, `${asked} requests`)
   }
 })
 
-t('of an ended task it is read from the results', async (ctx) => {
+t("the tail of a finished task's log is read from its results", async (ctx) => {
   const { store } = await openSite(ctx)
   const bytes = Buffer.from('first line\nsecond line\n')
   const hash = sha256Hex(bytes)

@@ -20,7 +20,9 @@ const idOf = (at: number): string => at.toString(16).padStart(12, '0')
 const readerOf = (user: number) =>
   ({ user: `user${user}`, key: keyOf(user), isAdmin: false, others: 'summary' }) as const
 
-/** A site with open jobs, of which job N belongs to user N modulo 3. Its clock stands still. */
+/**
+ * Creates a site with open jobs, of which job N belongs to user N modulo 3. Its clock is stopped.
+ */
 function busySite(ctx: Context, jobs: number) {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ seen_at: '/home/private' }))
@@ -99,7 +101,7 @@ t(
   },
 )
 
-t('a listing that is limited or hides other users is not taken from it', async (ctx) => {
+t('a listing that is limited or hides other users bypasses the shared listing', async (ctx) => {
   const { list, current } = busySite(ctx, 1_200)
   await list(readerOf(0))
   for (const limit of [10, 1_201, 1_202]) {

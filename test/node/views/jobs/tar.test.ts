@@ -8,7 +8,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('archives of results')
 
-t('files come out with their names, bytes and modes', (ctx) => {
+t('extracted files keep their names, contents and modes', (ctx) => {
   const folder = ctx.tmp()
   const contents = new Map([
     ['3f2a/gr\u00f6\u00dfe & co.txt', 'a\0b'],
@@ -33,7 +33,7 @@ t('files come out with their names, bytes and modes', (ctx) => {
   assert.ok(statSync(join(folder, '3f2a/\u00fc')).isDirectory())
 })
 
-t('a file larger than the plain header can tell has its size beside it', () => {
+t('a size too large for the plain header is stored in an extended header', () => {
   const head = tarHead({ path: 'a', sizeBytes: 2 ** 40, executable: false }, 0)
   assert.match(Buffer.from(head).toString(), '22 size=1099511627776\n')
 })

@@ -1,4 +1,4 @@
-// The map of a job's tasks says what a look at each task would say.
+// Tests that the map of a job's tasks matches the states of the individual tasks.
 
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
 import { taskMap } from '../../../../node/views/jobs/task-map.ts'
@@ -9,18 +9,18 @@ import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('the map of tasks')
+const t = suite('task map')
 const id = 'aaaabbbbcccc' as JobId
-/** The worst first. */
+/** Ordered from worst to best. */
 const states = ['failed', 'cancelled', 'running', 'returning', 'queued', 'waiting', 'done'] as const
 type State = (typeof states)[number]
 
-/** Tasks 3, 4, 5, 7, 9, 11, … so that numbers and places differ. */
+/** Tasks 3, 4, 5, 7, 9, 11, … so that task numbers and positions differ. */
 const numberOf = (place: number): number => (place < 3 ? 3 + place : 1 + 2 * place)
 
 function mapOf(tasks: readonly State[], fields: number) {
   const numbers = tasks.map((_, place) => numberOf(place))
-  // What no host ever had has no record: here every other one of those that waited.
+  // A task that was never awarded to a host has no record. Here, that is every second waiting task.
   const homeTasks = new Map(
     tasks.flatMap((state, place) => {
       const task = numbers[place]!
@@ -45,7 +45,7 @@ function mapOf(tasks: readonly State[], fields: number) {
   return taskMap(tables, job, fields)
 }
 
-t('shows the worst state of each field', () => {
+t('each cell shows the worst state of its tasks', () => {
   const tasks = fc.array(fc.constantFrom(...states), { minLength: 6, maxLength: 40 })
   always(
     fc.property(tasks, fc.integer({ min: 1, max: 12 }), (all, fields) => {

@@ -1,4 +1,4 @@
-// Tasks page by page: each once and in order, whatever is asked for.
+// Tests the pagination of tasks: each task appears once and in order, with any filter.
 
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
 import { taskPage } from '../../../../node/views/jobs/task-page.ts'
@@ -10,7 +10,7 @@ import { assert, suite } from '../../../harness.ts'
 const t = suite('task pages')
 const job = { id: '3f2a91c0b7d4' } as Job
 
-/** Of 50,000 tasks each 1,000th has failed. */
+/** Creates 50,000 tasks, of which every 1,000th has failed. */
 function tables(): Tables {
   const tasks = new Map<string, unknown>()
   for (let task = 1; task <= 50_000; task++) {
@@ -23,9 +23,9 @@ function tables(): Tables {
   ])
 }
 
-t('every task that is meant comes once, in pages that end soon', () => {
+t('each matching task appears once, and each page scans a limited number of tasks', () => {
   const all = tables()
-  // The index knows those that have failed, and without it others are looked at on the way.
+  // The index lists the failed tasks. Without it, the other tasks are scanned too.
   for (const pagesMeant of [3, 2]) {
     const found: number[] = []
     let [next, pages]: [number | undefined, number] = [0, 0]

@@ -1,10 +1,10 @@
-// What a person's jobs have cost by day, and what of it was for nothing.
+// Tests the daily cost of a user's jobs, and the share that failed tasks account for.
 
 import { spentDays } from '../../../../node/views/site/daily-spending.ts'
 import { failedTaskCost } from '../../../../protocol/rules/ledger/failed-task-cost.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('spent by day')
+const t = suite('daily spending')
 
 const now = Date.parse('2026-03-20T12:00:00Z')
 const record = (job: string, day: string | undefined, more: object): readonly [string, unknown] => [
@@ -23,14 +23,14 @@ const record = (job: string, day: string | undefined, more: object): readonly [s
   },
 ]
 
-t('each job counts on the day on which its last task ended, and only those of the person', () => {
+t("counts only the user's jobs, each on the day on which its last task ended", () => {
   const tables = new Map([
     [
       'jobUsage',
       new Map([
         record('a', '2026-03-20T00:00:01Z', { failed: 1, failed_s: 300 }),
         record('b', '2026-03-19T23:59:59Z', { amount: 7n }),
-        // Of an older version, which did not know how long the failed ones ran.
+        // A record of an older version, which did not store the run time of failed tasks.
         record('c', '2026-02-19T00:00:00Z', { month: '2026-02', failed: 2 }),
         record('c', undefined, { failed: 2, amount: 50n }),
         record('d', '2026-03-20T00:00:01Z', { user: 'eve' }),
@@ -56,7 +56,7 @@ t('each job counts on the day on which its last task ended, and only those of th
   ])
 })
 
-t('an amount is shared out by core time, or by tasks where that is not known', () => {
+t('the cost of failed tasks is prorated by core time, or else by task count', () => {
   const sums = { tasks: 3, failed: 1, coreSeconds: 10, amount: 100n }
   assert.equal([failedTaskCost(sums), failedTaskCost({ ...sums, failedSeconds: 9 })], [33n, 90n])
   assert.equal(

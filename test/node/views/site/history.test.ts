@@ -1,4 +1,4 @@
-// The history of loads and prices: what is kept for how long, in one file that does not grow.
+// Tests the history of load and prices: its retention periods, and its single file of bounded size.
 
 import { statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
@@ -43,7 +43,7 @@ function opened(ctx: Context, path = join(ctx.tmp(), 'history'), own?: () => Own
   return { state, history, path }
 }
 
-t('two days are kept by five minutes, and 90 days by the mean of each hour', async (ctx) => {
+t('keeps five-minute samples for two days, and hourly means for 90 days', async (ctx) => {
   const { state, history, path } = opened(ctx)
   for (let hour = 0; hour < 50; hour++) {
     for (const [at, free] of [
@@ -76,42 +76,45 @@ t('two days are kept by five minutes, and 90 days by the mean of each hour', asy
   assert.ok(statSync(path).size < 50_000)
 })
 
-t('of this site the most that waited is kept, and the sum of what has ended', async (ctx) => {
-  let sample = { ...none, tasksWaiting: 7, callsWon: 1, tasksOwn: 3 }
-  const { state, history, path } = opened(ctx, undefined, () => sample)
-  await history.take()
-  sample = { ...none, tasksWaiting: 2, callsLost: 1, tasksOwn: 4, tasksLost: 1 }
-  const sum = { ...none, tasksWaiting: 7, callsWon: 1, callsLost: 1, tasksOwn: 7, tasksLost: 1 }
-  // It is up to date whenever somebody asks.
-  assert.equal(await history.readOwn(startMs), [{ epochMs: startMs, ...sum }])
-  state.nowMs += 10 * minuteMs
-  sample = { ...none, tasksOfOthers: 5 }
-  const all = await history.readOwn(startMs)
-  assert.equal(
-    all.map(({ tasksWaiting, tasksOfOthers }) => [tasksWaiting, tasksOfOthers]),
-    [
-      [7, 0],
-      [0, 5],
-    ],
-  )
-  sample = none
-  state.nowMs = startMs + 3 * 24 * hourMs
-  assert.equal(
-    (await history.readOwn(startMs))[0],
-    { epochMs: startMs, ...sum, tasksOfOthers: 5 },
-    'the sum of the hour',
-  )
-  sample = { ...none, tasksOwn: 9 }
-  await history.stop()
-  sample = none
-  const again = opened(ctx, path, () => sample)
-  again.state.nowMs = state.nowMs
-  const [last] = await again.history.readOwn(state.nowMs)
-  assert.equal(last!.tasksOwn, 9, 'what came after the last sample is there after a restart')
-  assert.ok(statSync(path).size < 2_900_000)
-})
+t(
+  "keeps this site's peak of waiting tasks, and its totals of finished tasks and calls",
+  async (ctx) => {
+    let sample = { ...none, tasksWaiting: 7, callsWon: 1, tasksOwn: 3 }
+    const { state, history, path } = opened(ctx, undefined, () => sample)
+    await history.take()
+    sample = { ...none, tasksWaiting: 2, callsLost: 1, tasksOwn: 4, tasksLost: 1 }
+    const sum = { ...none, tasksWaiting: 7, callsWon: 1, callsLost: 1, tasksOwn: 7, tasksLost: 1 }
+    // The data is current at every read.
+    assert.equal(await history.readOwn(startMs), [{ epochMs: startMs, ...sum }])
+    state.nowMs += 10 * minuteMs
+    sample = { ...none, tasksOfOthers: 5 }
+    const all = await history.readOwn(startMs)
+    assert.equal(
+      all.map(({ tasksWaiting, tasksOfOthers }) => [tasksWaiting, tasksOfOthers]),
+      [
+        [7, 0],
+        [0, 5],
+      ],
+    )
+    sample = none
+    state.nowMs = startMs + 3 * 24 * hourMs
+    assert.equal(
+      (await history.readOwn(startMs))[0],
+      { epochMs: startMs, ...sum, tasksOfOthers: 5 },
+      'the total of the hour',
+    )
+    sample = { ...none, tasksOwn: 9 }
+    await history.stop()
+    sample = none
+    const again = opened(ctx, path, () => sample)
+    again.state.nowMs = state.nowMs
+    const [last] = await again.history.readOwn(state.nowMs)
+    assert.equal(last!.tasksOwn, 9, 'counts since the last sample survive a restart')
+    assert.ok(statSync(path).size < 2_900_000)
+  },
+)
 
-t('it is there after a restart, and a torn file has gaps', async (ctx) => {
+t('the history survives a restart, and a truncated file has gaps', async (ctx) => {
   const { history, path, state } = opened(ctx)
   await history.take()
   await history.stop()
@@ -127,7 +130,7 @@ t('it is there after a restart, and a torn file has gaps', async (ctx) => {
   assert.equal(state.warned, 0)
 })
 
-t('64 sites have a row each, and more are left out', async (ctx) => {
+t('the first 64 sites have a row each, and further sites are omitted', async (ctx) => {
   const { state, history, path } = opened(ctx)
   state.samples = Array.from({ length: 70 }, (_, at) => sampleOf(`s${at}.example`))
   await history.take()
@@ -136,7 +139,7 @@ t('64 sites have a row each, and more are left out', async (ctx) => {
   assert.ok(statSync(path).size < 2_900_000)
 })
 
-t('a new site gets the row of one that has been away for 90 days', async (ctx) => {
+t('a new site reuses the row of one that has been absent for 90 days', async (ctx) => {
   const { state, history, path } = opened(ctx)
   const dayMs = 24 * hourMs
   const old = Array.from({ length: 64 }, (_, at) => sampleOf(`s${at}.example`))
@@ -149,14 +152,14 @@ t('a new site gets the row of one that has been away for 90 days', async (ctx) =
   await history.take()
   assert.equal([await pointsOf('new.example'), await pointsOf('s1.example')], [undefined, [8]])
   state.nowMs = startMs + 90 * dayMs + hourMs
-  // One of them is back.
+  // One of the old sites returns.
   state.samples = [old[0]!, ...state.samples]
   await history.take()
   assert.equal([await pointsOf('new.example'), await pointsOf('s1.example')], [[3], undefined])
   assert.equal([await pointsOf('newer.example'), await pointsOf('s0.example')], [undefined, [8]])
   assert.equal(await pointsOf('s2.example'), [8, 8])
   await history.stop()
-  // At the time of the site before: nothing of it is left.
+  // No data of the row's previous site remains.
   const again = opened(ctx, path)
   assert.equal((await again.history.read('new.example', 0, startMs))?.points, [])
   again.state.nowMs = state.nowMs
@@ -164,14 +167,14 @@ t('a new site gets the row of one that has been away for 90 days', async (ctx) =
   assert.equal(await again.history.read('s1.example', 0, state.nowMs), undefined)
 })
 
-t('without its file the site is told once, and goes on', async (ctx) => {
+t('an unwritable history file causes one warning, and the daemon continues', async (ctx) => {
   const { state, history } = opened(ctx, join(ctx.tmp(), 'no', 'folder', 'history'))
   await history.take()
   await history.take()
   assert.equal(state.warned, 1)
 })
 
-t('the line has a gap where nothing is known', () => {
+t('the chart line has a gap where data is missing', () => {
   const points = [0, 1, 4].map((at) => ({
     epochMs: at * 10,
     loadPermille: at * 250,

@@ -1,4 +1,5 @@
-// Several sites side by side: points at the same moments, and the prices that they have said.
+// Tests the comparison of several sites: samples at the same times, and the tariffs that the sites
+// have published.
 
 import { marketView } from '../../../../node/views/site/market-view.ts'
 import { keyPairFromSeed, sha256, sha256Hex } from '../../../../protocol/base/crypto.ts'
@@ -12,7 +13,7 @@ const t = suite('market view')
 const [minuteMs, dayMs] = [60_000, 86_400_000]
 const now = 20_000 * dayMs
 
-/** @param minutesAgo of each tariff */
+/** @param minutesAgo the age of each tariff */
 function ledger(site: SiteName, minutesAgo: readonly number[]) {
   const notes = new Map<string, string>()
   const tariffs = new Map<string, object>()
@@ -44,7 +45,7 @@ function ledger(site: SiteName, minutesAgo: readonly number[]) {
   return { tables, store: { get: async (_: string, key: string) => notes.get(key) } }
 }
 
-t('points are means of a step, and prices that are said together are one', async () => {
+t('points are means over a step, and tariffs published together are merged', async () => {
   const point = (minutes: number, loadPermille: number) => ({
     epochMs: now - minutes * minuteMs,
     loadPermille,
@@ -85,7 +86,7 @@ t('points are means of a step, and prices that are said together are one', async
   assert.equal(
     found.tariffs.map(({ index }) => index),
     [2, 3],
-    'the oldest was said days ago',
+    'the oldest tariff was published days ago',
   )
   assert.equal((await marketView(parts, { sites: ['gone'], days: 90 }, now)).tariffs, [])
   const hour = await marketView(parts, { sites: ['a'], days: 2, hours: 1 }, now)

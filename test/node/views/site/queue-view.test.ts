@@ -1,4 +1,4 @@
-// What waits at a site, in the order in which it goes, and what a drain would mean.
+// Tests the view of a site's pending jobs in their start order, and the effects of a drain.
 
 import { drainPreview, queuePage } from '../../../../node/views/site/queue-view.ts'
 import type { QueueRules } from '../../../../protocol/rules/jobs/queue.ts'
@@ -36,7 +36,7 @@ const queues: QueueRules = {
   ],
 }
 
-t('jobs stand in the order of their points, which are told part by part', () => {
+t('jobs are ordered by their points, which are itemized', () => {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ name: 'day', cores: 1_000 }))
   submitJob(world, home!, jobWith({ name: 'dark', cores: 1_000, queue: 'night' }))
@@ -64,7 +64,7 @@ t('jobs stand in the order of their points, which are told part by part', () => 
       ['day', undefined],
       ['dark', undefined],
     ],
-    'without queues the oldest goes first',
+    'without queues, the oldest job is first',
   )
   assert.equal(drainPreview(home!.tables, home!.name), {
     site: home!.name,

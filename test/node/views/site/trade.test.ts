@@ -1,4 +1,5 @@
-// What the sites have paid one another in the last 30 days, and since when each is a member.
+// Tests the totals that sites have paid one another in the last 30 days, and the date on which each
+// became a member.
 
 import { openTrade } from '../../../../node/views/site/trade.ts'
 import { keyPairFromSeed, sha256, sha256Hex } from '../../../../protocol/base/crypto.ts'
@@ -15,7 +16,7 @@ const dayMs = 86_400_000
 const now = 20_000 * dayMs + 5
 const hash = (name: string): Sid => sha256Hex(name) as Sid
 
-/** A log of a, as its database has it, that counts how often entries are read. */
+/** Returns the log of site a, as its database stores it, and records which entries are read. */
 function logOfA() {
   const notes: string[] = []
   const numbers = new Map<string, number>()
@@ -71,7 +72,7 @@ const accept = (to: SiteName, hold: string, amount: number, final: 0 | 1 = 1): o
   amount: BigInt(amount) as Microcredits,
 })
 
-t('the last 30 days count, and each entry is read once', async () => {
+t('sums the last 30 days, and reads each entry once', async () => {
   const log = logOfA()
   const trade = openTrade({ ...log, own: a })
   assert.equal(
@@ -96,13 +97,13 @@ t('the last 30 days count, and each entry is read once', async () => {
   log.say(c, 0, accept(a, 'new', 1))
   assert.equal((await trade.summarize(now)).rows[1], { site: c, earned: '1', spent: '0' })
   log.say(a, 0, accept(c, 'ours', 5))
-  assert.equal(await trade.today(now), { earned: 1n, spent: 5n }, 'of this day alone')
+  assert.equal(await trade.today(now), { earned: 1n, spent: 5n }, "only today's entries count")
   assert.equal(await trade.today(now + dayMs), { earned: 0n, spent: 0n })
   assert.equal(log.read, ['0-6', '6-7', '7-8'])
   assert.equal((await trade.summarize(now + 28 * dayMs)).rows[0]!.earned, '8', 'days end')
 })
 
-t('what was read before a failure counts once', async () => {
+t('entries that were read before a failure are counted once', async () => {
   const log = logOfA()
   log.say(a, 2, accept(b, 'first', 3))
   log.say(a, 1, accept(b, 'second', 4))
@@ -125,7 +126,7 @@ t('what was read before a failure counts once', async () => {
   assert.equal((await trade.summarize(now)).rows[0]!.spent, '7')
 })
 
-t('what is long ago is not read at all', async () => {
+t('entries older than the period are not read', async () => {
   const log = logOfA()
   for (let at = 0; at < 40; at++) log.say(a, 100 - at, accept(b, `old ${at}`, 1))
   log.say(a, 1, accept(b, 'new', 5))
@@ -133,7 +134,7 @@ t('what is long ago is not read at all', async () => {
   assert.equal(log.read, ['40-41'])
 })
 
-t('a member is one since its admission, as the log has it', async () => {
+t("a member's start date is that of its admission in the log", async () => {
   const log = logOfA()
   log.say(a, 9, accept(b, 'first', 1))
   const policy = log.say(a, 8, {

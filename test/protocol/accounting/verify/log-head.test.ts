@@ -1,4 +1,4 @@
-// Tests the head of an exported ledger that external witnesses have signed, too.
+// Tests the head of an exported ledger that external witnesses have also signed.
 
 import { readHead } from '../../../../protocol/accounting/verify/log-head.ts'
 import { formatNote } from '../../../../protocol/base/note.ts'
@@ -20,9 +20,9 @@ async function kindOf(signatures: number, signatureBytes: number): Promise<strin
   return head.kind
 }
 
-t('more than sixteen signatures are read, and long ones, within a bound', async () => {
+t('accepts more than sixteen signatures, and long ones, up to a limit', async () => {
   assert.equal(await kindOf(17, 72), 'head')
-  // ML-DSA-44, with the time before it.
+  // An ML-DSA-44 signature, preceded by its timestamp.
   assert.equal(await kindOf(20, 2_428), 'head')
   assert.equal(await kindOf(65, 72), 'broken')
 })

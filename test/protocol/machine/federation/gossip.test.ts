@@ -1,5 +1,6 @@
-// The validator of gossip: for every kind of note on both topics whether it goes on to others, is
-// dropped, or is held against who passed it on; and judging changes nothing.
+// Tests the gossip validator. For every kind of note on both topics, it checks whether the note is
+// forwarded, ignored, or rejected with a penalty for the relaying peer. Validation changes no
+// state.
 
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { unshape } from '../../../../protocol/base/shape.ts'
@@ -32,7 +33,7 @@ function verdict(topic: GossipTopic, from: Identity, note: string, nowEpochMs = 
   const judged = view(hearer)
   const heard = { topic, from: from.site, note, nowEpochMs }
   const judgement = judgeGossip(judged, hearer.self, heard)
-  assert.equal(judged.writes(), [], 'judging changes nothing')
+  assert.equal(judged.writes(), [], 'validation changes no state')
   assert.equal('event' in judgement, judgement.verdict === 'accept')
   return judgement.verdict
 }
@@ -40,10 +41,10 @@ function verdict(topic: GossipTopic, from: Identity, note: string, nowEpochMs = 
 const { identity: writer } = author
 const { identity: other } = passer
 
-t('[GOSSIP-1] an offer counts only from the site that signed it', () => {
+t('[GOSSIP-1] an offer is accepted only from the site that signed it', () => {
   const good = offer(writer)
   assert.equal(verdict('offers', writer, good), 'accept')
-  assert.equal(verdict('offers', other, good), 'reject', 'another says it is its own')
+  assert.equal(verdict('offers', other, good), 'reject', 'another site claims to be its author')
   assert.equal(verdict('offers', outsider, good), 'reject')
   assert.equal(verdict('offers', writer, offer(writer, {}, other)), 'reject')
   assert.equal(verdict('offers', other, offer(writer, {}, other)), 'reject')
@@ -53,7 +54,7 @@ t('[GOSSIP-1] an offer counts only from the site that signed it', () => {
   )
 })
 
-t('[GOSSIP-1] a call counts only from the site that signed it', () => {
+t('[GOSSIP-1] a call is accepted only from the site that signed it', () => {
   const good = call(writer)
   assert.equal(verdict('announcements', writer, good), 'accept')
   assert.equal(verdict('announcements', other, good), 'reject')
@@ -62,10 +63,10 @@ t('[GOSSIP-1] a call counts only from the site that signed it', () => {
   assert.equal(verdict('announcements', writer, good.replace('"tasks":3', '"tasks":4')), 'reject')
 })
 
-t('[GOSSIP-2] what is old, or of a site that is not known yet, is ignored without blame', () => {
+t("[GOSSIP-2] a stale note, or an unknown site's note, is ignored without a penalty", () => {
   const known = view(hearer).get('offers', author.name)!
   const { sequence } = known.offer
-  assert.equal(verdict('offers', writer, known.note), 'ignore', 'the same again')
+  assert.equal(verdict('offers', writer, known.note), 'ignore', 'a duplicate')
   assert.equal(verdict('offers', writer, offer(writer, { sequence: sequence - 1 })), 'ignore')
   const lasts = (600 + 600) * 1_000
   assert.equal(verdict('offers', writer, offer(writer), startMs + lasts), 'accept')
@@ -75,7 +76,7 @@ t('[GOSSIP-2] what is old, or of a site that is not known yet, is ignored withou
   assert.equal(verdict('announcements', outsider, 'junk'), 'ignore')
 })
 
-t('[GOSSIP-2] a call of a later version is passed over without blame', () => {
+t('[GOSSIP-2] a call of a later version is ignored without a penalty', () => {
   const later = (by: Identity): string => {
     const body = { ...goodCall({ fed, home: writer.site }), telepathy: 1 }
     return seal('announce', unshape(body), by.signer.statement).note
@@ -85,7 +86,7 @@ t('[GOSSIP-2] a call of a later version is passed over without blame', () => {
   assert.equal(verdict('announcements', other, later(writer)), 'reject')
 })
 
-t('[GOSSIP-2] what is false is held against the peer that passed it on', () => {
+t('[GOSSIP-2] an invalid note is rejected, which penalizes the relaying peer', () => {
   const wrong: readonly (readonly [GossipTopic, string])[] = [
     ['offers', 'junk'],
     ['offers', ''],
@@ -101,7 +102,7 @@ t('[GOSSIP-2] what is false is held against the peer that passed it on', () => {
   for (const [topic, note] of wrong) assert.equal(verdict(topic, writer, note), 'reject', note)
 })
 
-t('what is accepted becomes the event that its topic stands for', () => {
+t('an accepted note becomes the event for its topic', () => {
   const nowEpochMs = startMs + 5_000
   const [fresh, called] = [offer(writer), call(writer)]
   const heard = { from: author.name, nowEpochMs }
@@ -125,10 +126,10 @@ t('what is accepted becomes the event that its topic stands for', () => {
   })
   dispatch(world, hearer, known.event)
   assert.equal(view(hearer).get('offers', author.name)?.note, fresh)
-  assert.equal(verdict('offers', writer, fresh), 'ignore', 'it is known now')
+  assert.equal(verdict('offers', writer, fresh), 'ignore', 'the offer is now a duplicate')
 })
 
-t('[GOSSIP-2] a site whose admission arrives later is heard then', () => {
+t("[GOSSIP-2] a site's notes are accepted once its admission arrives", () => {
   const trial = view(hearer)
   const admitted = trial.get('ledgerMembers', passer.name)!
   trial.remove('ledgerMembers', passer.name)

@@ -1,4 +1,5 @@
-// Two machines that have become quiet: who says what about the books, when, and what is forgotten.
+// Tests reconciliation between two idle state machines: which site issues which statement, when,
+// and which records are purged.
 
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
@@ -36,7 +37,7 @@ function oneJob(world: World, home: Site, host: Site): void {
   takeAll(world, home)
 }
 
-t('[RECONCILE-1] a pair that is quiet reconciles once, and forgets what has ended', () => {
+t('[RECONCILE-1] an idle pair reconciles once, and purges its closed holds', () => {
   const [world, home, host] = federation(2)
   oneJob(world, home!, host!)
   assert.equal([holds(home!), holds(host!)], [1, 1])
@@ -51,13 +52,13 @@ t('[RECONCILE-1] a pair that is quiet reconciles once, and forgets what has ende
     [...view(site).entries('ledgerReconciled')].map(([, { sid, state }]) => [sid, state]),
   )
   assert.equal(mine, theirs)
-  // The tranche is remembered as long as its job; its hold is not needed for that.
+  // The tranche is kept as long as its job, and does not need its hold for that.
   assert.equal(homeTranches(home!)[0]!.state, { kind: 'settled', how: 'accepted' })
   pass(world, 2 * 3_600_000)
   assert.equal(counted(home!, 'reconcile_offered'), 1)
 })
 
-t('[RECONCILE-1] not again within the hour, whatever is said', () => {
+t('[RECONCILE-1] a pair reconciles at most once per hour, despite new statements', () => {
   const [world, home, host] = federation(2)
   pass(world, 60_000)
   assert.equal(counted(home!, 'reconciled'), 1)
@@ -74,12 +75,13 @@ t('[RECONCILE-1] not again within the hour, whatever is said', () => {
   assert.equal([counted(home!, 'reconcile_offered'), counted(host!, 'reconciled')], [2, 2])
 })
 
-t('[RECONCILE-3] an offer that is not answered is made again, ever more rarely', () => {
+t('[RECONCILE-3] an offer without a response is repeated at increasing intervals', () => {
   const [world, home, host] = federation(2)
   const deaf = (message: Message, from: Site): boolean =>
     from === host && message.kind === 'statements' && message.notes.length > 0
   pass(world, 3_600_000, deaf)
-  // It was agreed at once, but nobody heard of it: nothing new is offered before that is known.
+  // The host agreed immediately, but the agreement was lost. No new offer is issued until it
+  // arrives.
   assert.equal([counted(home!, 'reconciled'), counted(host!, 'reconciled')], [0, 1])
   const offers = counted(home!, 'reconcile_offered')
   assert.ok(offers >= 2 && offers <= 9, `${offers} offers in an hour`)
@@ -87,7 +89,7 @@ t('[RECONCILE-3] an offer that is not answered is made again, ever more rarely',
   assert.ok(counted(home!, 'reconciled') >= 1)
 })
 
-t('[RECONCILE-2] books that differ are not agreed to', () => {
+t('[RECONCILE-2] a site does not agree to accounts that differ from its own', () => {
   const [world, home, host] = federation(2)
   oneJob(world, home!, host!)
   const key = `${host!.name}>${home!.name}`
@@ -99,12 +101,12 @@ t('[RECONCILE-2] books that differ are not agreed to', () => {
   assert.equal([holds(home!), holds(host!)], [1, 1])
 })
 
-t('[RECONCILE-4] a hold that nothing stands behind is given up', () => {
+t('[RECONCILE-4] a hold without a tranche is released', () => {
   const [world, home, host] = federation(2)
   dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const left = homeTranches(home!)[0]!.hold
-  // What a machine that failed in its own way might leave behind.
+  // An internal fault of the state machine might leave this state.
   host!.tables.get('hostTranches')!.clear()
   pass(world, 120_000)
   assert.equal(counted(host!, 'holds_left_answered'), 1)

@@ -1,5 +1,6 @@
-// A database that was put back from a backup: found by what peers hold, stopped before it says
-// anything, begun anew in a new epoch, and brought together with every peer.
+// Tests a database that was restored from a backup. The restore is detected from what peers hold,
+// the site stops before it issues a statement, and it then starts a new epoch and resynchronizes
+// with every peer.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
@@ -78,7 +79,7 @@ function grant(world: World, site: Site, to: Site, limit: bigint): void {
   })
 }
 
-/** What lies beside the keys: the root key's notes. */
+/** The root key's notes, which are stored next to the keys. */
 const renewals = new Map<string, string[]>()
 t.before.each(() => renewals.clear())
 
@@ -88,7 +89,7 @@ function takeLost(site: Site, note: string): void {
   commit(site, trial.writes())
 }
 
-/** What `gridnode ledger recover` does. */
+/** Performs the steps of `gridnode ledger recover`. */
 function recover(world: World, site: Site): void {
   const { identity } = site
   const trial = view(site)
@@ -126,13 +127,17 @@ function mirrored(left: Site, right: Site): void {
     [right, left],
   ] as const) {
     const { epoch } = openHead(view(site))
-    assert.equal(directionOf(view(site), site.name, other.name).e, epoch, 'speaks in its epoch')
+    assert.equal(
+      directionOf(view(site), site.name, other.name).e,
+      epoch,
+      'the site issues statements in its current epoch',
+    )
     assert.equal([...view(site).entries('outbox')], [])
     assert.equal(view(site).get('troubles', other.name), undefined)
   }
 }
 
-/** A job of one task of `home` is run at `host` and paid. */
+/** Runs a one-task job of `home` at `host`, through to payment. */
 function work(world: World, home: Site, host: Site, nonce: string): void {
   submitJob(
     world,
@@ -146,7 +151,7 @@ function work(world: World, home: Site, host: Site, nonce: string): void {
     }),
   )
   pass(world, 3_000)
-  assert.equal(hostTranches(host).length, 1, 'the host has taken it')
+  assert.equal(hostTranches(host).length, 1, 'the host has accepted the job')
   runAll(world, host)
   takeAll(world, home)
   pass(world, 1_000)
@@ -156,7 +161,7 @@ function work(world: World, home: Site, host: Site, nonce: string): void {
   }
 }
 
-t('[RECOVER-1] a statement of ours that we have lost puts us in quarantine', () => {
+t('[RECOVER-1] a site is quarantined when a peer presents a statement that it has lost', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const old = backup(a)
   grant(world, a, b, 11n)
@@ -173,10 +178,10 @@ t('[RECOVER-1] a statement of ours that we have lost puts us in quarantine', () 
   grant(world, a, b, 12n)
   pass(world, 60_000)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
-  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no lie')
+  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
 })
 
-/** Its operator asks for more for each task. */
+/** Raises the site's price per task. */
 function raisePrices(site: Site): void {
   const { tariff } = site.self
   site.self = { ...site.self, tariff: { ...tariff, task: microcredits(tariff.task + 1n) } }
@@ -184,7 +189,7 @@ function raisePrices(site: Site): void {
 
 const postedBy = (site: Site): string => view(site).get('ownTariff', 'own') ?? ''
 
-t('[DELIVER-8] a site that has just started posts new prices, and shows heads, later', () => {
+t('[DELIVER-8] a site that has just started delays its new prices and its heads', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const [before, said] = [postedBy(a), directionOf(view(a), a.name, '*').n]
   raisePrices(a)
@@ -194,14 +199,14 @@ t('[DELIVER-8] a site that has just started posts new prices, and shows heads, l
   a.effects.length = 0
   pass(world, 15_000)
   const showsHead = (): boolean => a.effects.some(({ kind }) => kind === 'sendHead')
-  assert.equal([postedBy(a), showsHead()], [before, false], 'until then the old ones count')
+  assert.equal([postedBy(a), showsHead()], [before, false], 'the old prices apply until then')
   pass(world, 10_000)
   assert.ok(postedBy(a) !== before)
-  assert.ok(showsHead(), 'who has asked meanwhile has it now')
+  assert.ok(showsHead(), 'a peer that requested the head meanwhile now receives it')
   assert.equal(directionOf(view(a), a.name, '*').n, said + 1)
 })
 
-t('[DELIVER-8] a site whose peers are all away goes on after a minute', () => {
+t('[DELIVER-8] a site whose peers are all unreachable continues after a minute', () => {
   const [world, a] = federation(2) as [World, Site, Site]
   const before = postedBy(a)
   raisePrices(a)
@@ -212,7 +217,7 @@ t('[DELIVER-8] a site whose peers are all away goes on after a minute', () => {
   assert.ok(postedBy(a) !== before)
 })
 
-t('[DELIVER-8] a peer that takes its counter back again and again silences nobody', () => {
+t('[DELIVER-8] a peer that repeatedly retracts its counter cannot silence a site', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const before = postedBy(a)
   raisePrices(a)
@@ -228,7 +233,7 @@ t('[DELIVER-8] a peer that takes its counter back again and again silences nobod
   assert.ok(postedBy(a) !== before)
 })
 
-t('[RECOVER-1] a claim without a proof is shown and does nothing else', () => {
+t('[RECOVER-1] an unproven claim to have later statements is only reported', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const have = directionOf(view(a), a.name, b.name).n + 5
   tell(world, b, a, { kind: 'statements', notes: [], have, have_e: 1, heard: 1 })
@@ -241,7 +246,7 @@ t('[RECOVER-1] a claim without a proof is shown and does nothing else', () => {
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(13n))
 })
 
-t('[RECOVER-2] [RECOVER-3] a restored host gets its books back and is paid again', () => {
+t('[RECOVER-2] [RECOVER-3] a restored host recovers its accounts, and is paid again', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   work(world, home, host, '1')
   const old = backup(host)
@@ -262,7 +267,7 @@ t('[RECOVER-2] [RECOVER-3] a restored host gets its books back and is paid again
   mirrored(home, host)
 })
 
-t('[RECOVER-3] both restored at once agree on what both hold', () => {
+t('[RECOVER-3] two sites restored at the same time agree on the statements that both hold', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   const first = backup(home)
   work(world, home, host, '1')
@@ -282,7 +287,7 @@ t('[RECOVER-3] both restored at once agree on what both hold', () => {
   mirrored(home, host)
 })
 
-t('[RECOVER-2] a peer fills the log of who begins anew with nothing but prices', () => {
+t("[RECOVER-2] a recovering site logs only the tariffs among a peer's public statements", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   recover(world, a)
   restart(world, a)
@@ -317,7 +322,7 @@ t('[RECOVER-2] a peer fills the log of who begins anew with nothing but prices',
   assert.equal(openHead(view(a)).frontier.size, before)
 })
 
-t('[RECOVER-2] what a peer tells unasked is no answer to words that we have lost', () => {
+t('[RECOVER-2] unsolicited history from a peer is not accepted in place of lost statements', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   const old = backup(host)
   work(world, home, host, '1')
@@ -345,13 +350,13 @@ t('[RECOVER-2] what a peer tells unasked is no answer to words that we have lost
     pruned: 0,
     cursor: '',
   })
-  assert.equal(directionOf(view(host), home.name, host.name), before, 'nothing of it is taken')
+  assert.equal(directionOf(view(host), home.name, host.name), before, 'none of it is accepted')
   meet(world, home, host)
   pass(world, 20_000)
   mirrored(home, host)
 })
 
-t('[RECOVER-3] restored again in its new epoch, and its peer meanwhile, too', () => {
+t('[RECOVER-3] a site recovers from repeated restores, even if its peer is also restored', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   const first = [backup(home), backup(host)] as const
   work(world, home, host, '1')
@@ -376,7 +381,7 @@ t('[RECOVER-3] restored again in its new epoch, and its peer meanwhile, too', ()
   assert.equal(openHead(view(host)).epoch, 4)
 })
 
-t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
+t('[PEER-3] after a key rotation, statements signed with the old key are rejected', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const last = directionOf(view(a), a.name, b.name)
   const stolen = a.identity.signer
@@ -417,7 +422,7 @@ t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
     ),
   )
   tell(world, a, b, { kind: 'statements', notes: [forged], have: 0, have_e: 1, heard: 1 })
-  assert.equal(directionOf(view(b), a.name, b.name).n, last.n, 'it opens nothing')
+  assert.equal(directionOf(view(b), a.name, b.name).n, last.n, 'the statement is not accepted')
   assert.match(view(b).get('troubles', a.name)?.detail ?? '', /bad_signature/)
   assert.equal(isOwnStatement(view(a), a.name, forged), false)
   grant(world, a, b, 77n)

@@ -95,7 +95,7 @@ t('[ACCOUNT-3] an account is not reassigned before reassign_after', () => {
   assert.equal(run(world, home, host, 'bob'), 'g1')
 })
 
-t('[ACCOUNT-4] guests leave accounts to local users, also idle ones', () => {
+t('[ACCOUNT-4] guests leave accounts for local users, even for idle ones', () => {
   const [world, home, host] = withPool(4)
   assert.equal(run(world, host, host, 'local'), 'g1')
   const guests = ['a', 'b', 'c', 'd'].map((user) => run(world, home, host, user))

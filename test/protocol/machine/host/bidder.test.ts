@@ -1,5 +1,5 @@
-// The site's own program for prices: what it is asked, what becomes of its answers, and of none.
-// Then what an operator sees of the last calls.
+// Tests the site's pricing program: its requests, the handling of its responses and failures, and
+// the operator's view of recent calls.
 
 import { bidsResponse } from '../../../../node/views/site/bids-view.ts'
 import { pricesResponse } from '../../../../node/views/site/prices-view.ts'
@@ -57,7 +57,7 @@ function asked(host: Site) {
   return host.effects.flatMap((one) => (one.kind === 'askBidder' ? [one] : []))
 }
 
-/** About calls, not about the offer. */
+/** Returns the requests about calls, without those about the offer. */
 function askedOfCalls(host: Site) {
   return asked(host).filter(({ question }) => question !== 'offer')
 }
@@ -72,13 +72,13 @@ function calls(host: Site): AnsweredCall[] {
   return [...view(host).entries('answeredCalls')].map(([, call]) => call)
 }
 
-/** What the home has heard of the host in its first round. */
+/** Returns the host's response in the home's first round. */
 function heard(home: Site, host: Site) {
   const [first] = [...view(home).entries('auctions')].map(([, { entries }]) => entries[host.name])
   return first
 }
 
-t('[BIDDER-1] its factor is that of the bid, and of the contract', () => {
+t("[BIDDER-1] the program's factor applies to the bid and to the contract", () => {
   const [made, home, host] = world('refuse', 3)
   const [{ about }] = askedOfCalls(host) as [ReturnType<typeof asked>[0]]
   assert.equal(about, {
@@ -100,7 +100,11 @@ t('[BIDDER-1] its factor is that of the bid, and of the contract', () => {
     reputation: 500,
     answerMs: 500,
   } as never)
-  assert.equal([...view(host).entries('openBids')], [], 'cores are promised when it has answered')
+  assert.equal(
+    [...view(host).entries('openBids')],
+    [],
+    'cores are reserved only after the program responds',
+  )
   answer(made, host, { kind: 'price', factorPermille: 800 })
   const [call] = calls(host)
   const { task, coreHour } = host.self.tariff
@@ -114,7 +118,7 @@ t('[BIDDER-1] its factor is that of the bid, and of the contract', () => {
   )
 })
 
-t('[BIDDER-1] it names any row of the price list, which counts as long as its hours last', () => {
+t('[BIDDER-1] the program may select any price row, which applies while its hours last', () => {
   const partners: PriceRow = {
     name: 'partners',
     hours: ['mon-sun 00:00-24:00'],
@@ -153,7 +157,7 @@ t('[BIDDER-1] it names any row of the price list, which counts as long as its ho
   assert.equal(home.name, call?.home)
 })
 
-t('[BIDDER-1] where tasks run in a queue of their own, it hears how full that one is', () => {
+t('[BIDDER-1] the program receives the load of the queue in which the tasks would run', () => {
   const [made, home, host] = federation(2)
   const plain = host!.self.tariff
   const large = {
@@ -191,7 +195,7 @@ t('[BIDDER-1] where tasks run in a queue of their own, it hears how full that on
   )
 })
 
-t('[BIDDER-1] a row that is not there is no answer', () => {
+t('[BIDDER-1] a response that names an unknown row counts as a failure', () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price', row: 'friends' })
   assert.equal(
@@ -200,7 +204,7 @@ t('[BIDDER-1] a row that is not there is no answer', () => {
   )
 })
 
-t('[BIDDER-1] without a price of its own the load decides', () => {
+t('[BIDDER-1] the load sets the factor if the program gives none', () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price' })
   assert.equal(
@@ -209,7 +213,7 @@ t('[BIDDER-1] without a price of its own the load decides', () => {
   )
 })
 
-t('[BIDDER-1] its words of refusal reach the home as busy', () => {
+t("[BIDDER-1] the program's refusal reaches the home as busy, with its message", () => {
   const [made, home, host] = world('refuse')
   answer(made, host, { kind: 'refuse', words: 'not this week' })
   const refusal = { kind: 'refused', reason: 'busy', detail: 'not this week' } as const
@@ -221,35 +225,38 @@ t('[BIDDER-1] its words of refusal reach the home as busy', () => {
 })
 
 for (const fails of ['refuse', 'posted'] as const) {
-  t(`[BIDDER-2] no answer in time, nonsense, or too high a factor: ${fails}`, () => {
-    const troubles: readonly [(made: World, host: Site) => void, string][] = [
-      [(made) => pass(made, 500), 'no response within 500 ms'],
-      [
-        (made, host) => answer(made, host, { kind: 'nothing', why: 'it ended with 1' }),
-        'it ended with 1',
-      ],
-      [
-        (made, host) => answer(made, host, { kind: 'price', factorPermille: 2_001 }),
-        'factor 2.001 exceeds the maximum of 2.00',
-      ],
-    ]
-    for (const [happens, trouble] of troubles) {
-      const [made, home, host] = world(fails)
-      happens(made, host)
-      const [call] = calls(host)
-      assert.equal([call?.by, call?.trouble], ['nobody', trouble])
-      assert.equal(call?.outcome.kind, fails === 'refuse' ? 'refused' : 'won')
-      assert.equal(call?.asked?.factorPermille, fails === 'refuse' ? undefined : 1_000)
-      if (fails === 'refuse') {
-        const detail = "the site's pricing program did not respond"
-        assert.equal(heard(home, host), { kind: 'refused', reason: 'busy', detail })
+  t(
+    `[BIDDER-2] a timeout, invalid output or an excessive factor triggers the fallback: ${fails}`,
+    () => {
+      const troubles: readonly [(made: World, host: Site) => void, string][] = [
+        [(made) => pass(made, 500), 'no response within 500 ms'],
+        [
+          (made, host) => answer(made, host, { kind: 'nothing', why: 'it ended with 1' }),
+          'it ended with 1',
+        ],
+        [
+          (made, host) => answer(made, host, { kind: 'price', factorPermille: 2_001 }),
+          'factor 2.001 exceeds the maximum of 2.00',
+        ],
+      ]
+      for (const [happens, trouble] of troubles) {
+        const [made, home, host] = world(fails)
+        happens(made, host)
+        const [call] = calls(host)
+        assert.equal([call?.by, call?.trouble], ['nobody', trouble])
+        assert.equal(call?.outcome.kind, fails === 'refuse' ? 'refused' : 'won')
+        assert.equal(call?.asked?.factorPermille, fails === 'refuse' ? undefined : 1_000)
+        if (fails === 'refuse') {
+          const detail = "the site's pricing program did not respond"
+          assert.equal(heard(home, host), { kind: 'refused', reason: 'busy', detail })
+        }
+        assert.equal([...view(host).entries('openQuestions')], [])
       }
-      assert.equal([...view(host).entries('openQuestions')], [])
-    }
-  })
+    },
+  )
 }
 
-t('[BIDDER-3] the rules come again when it has answered', () => {
+t('[BIDDER-3] the rules are checked again after the program responds', () => {
   const [made, , host] = world('posted')
   dispatch(made, host, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   answer(made, host, { kind: 'price', factorPermille: 1_500 })
@@ -260,7 +267,7 @@ t('[BIDDER-3] the rules come again when it has answered', () => {
   assert.equal([...view(host).entries('openBids')], [])
 })
 
-t('[BIDDER-3] it is not asked about what the rules refuse, nor about our own jobs', () => {
+t("[BIDDER-3] the program is not consulted on refused calls, or on the site's own jobs", () => {
   const [made, home, host] = federation(2)
   const market = { ...host!.self.market, bidderFails: 'refuse' } as const
   for (const site of [home!, host!]) site.self = { ...site.self, market }
@@ -270,7 +277,7 @@ t('[BIDDER-3] it is not asked about what the rules refuse, nor about our own job
   assert.equal([...askedOfCalls(home!), ...askedOfCalls(host!)], [])
 })
 
-t('[BIDDER-4] the same call is asked about once, and gets one answer', () => {
+t('[BIDDER-4] a repeated call causes one request to the program, and gets one response', () => {
   const [made, home, host] = federation(2)
   host!.self = { ...host!.self, market: { ...host!.self.market, bidderFails: 'refuse' } }
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
@@ -286,7 +293,7 @@ t('[BIDDER-4] the same call is asked about once, and gets one answer', () => {
   )
 })
 
-t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for again', () => {
+t("[BIDDER-5] the program's factor for an unspecified home is published and refreshed", () => {
   const [made, , host] = federation(2)
   const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
   const market = { ...host!.self.market, bidderFails: 'refuse' } as const
@@ -304,15 +311,15 @@ t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for ag
   pass(made, 61_000)
   assert.equal(asked(host!).length, 2)
   say({ kind: 'price', factorPermille: 2_500 })
-  assert.equal(offered(), 2_000, 'no more than the tariff covers')
+  assert.equal(offered(), 2_000, "the factor is capped at the tariff's maximum")
   const byProgram = () =>
     pricesResponse(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
   assert.equal(byProgram(), true)
   say({ kind: 'nothing', why: 'it ended with 1' })
-  assert.equal([offered(), byProgram()], [1_000, undefined], 'the load decides again')
+  assert.equal([offered(), byProgram()], [1_000, undefined], 'the load sets the factor again')
 })
 
-t('after a crash nobody waits for an answer', () => {
+t('a response to a request from before a crash is ignored', () => {
   const [made, , host] = world('refuse')
   const { question } = askedOfCalls(host)[0]!
   restart(made, host)
@@ -322,7 +329,7 @@ t('after a crash nobody waits for an answer', () => {
   assert.equal(view(host).get('timers', `bidder/${question}`), undefined)
 })
 
-t('the last thousand calls are kept, the oldest goes first', () => {
+t('the last thousand calls are kept, and the oldest is evicted first', () => {
   const [made, home, host] = federation(2)
   const open = { by: 'load', outcome: { kind: 'open' } } as const
   const refused = { by: 'rules', outcome: { kind: 'refused', reason: 'busy', detail: '' } } as const
@@ -345,7 +352,7 @@ t('the last thousand calls are kept, the oldest goes first', () => {
   const all = { limit: callsRetained, home: undefined }
   note(0, 3, refused)
   const [first, ...others] = bidsResponse(host!.tables, all).calls
-  assert.equal([first?.times, others], [3, []], 'the same refusal in a row is one line')
+  assert.equal([first?.times, others], [3, []], 'consecutive identical refusals share one row')
   note(3, callsRetained + 4, open)
   const kept = [...view(host!).entries('answeredCalls')].map(([key]) => key)
   assert.equal([kept.length, kept[0]], [callsRetained, `${home!.name}/4`])

@@ -1,4 +1,4 @@
-// What a host bids for, from what its scheduler says of itself.
+// Tests which calls a host bids on, given the capacity that its scheduler reports.
 
 import { limits } from '../../../../protocol/base/limits.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -19,7 +19,7 @@ import { ask, responseTo } from './calls.ts'
 
 const t = suite('bids of a host')
 
-t('[NEED-8] no job comes for which one queue has the cores and another the time', () => {
+t("[NEED-8] a job is not placed if it needs one queue's cores and another queue's walltime", () => {
   const [world, home, host] = federation(2)
   const largest = [
     { cores: 8, memory_mib: 8_192, walltime_seconds: 3_600 },

@@ -1,4 +1,4 @@
-// Calls for bids that a test puts to a host itself, one after the other.
+// Sends calls for bids directly to a host, one at a time.
 
 import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
 import { readBidResponse, type BidResponse } from '../../../../protocol/rules/market/bid.ts'
@@ -8,7 +8,10 @@ import { tell, view, type Site, type World } from '../pair.ts'
 
 let auctions = 0
 
-/** The answer to a call: the core-hour of the bid's tariff, or the refusal. The bid is let go. */
+/**
+ * Returns the response to a call: the core-hour price of the bid's tariff, or the refusal. The bid
+ * is then released.
+ */
 export function ask(
   world: World,
   [home, host]: readonly [Site, Site],
@@ -21,7 +24,7 @@ export function ask(
 }
 
 export function bidFor(...args: Parameters<typeof responseTo>): BidResponse {
-  return responseTo(...args) ?? assert.fail('no answer')
+  return responseTo(...args) ?? assert.fail('no response')
 }
 
 export function responseTo(...args: Parameters<typeof openResponseTo>): BidResponse | undefined {

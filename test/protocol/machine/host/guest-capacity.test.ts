@@ -1,5 +1,5 @@
-// Hours and cores for the jobs of other sites, between two machines: what is bid, what waits, what
-// is given back, and that the site's own jobs are never touched.
+// Tests the hours and cores for guest jobs, between two state machines: the bids, which tasks wait
+// or are returned, and that the site's own jobs are unaffected.
 
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
@@ -25,7 +25,7 @@ import {
 } from '../pair.ts'
 import { bidFor } from './calls.ts'
 
-const t = suite('room for guests')
+const t = suite('guest capacity')
 
 /** It is 15:06:40 on a Sunday. */
 function two(hours: string, cores: number): [World, Site, Site] {
@@ -51,7 +51,7 @@ const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
     ...change,
   })
 
-t('[GUEST-1] a call is refused when its walltime does not end in time', () => {
+t('[GUEST-1] a call is refused if its walltime extends beyond the guest hours', () => {
   const [world, home, host] = two('sun 15:00-18:00', 0)
   const ask = (walltime: number): string => {
     const answer = bidFor(world, [home, host], { walltime_seconds: walltime })
@@ -62,10 +62,10 @@ t('[GUEST-1] a call is refused when its walltime does not end in time', () => {
   world.nowMs += 3 * 3_600_000
   assert.equal(ask(60), 'walltime: guest hours start at sun 15:00')
   const own = bidFor(world, [host, host], { walltime_seconds: 80_000 })
-  assert.equal(own.kind, 'bid', 'the site itself is no guest')
+  assert.equal(own.kind, 'bid', "the site's own jobs are not guests")
 })
 
-/** The scheduler has the tranche, and no task of it has started. */
+/** Submits the tranche to the scheduler, without starting any task. */
 function submitted(world: World, host: Site): TrancheId {
   const { id } = hostTranches(host)[0]!
   dispatch(world, host, { kind: 'trancheStaged', tranche: id })
@@ -74,7 +74,7 @@ function submitted(world: World, host: Site): TrancheId {
   return id
 }
 
-t('[GUEST-2] what has waited too long is taken out of the queue, what runs is left alone', () => {
+t('[GUEST-2] tasks that have waited too long are dequeued, and running ones continue', () => {
   const [world, home, host] = two('sun 15:00-18:00', 0)
   submitJob(world, home, work({ tasks: '1-3', array: 1, walltime_seconds: 3_600 }))
   pass(world, 2_000)
@@ -86,7 +86,7 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   observe(1, { kind: 'running', startedEpochMs: world.nowMs })
   const cancelled = (): unknown[] =>
     host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
-  // 17:00 less a minute is the latest start.
+  // The latest start is one minute before 17:00.
   pass(world, 6_700_000)
   assert.equal(cancelled(), [])
   pass(world, 60_000)
@@ -105,7 +105,11 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   assert.equal([first?.state, ...rest.map(({ how }) => how)], ['running', 'stopped', 'stopped'])
   assert.match(rest[0]!.detail, /^not started at site-b\.example: guest hours end at 18:00: 5\d/)
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
-  assert.equal([job?.state.kind, job?.waiting], ['open', [[2, 3]]], 'they are placed again')
+  assert.equal(
+    [job?.state.kind, job?.waiting],
+    ['open', [[2, 3]]],
+    'the tasks await placement again',
+  )
 })
 
 t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks run', () => {
@@ -198,7 +202,7 @@ t('[GUEST-3] a large task is overtaken only while older tranches keep it waiting
 const openJobs = (home: Site): number =>
   [...view(home).entries('jobs')].filter(([, job]) => job.state.kind === 'open').length
 
-t('[GUEST-4] the offer says what guests may, and the own jobs do not go by it', () => {
+t("[GUEST-4] the offer states the guest limits, which do not apply to the site's own jobs", () => {
   const [world, home, host] = two('sun 15:00-18:00', 3)
   const offer = () => view(home).get('offers', host.name)!.offer
   const { guests, ...rest } = offer()
@@ -211,7 +215,7 @@ t('[GUEST-4] the offer says what guests may, and the own jobs do not go by it', 
   })
   pass(world, 3 * 3_600_000)
   const closed = [offer().cores_per_task_max, offer().cores_free]
-  assert.equal(closed, [0, 0], 'which older sites show as draining')
+  assert.equal(closed, [0, 0], 'older sites show this as draining')
   submitJob(world, host, jobWith({ cores: 8, walltime_seconds: 80_000, place: 'home' }))
   pass(world, 3_000)
   assert.equal(hostTranches(host).length, 1)

@@ -1,4 +1,5 @@
-// A host's administrator ends a job of another site: what becomes of its tasks, here and at home.
+// Tests what happens to the tasks of a guest job, at the host and at the home, when the host's
+// administrator terminates it.
 
 import { guestNamed, guestsResponse } from '../../../../node/views/site/guests-view.ts'
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
@@ -54,7 +55,7 @@ function endAll(world: World, host: Site): void {
   carry(world)
 }
 
-t('a guest is listed with its owner, its cores and the id at the scheduler', () => {
+t("a guest job is listed with its owner, its cores and the scheduler's job id", () => {
   const [, home, host] = withJob(true)
   const { guests, total } = guestsResponse(host.tables, host.name, 10)
   const [row] = guests
@@ -69,7 +70,7 @@ t('a guest is listed with its owner, its cores and the id at the scheduler', () 
   assert.refused(guestNamed(host.tables, host.name, '471'), 'not_found')
 })
 
-t('[RUN-11] what runs is stopped, and the home hears the reason', () => {
+t('[RUN-11] running tasks are stopped, and the home receives the reason', () => {
   const [world, home, host] = withJob(true)
   const { id } = hostTranches(host)[0]!
   endAll(world, host)
@@ -87,7 +88,7 @@ t('[RUN-11] what runs is stopped, and the home hears the reason', () => {
   assert.equal(job?.refusedBy, [{ site: host.name, epochMs: nowMs, words }])
 })
 
-t('[RUN-6] what is ended in the scheduler itself is placed again, and its owner reads it', () => {
+t('[RUN-6] a task ended directly in the scheduler is placed again, and shows the reason', () => {
   const [world, home, host] = withJob(true)
   const { nowMs } = world
   observe(world, host, hostTranches(host)[0]!.id, {
@@ -104,7 +105,7 @@ t('[RUN-6] what is ended in the scheduler itself is placed again, and its owner 
   assert.equal(task?.detail, `${host.name}: somebody at the site ended it in the scheduler`)
 })
 
-t('[RUN-11] what waits is given back, and for a day nothing of the job is started', () => {
+t('[RUN-11] waiting tasks are returned, and the host starts none of the job for a day', () => {
   const [world, home, host] = withJob(false)
   endAll(world, host)
   pass(world, 300_000)

@@ -7,7 +7,7 @@ import { federation, dispatch, hostTranches, submitJob, view } from '../pair.ts'
 
 const t = suite('a task that runs out of memory')
 
-t('counts as run even within its first second, so that it is not repeated', () => {
+t('counts as having run even within its first second, so that it is not repeated', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote' }))
   const { id: tranche } = hostTranches(host!)[0]!

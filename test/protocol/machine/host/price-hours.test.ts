@@ -1,5 +1,5 @@
-// Price rows by the hour, between two machines: a row that requires the whole walltime, daylight
-// saving, and what released homes read of both in the offer.
+// Tests price rows with hours, between two state machines: a row that must cover the whole
+// walltime, daylight saving time, and how released homes read both in the offer.
 
 import { pricesResponse } from '../../../../node/views/site/prices-view.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -55,7 +55,7 @@ function two(change: Partial<PriceList> = {}): [World, Site, Site] {
 const offerAt = (home: Site, host: Site) => view(home).get('offers', host.name)!.offer
 const taskOf = (walltimeSeconds: number) => ({ ...smallTask, walltimeSeconds })
 
-/** What a released home reads of the list. */
+/** Returns the list as a released home reads it. */
 function released({ offset_minutes, rows }: PriceList): PriceList {
   return { offset_minutes, rows: rows.map(({ whole_walltime: _, ...row }) => row) }
 }
@@ -154,7 +154,7 @@ t('[PRICE-7] a task whose inputs arrive too late for the hours is not submitted'
   )
 })
 
-t('[PRICE-8] the offer has the present offset and the next changes', () => {
+t('[PRICE-8] the offer has the current UTC offset and its next changes', () => {
   const offset_changes = [-10, 16, 5_000, 9_000].map((hour, at) => ({
     at_ms: sunday(hour),
     offset_minutes: at % 2 === 0 ? 120 : 60,

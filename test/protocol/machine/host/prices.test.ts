@@ -1,5 +1,5 @@
-// What a host asks by its price list, between two machines: which tariffs it says and when, what a
-// contract pays when the list changes, and what a member can make it say.
+// Tests a host's price list, between two state machines: which tariffs the host issues and when,
+// what a contract pays when the list changes, and how many tariffs a member can make it issue.
 
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -39,7 +39,7 @@ const row = (change: Partial<PriceRow>): PriceRow => ({
   ...change,
 })
 
-/** The second site has these rows, and graphics processors at 20 credits an hour. */
+/** The second site has these rows, and GPUs at 20 credits per hour. */
 function two(...rows: PriceRow[]): [World, Site, Site] {
   const tariff = { ...plain.tariff, gpuHour: microcredits(20_000_000n) }
   const credit = { ...plain.credit, defaultLimit: microcredits(10n ** 12n) }
@@ -79,7 +79,7 @@ const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
     ...change,
   })
 
-/** The host's scheduler does what came; each task takes a minute. */
+/** The host's scheduler runs the tasks that have arrived. Each takes a minute. */
 function go(world: World, home: Site, host: Site, minutes: number): void {
   for (let minute = 0; minute < minutes; minute++) {
     for (const { id, phase, tasks } of hostTranches(host)) {
@@ -113,7 +113,7 @@ function go(world: World, home: Site, host: Site, minutes: number): void {
   }
 }
 
-/** The core-hours that tasks were paid for by, with their number. */
+/** Returns the number of paid tasks for each core-hour price. */
 function paid(host: Site): Record<string, number> {
   const tasks: Record<string, number> = {}
   for (const [, hold] of view(host).entries('ledgerHolds')) {
@@ -134,7 +134,7 @@ const said = (site: Site): bigint[] =>
     .map(([, one]) => one.core_hour as bigint)
     .toSorted((a, b) => Number(a - b))
 
-t('[PRICE-4] an array that runs across a change of price pays two', () => {
+t('[PRICE-4] an array that runs across a price change pays both prices', () => {
   // It is 15:06 on a Sunday.
   const [world, home, host] = two(row({ name: 'late', hours: ['sun 15:10-23:00'] }))
   submitJob(world, home, work({ tasks: '1-40', array: 1 }))
@@ -143,7 +143,7 @@ t('[PRICE-4] an array that runs across a change of price pays two', () => {
   assert.equal(noteOf(home), '40 of 40 tasks done')
 })
 
-t('[PRICE-4] the same holds for a new config', () => {
+t('[PRICE-4] an array that runs across a change of the config pays both prices', () => {
   const [world, home, host] = two()
   submitJob(world, home, work({ tasks: '1-40', array: 1 }))
   go(world, home, host, 2)
@@ -160,12 +160,12 @@ t('[PRICE-4] the same holds for a new config', () => {
   assert.equal(all['3600000'], before)
 })
 
-t('[PRICE-5, PRICE-6] the offer follows the hours, and a partner goes by its own row', () => {
+t('[PRICE-5, PRICE-6] the offer follows the hours, and a partner gets its own row', () => {
   const partner = row({ name: 'partner', homes: ['site-a.example' as never] })
   const [world, home, host] = two(partner, row({ name: 'late', hours: ['sun 15:10-23:00'] }))
   const rate = (): bigint => view(home).get('offers', host.name)!.offer.rate_core_hour
   assert.equal([home.name, rate()], [partner.homes![0], 3_600_000n])
-  // A minute of a core for what it costs a partner.
+  // The budget covers one core-minute at the partner's price.
   submitJob(world, home, work({ budget: microcredits(20_000n) }))
   go(world, home, host, 2)
   assert.equal(noteOf(home), '1 of 1 task done')
@@ -173,7 +173,7 @@ t('[PRICE-5, PRICE-6] the offer follows the hours, and a partner goes by its own
   assert.equal(rate(), 1_000_000n)
 })
 
-t('a site with very many attributes leaves its list out rather than go unseen', () => {
+t('a site with very many attributes omits its price list, so that its offer still fits', () => {
   const [world, home, host] = two()
   const attributes = Array.from({ length: 48 }, (_, at) => ({
     name: `about_${at}`,
@@ -193,7 +193,7 @@ function configure(world: World, site: Site, change: Partial<Self>): void {
   carry(world)
 }
 
-t('[PRICE-2] each price is said once, over starts and changes', () => {
+t('[PRICE-2] each tariff is issued once, across restarts and config changes', () => {
   const rows = [
     row({ hours: ['mon'] }),
     row({ name: 'same', cores_min: 2 }),
@@ -214,24 +214,24 @@ t('[PRICE-2] each price is said once, over starts and changes', () => {
   assert.equal(said(host), [5n, 1_000_000n, 3_600_000n])
 })
 
-t('[PRICE-2, PRICE-3] prices of graphics processors are said when a call needs them', () => {
+t('[PRICE-2, PRICE-3] GPU tariffs are issued when a call needs them', () => {
   const [world, home, host] = two(row({ cores_min: 2 }))
   const pair = [home, host] as const
   assert.equal(said(host), [1_000_000n, 3_600_000n])
   assert.match(ask(world, pair, { walltime_seconds: 86_401 }, 1), /^walltime: /)
-  assert.equal(said(host).length, 2, 'what is refused needs no price')
+  assert.equal(said(host).length, 2, 'a refused call needs no tariff')
   assert.equal(ask(world, pair, {}, 1), '23600000')
   assert.equal(ask(world, pair, { cores: 2 }, 1), '7000000')
   assert.equal(ask(world, pair, { cores: 2 }, 2), '13000000')
-  assert.equal(ask(world, pair, {}, 1), '23600000', 'it is there already')
+  assert.equal(ask(world, pair, {}, 1), '23600000', 'the tariff already exists')
   assert.equal(ask(world, pair, {}, 2), '43600000')
   world.nowMs += 1_200_000
   assert.equal(
     ask(world, pair, {}, 3),
     'busy: the price for this size (cores: 1, GPUs: 3) is not published yet; try again in 40m',
   )
-  assert.equal(ask(world, pair, {}, 0), '3600000', 'others are not concerned')
-  assert.equal(ask(world, [host, host], {}, 3), '3600000', 'nor is the site itself')
+  assert.equal(ask(world, pair, {}, 0), '3600000', 'other calls are unaffected')
+  assert.equal(ask(world, [host, host], {}, 3), '3600000', "the site's own calls are unaffected")
   assert.equal(said(host).length, 6)
   world.nowMs += 2_400_000
   assert.equal(ask(world, pair, {}, 3), '63600000')
@@ -242,12 +242,12 @@ function keep(site: Site, table: string, records: Readonly<Record<string, unknow
   tables.set(table, new Map([...(tables.get(table) ?? []), ...Object.entries(records)]))
 }
 
-t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run there', () => {
+t('[PRICE-1] a row with a queue applies to tasks that fit that queue, and they run there', () => {
   const bigmem = row({ name: 'large', memory_mib_min: 4_096, core_hour: microcredits(5_000_000n) })
   const [world, home, host] = two({ ...bigmem, queue: 'bigmem' } as PriceRow)
   const large = { memory_mib: 16_384, cores: 4 }
   const pair = [home, host] as const
-  assert.match(ask(world, pair, large, 0), /^memory: /, 'the queue is not seen yet')
+  assert.match(ask(world, pair, large, 0), /^memory: /, 'the queue has not been observed yet')
   const queue = {
     name: 'bigmem',
     coresTotal: 8,
@@ -277,9 +277,9 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
   const longer = { ...queue, walltimeSecondsMax: small.walltimeSecondsMax }
   dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [longer] } })
   pass(world, 30_000)
-  assert.equal(told(), undefined, 'one queue has the most of all')
+  assert.equal(told(), undefined, 'one queue has the maximum of every resource')
   dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
-  // Its home finds it by the offer, and the scheduler is told.
+  // The home finds the queue in the offer, and the submission to the scheduler names it.
   pass(world, 30_000)
   submitJob(world, home, work({ ...large, tasks: '1-3', array: 1 }))
   pass(world, 3_000)
@@ -288,10 +288,14 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
     contracts.map(({ queue: name, slots }) => [name, slots]),
     [['bigmem', 2]],
   )
-  assert.equal(ask(world, pair, { tasks: 2 }, 0), '3600000', 'the usual cores are all free')
+  assert.equal(
+    ask(world, pair, { tasks: 2 }, 0),
+    '3600000',
+    "the default queue's cores are all free",
+  )
 })
 
-t('[PRICE-3] all homes together have it say no more than so many, and never fill its log', () => {
+t('[PRICE-3] on-demand tariffs are limited across all homes, and cannot fill the log', () => {
   const [world, home, host] = two()
   const recent = Array(tariffsOnDemandMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
   keep(host, 'tariffsAsked', { own: recent })

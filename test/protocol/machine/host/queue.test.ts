@@ -1,4 +1,4 @@
-// The queue of a host as its bids tell it.
+// Tests a host's queue as its bids report it.
 
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { coresLeft } from '../../../../protocol/machine/host/capacity.ts'
@@ -35,7 +35,7 @@ function waitOf(world: World, host: Site, home: SiteName): number {
   return within(world, host, (turn) => queueSeconds(turn, call))
 }
 
-t('[BID-11] a job of the site itself passes the guests that wait, another guest does not', () => {
+t("[BID-11] the site's own job overtakes waiting guests, but another guest does not", () => {
   const [world, home, host] = federation(2)
   dispatch(world, host!, {
     kind: 'capacityObserved',
@@ -59,7 +59,7 @@ t('[BID-11] a job of the site itself passes the guests that wait, another guest 
   assert.equal([waitOf(world, host!, host!.name), waitOf(world, host!, home!.name)], [0, 600])
 })
 
-t('the last tasks of an array that run take a core each, however brief those before were', () => {
+t("an array's last running tasks count as one core each, however short the earlier ones", () => {
   const [world, home, host] = federation(2)
   submitJob(
     world,

@@ -23,7 +23,7 @@ const rentals = { cores: 4, soonestSeconds: 1, aheadSeconds: 86_400, bookedCoreH
 const leadMs = 30_000
 const cutOff = (): boolean => true
 
-/** Books machines 0 and 1 at `b`, and machine 2 at `c`. */
+/** Reserves machines 0 and 1 at `b`, and machine 2 at `c`. */
 function confirmed(): { world: World; home: Site; b: Site; c: Site } {
   const [world, home, b, c] = federation(3, [{}, { rentals }, { rentals }])
   const job = jobWith({ inputs: '', inputs_bytes: 0, tasks: '0-2', array: 1, rerun: 0 })
@@ -85,7 +85,7 @@ t('[PEERS-2] lost messages are repeated, and a changed address is distributed', 
   assert.equal(addressesAt(b), 'n0 n1 moved')
 })
 
-t('[PEERS-3] without the home the rental runs, and the host stops asking', () => {
+t('[PEERS-3] the rental runs while the home is unreachable, and the host stops asking', () => {
   const { world, b } = confirmed()
   const timer = `peers/${contractAt(b).id}`
   pass(world, leadMs, cutOff)

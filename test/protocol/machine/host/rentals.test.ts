@@ -51,7 +51,7 @@ function machines(tasks: number, start_ms: number, hours = 1): Partial<Announcem
   return { tasks, cores: 2, start_ms, walltime_seconds: hours * 3_600 }
 }
 
-/** Such as `2, next 19:00` or `busy: …`. */
+/** Returns a summary such as `2, next 19:00` or `busy: …`. */
 function summary(response: BidResponse | undefined): string {
   if (!response) return assert.fail('no response')
   const { next_ms: next } = response
@@ -71,7 +71,7 @@ function booked(host: Site): number {
   return bookings.reduce((sum, one) => sum + one.machines * one.cores, 0)
 }
 
-/** Books one machine of 6 cores for 10 minutes, and stages it. */
+/** Reserves one machine of 6 cores for 10 minutes, and stages it. */
 function book(world: World, [home, host]: Pair, start_ms: number) {
   const job = jobWith({ cores: 6, walltime_seconds: 600, rerun: 0 })
   const rental = { start_ms, machines: [{ site: host.name, count: 1 }] }
@@ -128,7 +128,7 @@ t('jobs use booked cores until the start, and rentals fit around jobs', () => {
   assert.equal(summary(bidFor(busy, busyPair, machines(3, at(16)))), '1, next 17:07')
 })
 
-t('a batch scheduler decides about its jobs, and needs margins and whole nodes', () => {
+t('with a batch scheduler, rentals ignore its jobs, and need margins and whole nodes', () => {
   const [world, pair, host] = two({ scheduler: 'slurm' })
   const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
   openResponseTo(world, pair, { tasks: 8, walltime_seconds: 7_200 })
@@ -140,7 +140,7 @@ t('a batch scheduler decides about its jobs, and needs margins and whole nodes',
   assert.equal(bid({ ...machines(2, at(20)), cores: 4 }), '1')
 })
 
-t('a rental must be within the hours of a price and of the guests', () => {
+t('a rental must be within the hours of a price row and the guest hours', () => {
   const rows = [
     row('evening', 1n, { for: 'rentals', hours: ['18:00-20:00'] }),
     row('rent', 2n, { for: 'rentals' }),

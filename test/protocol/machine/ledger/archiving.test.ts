@@ -1,4 +1,4 @@
-// Finished ledger records leave memory, and the ledger's state stays what it would be without that.
+// Tests that finished ledger records are moved out of memory without changing the ledger's state.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -231,7 +231,7 @@ t('[DAY-3] a snapshot that cannot be written ends the pause with an error', () =
   assert.equal(stored(home, 'ledgerHolds'), [2, 4])
 })
 
-t('[DAY-3] an administrator learns that a snapshot is being written', async () => {
+t('[DAY-3] an administrator is notified that a snapshot is still being written', async () => {
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 5)

@@ -1,4 +1,5 @@
-// What the log says by the clock: heads, local work, snapshots; and when entries may be dropped.
+// Tests the log's periodic statements (heads, local work and snapshots), and when entries may be
+// pruned.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
@@ -30,7 +31,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('log days')
+const t = suite('daily log statements')
 
 function said<K extends Statement['kind']>(
   site: Site,
@@ -47,7 +48,7 @@ function said<K extends Statement['kind']>(
     })
 }
 
-/** Somewhat after the next midnight, whatever the site's own minute is. */
+/** Advances to shortly after the next midnight, past the site's own scheduled minute. */
 function nextDay(world: World, site: Site): void {
   world.nowMs = (dayOf(world.nowMs) + 1) * dayMs + 1_800_000
   dispatch(world, site, { kind: 'woken' })
@@ -57,7 +58,7 @@ function nextDay(world: World, site: Site): void {
 function runHere(world: World, home: Site, name: string): void {
   submitJob(world, home, jobWith({ place: 'home', inputs: '', inputs_bytes: 0, name }))
   pass(world, 2_000)
-  assert.ok(hostTranches(home).length > 0, 'it runs here')
+  assert.ok(hostTranches(home).length > 0, 'the job runs at its home')
   runAll(world, home)
   takeAll(world, home)
 }
@@ -70,7 +71,7 @@ function records(site: Site): string[] {
     .map(([, line]) => line as string)
 }
 
-t('local work of a day is said as one root over salted records', () => {
+t("a day's local work is published as one root hash over salted records", () => {
   const [world, home] = federation(2) as [World, Site]
   const today = dayOf(world.nowMs)
   runHere(world, home, 'local')
@@ -89,10 +90,10 @@ t('local work of a day is said as one root over salted records', () => {
   assert.equal([digest?.day, digest?.count, digest?.root], [today, 1, toHex(root(frontier))])
   assert.equal(view(home).get('digestDay', dayKey(today)), undefined)
   nextDay(world, home)
-  assert.equal(said(home, 'digest').length, 1, 'a day without local work needs none')
+  assert.equal(said(home, 'digest').length, 1, 'a day without local work has no digest')
 })
 
-t('what was run for others stands in usages, not in the digest', () => {
+t('work for other sites appears in usage statements, not in the digest', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(world, 2_000)
@@ -101,7 +102,7 @@ t('what was run for others stands in usages, not in the digest', () => {
   assert.equal([records(home), records(host)], [[], []])
 })
 
-t('records are kept for their time and then go', () => {
+t('digest records are deleted after their retention period', () => {
   const [world, home] = federation(2) as [World, Site]
   runHere(world, home, 'local')
   nextDay(world, home)
@@ -113,7 +114,7 @@ t('records are kept for their time and then go', () => {
   assert.equal([records(home), [...view(home).entries('digests')]], [[], []])
 })
 
-t('heads that are held are said once a day', () => {
+t('the stored heads of other sites are published once a day', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const origin = `${b.name}/gridnode/${a.self.federation.slice(0, 16)}/e1`
   const head = { origin, size: 3, root: 'ab'.repeat(32) as never }
@@ -141,7 +142,7 @@ t('heads that are held are said once a day', () => {
   assert.equal(said(a, 'heads').length, 1)
 })
 
-t('many heads are said in four statements at most, in turns', () => {
+t('many heads are published in at most four statements a day, in rotation', () => {
   const [world, a] = federation(2) as [World, Site]
   const heads = new Map(
     Array.from({ length: 300 }, (_, at) => {
@@ -170,7 +171,7 @@ t('many heads are said in four statements at most, in turns', () => {
   assert.equal(seen.size, 300)
 })
 
-t('[DAY-1] an unheard site says nothing of it, and says it later', () => {
+t("[DAY-1] a restarted site defers its daily statements until it has its peers' counters", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   runHere(world, a, 'local')
   restart(world, a)
@@ -183,7 +184,7 @@ t('[DAY-1] an unheard site says nothing of it, and says it later', () => {
   assert.equal(said(a, 'digest').length, 1)
 })
 
-t('whoever asks for dropped entries is told that they were dropped', () => {
+t('a peer that requests pruned entries is notified that they were pruned', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const asked = {
     kind: 'sendHistory',
@@ -212,7 +213,7 @@ function snapshotted(world: World, site: Site): { size: number; text: string } {
   return stored as Extract<Effect, { kind: 'storeSnapshot' }>
 }
 
-t('[LEDGER-15] a snapshot says the state of the book right before it', () => {
+t("[LEDGER-15] a snapshot records the ledger's state immediately before it", () => {
   const [world, a] = federation(2) as [World, Site]
   const { frontier } = openHead(view(a))
   const { size, text } = snapshotted(world, a)
@@ -222,7 +223,7 @@ t('[LEDGER-15] a snapshot says the state of the book right before it', () => {
   assert.equal(view(a).get('snapshots', snapshotKey(size))?.state, statement?.state)
 })
 
-t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
+t('[DAY-2] entries are pruned only below a snapshot and a reconciliation', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const ask = (below: number, snapshot: number): Effect | undefined =>
     dispatch(world, a, {
@@ -245,7 +246,7 @@ t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   a.tables.set('ledgerReconciled', new Map([[key, { ...reconciled, index: 2 }]]))
   assert.equal(detail(ask(2, size)), '2')
   assert.equal(view(a).get('pruned', 'own')?.isDone, false)
-  // A crash before the entries were gone: they go at the next start.
+  // After a crash that precedes the deletion, the entries are deleted at the next start.
   const effects = dispatch(world, a, { kind: 'started', addresses: [] })
   assert.ok(effects.some((one) => one.kind === 'dropEntries' && one.below === 2))
   dispatch(world, a, { kind: 'entriesDropped', below: 2 })

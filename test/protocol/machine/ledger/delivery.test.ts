@@ -1,5 +1,6 @@
-// Delivery of statements: a connection begins with both counters, and a database that is older than
-// what its peers hold says nothing more to them, so that it cannot contradict itself.
+// Tests the delivery of statements. A connection begins with an exchange of counters. A database
+// that is older than what its peers hold sends them nothing more, so that it cannot contradict
+// itself.
 
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -43,7 +44,7 @@ function restore(site: Site, copy: Tables): void {
   for (const [name, records] of copy) site.tables.set(name, new Map(records))
 }
 
-t('[DELIVER-1] what was said while the connection was down arrives once it is up', () => {
+t('[DELIVER-1] statements issued while the connection was down arrive once it is up', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   dispatch(world, a, { kind: 'peerWentDown', site: b.name })
   grant(world, a, b, 7n)
@@ -55,7 +56,7 @@ t('[DELIVER-1] what was said while the connection was down arrives once it is up
   assert.equal(view(a).get('delivery', b.name)?.acked, lastIssued(view(a), a.name, b.name))
 })
 
-t('[DELIVER-3] nothing goes out before the peer has said what it has', () => {
+t('[DELIVER-3] no statement is sent before the peer has reported its counter', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   reconnect(world, a, b)
   grant(world, a, b, 9n)
@@ -65,7 +66,7 @@ t('[DELIVER-3] nothing goes out before the peer has said what it has', () => {
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
 })
 
-t('[DELIVER-3] a lost first word is asked for again', () => {
+t('[DELIVER-3] a lost initial counter is requested again', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   reconnect(world, a, b)
   grant(world, a, b, 9n)
@@ -75,7 +76,7 @@ t('[DELIVER-3] a lost first word is asked for again', () => {
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
 })
 
-t('[DELIVER-3] a lost first word is asked for again though there is nothing to say', () => {
+t('[DELIVER-3] a lost initial counter is requested again, even with nothing to send', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   a.tables.get('heardPeers')?.clear()
   reconnect(world, a, b)
@@ -85,7 +86,7 @@ t('[DELIVER-3] a lost first word is asked for again though there is nothing to s
   assert.ok(view(a).get('heardPeers', b.name))
 })
 
-t('[DELIVER-3] a database from before what the peer holds contradicts nothing', () => {
+t("[DELIVER-3] a database older than the peer's copy sends no conflicting statement", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const backup = copyOf(a.tables)
   grant(world, a, b, 11n)
@@ -94,11 +95,12 @@ t('[DELIVER-3] a database from before what the peer holds contradicts nothing', 
   restore(a, backup)
   reconnect(world, a, b)
   carry(world)
-  // Another statement under a number that the peer holds already: the lie that must not leave.
+  // A different statement with a number that the peer already holds. This equivocation must not be
+  // sent.
   grant(world, a, b, 12n)
   pass(world, 60_000)
   assert.equal(nextExpected(view(b), a.name, b.name), held)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
-  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no lie')
+  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
   assert.match(view(a).get('troubles', b.name)?.detail ?? '', /this database is stale/)
 })

@@ -1,5 +1,5 @@
-// Receipts: proven in groups, checked before they are kept, asked for again, and believed of no
-// other statement, log or key.
+// Tests receipts. They are proven in groups, verified before they are stored, and requested again
+// if lost. A proof for another statement, log or key is rejected.
 
 import { formatCheckpoint } from '../../../../protocol/base/checkpoint.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
@@ -30,7 +30,7 @@ const t = suite('receipts')
 
 type Receipts = MessageOf<'receipts'>
 
-/** What the site's shell would send of what its core asked for. */
+/** Returns the receipts that the site's shell would send for the effects of its core. */
 function proven(site: Site): Receipts[] {
   const at = site.effects.filter((effect) => effect.kind === 'giveReceipts')
   for (const effect of at) site.effects.splice(site.effects.indexOf(effect), 1)
@@ -53,7 +53,7 @@ function wanted(site: Site): number {
   return [...view(site).entries('receiptsWanted')].length
 }
 
-/** A job from call to payment: hold, held, usage, accept. */
+/** Runs a job from call to payment: hold, held, usage, accept. */
 function walked(): [World, Site, Site] {
   const [world, home, host] = federation(2) as [World, Site, Site]
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
@@ -63,7 +63,7 @@ function walked(): [World, Site, Site] {
   return [world, home, host]
 }
 
-/** Both give what they owe. */
+/** Both sites send the receipts that they owe. */
 function exchange(world: World, left: Site, right: Site): void {
   for (const _ of [1, 2]) {
     pass(world, 3_000)
@@ -73,7 +73,7 @@ function exchange(world: World, left: Site, right: Site): void {
   }
 }
 
-t('[RECEIPT-1] whatever matters is proven by the log of its addressee', () => {
+t("[RECEIPT-1] every statement that needs a receipt is proven by its addressee's log", () => {
   const [world, home, host] = walked()
   pass(world, 70_000)
   exchange(world, home, host)
@@ -117,23 +117,23 @@ t('one head proves a whole group', () => {
         .flatMap(({ proofs }) => proofs)
         .map(({ proof }) => proof.slice(proof.indexOf('\n\n'))),
     )
-  assert.ok(heads(proven(host)).size <= 2, 'statements seconds apart share a head')
+  assert.ok(heads(proven(host)).size <= 2, 'statements issued seconds apart share a head')
 })
 
-t('a lost receipt is asked for, also after a restart of either side', () => {
+t('a lost receipt is requested again, even after a restart of either side', () => {
   const [world, home, host] = walked()
   pass(world, 3_000)
   proven(home)
   proven(host)
   assert.ok(wanted(home) > 0)
-  // What is owed is not stored: the receiver has forgotten it.
+  // Owed receipts are not stored, so the receiver loses them in a restart.
   host.tables.delete('receiptsOwed')
   pass(world, 70_000)
   exchange(world, home, host)
   assert.equal([wanted(home), wanted(host)], [0, 0])
 })
 
-t('and on the next connection, when the peer was away', () => {
+t('a missing receipt is requested on the next connection if the peer was unreachable', () => {
   const [world, home, host] = walked()
   for (const [site, other] of [
     [home, host],
@@ -155,7 +155,7 @@ t('and on the next connection, when the peer was away', () => {
   assert.equal([wanted(home), wanted(host)], [0, 0])
 })
 
-t('what nobody proves in a month is given up', () => {
+t('a receipt that has not arrived within a month is abandoned', () => {
   const [world, home] = walked()
   const before = wanted(home)
   assert.ok(before > 0)
@@ -165,7 +165,7 @@ t('what nobody proves in a month is given up', () => {
   assert.equal(view(home).get('counters', 'receipts_given_up'), before)
 })
 
-t('[RECEIPT-1] no proof of another statement, index, log or key is kept', () => {
+t('[RECEIPT-1] a proof for another statement, index, log or key is not stored', () => {
   const [world, home, host] = walked()
   pass(world, 3_000)
   const [first] = proven(host)
@@ -213,7 +213,7 @@ t('[RECEIPT-1] no proof of another statement, index, log or key is kept', () => 
   assert.equal(view(home).get('counters', 'receipts_refused'), other.length + 3 * proofs.length)
 })
 
-t('[RECEIPT-2] a receipt under a second root of one size is a proof', () => {
+t('[RECEIPT-2] a receipt under a second root of the same size is evidence of a fork', () => {
   const [world, home, host] = walked()
   exchange(world, home, host)
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, name: 'again' }))
@@ -227,7 +227,7 @@ t('[RECEIPT-2] a receipt under a second root of one size is a proof', () => {
     })
   const shown = proven(host).flatMap(({ proofs }) => proofs)
   assert.ok(shown.length > 0)
-  // The home has cosigned another head of this very size.
+  // The home has cosigned another head of the same size.
   const note = sign(new Uint8Array(32).fill(7))
   home.tables.get('heads')?.clear()
   home.tables.set(

@@ -1,4 +1,4 @@
-// The pages of the directory: together they are all sites, and none is longer than a bound.
+// Tests the pages of the directory: together they cover all sites, and each has a bounded size.
 
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
@@ -17,7 +17,7 @@ import {
 import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('the pages of the directory')
+const t = suite('directory pages')
 
 function isOn({ after, until }: Page, site: string): boolean {
   return (after === '' || site > after) && (until === '' || site <= until)
@@ -32,13 +32,13 @@ function withMembers(count: number): ReturnType<typeof draft<CoreTables>> {
   return view
 }
 
-t('[DIRECTORY-4] few members are one page, whatever its number', () => {
+t('[DIRECTORY-4] with few members, every page number returns all sites', () => {
   for (const count of [0, 1, 2, limits.sitesPerPage]) {
     for (const number of [0, 1, 77]) assert.equal(pageOf(withMembers(count), number), everySite)
   }
 })
 
-t('[DIRECTORY-4] of many, every name is on one page of each round, and pages are bounded', () => {
+t('[DIRECTORY-4] with many members, pages are bounded and list each site once per round', () => {
   for (const count of [limits.sitesPerPage + 1, 2 * limits.sitesPerPage, 150, 1_000]) {
     const view = withMembers(count)
     const pages = Math.ceil(count / limits.sitesPerPage)
@@ -55,7 +55,7 @@ t('[DIRECTORY-4] of many, every name is on one page of each round, and pages are
   }
 })
 
-t('the roster has the names of the records, in order, whoever comes when', () => {
+t('the roster lists the members in sorted order, regardless of when they joined', () => {
   const [kept, read] = [withMembers(100), withMembers(100)]
   openRoster(kept)
   for (const site of ['a', 'site-5.example', 'site-50.example', 'zz'] as SiteName[]) {
@@ -74,7 +74,7 @@ t('the roster has the names of the records, in order, whoever comes when', () =>
   assert.equal(namesOn(kept, { after: 'zz', until: 'a' }), [])
 })
 
-t('[DIRECTORY-2] exchanges go to all who are connected, in turn', () => {
+t('[DIRECTORY-2] exchanges rotate through all connected peers', () => {
   const view = withMembers(100)
   openRoster(view)
   assert.equal(
@@ -90,7 +90,7 @@ t('[DIRECTORY-2] exchanges go to all who are connected, in turn', () => {
   for (const site of up) assert.equal(asked.filter((name) => name === site).length, 2)
 })
 
-t('the digest of a page is of its members alone', () => {
+t("a page's digest depends only on its members", () => {
   const view = withMembers(0)
   const member = (site: string, statement: string): void => {
     view.put('members', site, {} as CoreTables['members'])

@@ -1,5 +1,5 @@
-// The graph of standing links: whole, even, short, and such that a site's neighbours know one
-// another.
+// Tests the graph of permanent links: it is connected and regular, has a small diameter, and a
+// site's neighbors are connected to one another.
 
 import { areNeighbors } from '../../../../protocol/machine/links/neighbors.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -12,7 +12,10 @@ function neighboursOf(site: number, members: number): number[] {
   )
 }
 
-/** Steps from the first to the last that is reached, and how many are. */
+/**
+ * Returns the hops from the first site to the farthest one reached, and the number of sites
+ * reached.
+ */
 function walk(members: number, among: readonly number[]): { steps: number; reached: number } {
   const seen = new Set([among[0]!])
   let [edge, steps] = [[among[0]!], 0]
@@ -26,7 +29,7 @@ function walk(members: number, among: readonly number[]): { steps: number; reach
   return { steps: steps - 1, reached: seen.size }
 }
 
-t('[LINK-1] both ends agree, and nobody is its own neighbour', () => {
+t('[LINK-1] the neighbor relation is symmetric, and no site is its own neighbor', () => {
   for (let members = 2; members <= 40; members++) {
     for (let one = 0; one < members; one++) {
       assert.ok(!areNeighbors(one, one, members))
@@ -37,7 +40,7 @@ t('[LINK-1] both ends agree, and nobody is its own neighbour', () => {
   }
 })
 
-t('[LINK-1] all hang together, everybody with as many neighbours, few steps apart', () => {
+t('[LINK-1] the graph is connected, has equal degrees, and has a logarithmic diameter', () => {
   for (const members of [2, 3, 4, 5, 7, 8, 9, 31, 64, 100, 257]) {
     const all = Array.from({ length: members }, (_, at) => at)
     const { steps, reached } = walk(members, all)
@@ -53,7 +56,7 @@ t('[LINK-1] all hang together, everybody with as many neighbours, few steps apar
   )
 })
 
-t('[LINK-1] the neighbours of a site hang together without it', () => {
+t("[LINK-1] a site's neighbors stay connected without it", () => {
   for (const members of [8, 9, 31, 64, 257, 10_000]) {
     const near = neighboursOf(0, members)
     assert.equal(walk(members, near).reached, near.length)

@@ -1,5 +1,5 @@
-// A site in a federation where not all are linked to all: five sites in a circle, each linked to
-// the two beside it.
+// Tests a site in a federation that is not a full mesh: five sites in a ring, each linked to the
+// two adjacent ones.
 
 import { compareBytes, type SiteName } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -29,7 +29,7 @@ const t = suite('reach')
 
 type Five = [World, Site, Site, Site, Site, Site]
 
-/** Links of neighbours alone stand. */
+/** Only neighbors are linked. */
 function circle(): Five {
   const five = federation(
     5,
@@ -67,18 +67,18 @@ function grant(world: World, site: Site, to: Site, limit: bigint): Effect[] {
   })
 }
 
-t('[LINK-2] what is said to who is not linked asks for a link, and arrives by it', () => {
+t('[LINK-2] a statement for an unlinked site requests a link, and is delivered over it', () => {
   const [world, a, b, c] = circle()
   assert.ok(reached(grant(world, a, c, 7n)).includes(c.name))
-  assert.equal(reached(grant(world, a, b, 7n)), [], 'a neighbour is linked anyway')
+  assert.equal(reached(grant(world, a, b, 7n)), [], 'a neighbor is already linked')
   meet(world, a, c)
   carry(world)
   assert.equal(creditLimit(view(c), a.name, c.name), microcredits(7n))
   part(world, a, c)
-  assert.equal(reached(a.effects).length, 1, 'nothing is open any more')
+  assert.equal(reached(a.effects).length, 1, 'no statement is pending any more')
 })
 
-t('[LINK-2] a link that breaks before all is acknowledged is made again', () => {
+t('[LINK-2] a link that breaks before all statements are acknowledged is reopened', () => {
   const [world, a, , c] = circle()
   meet(world, a, c)
   carry(world)
@@ -87,7 +87,7 @@ t('[LINK-2] a link that breaks before all is acknowledged is made again', () => 
   assert.equal(reached(again), [c.name])
 })
 
-t('[LINK-2] where no answer came a link is asked for again', () => {
+t('[LINK-2] a link is requested again if the first request had no result', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
   a.effects.length = 0
@@ -95,7 +95,7 @@ t('[LINK-2] where no answer came a link is asked for again', () => {
   assert.ok(reached(a.effects).includes(c.name))
 })
 
-t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
+t('[CLOSE-1] the account with a site is closed only after a recent attempt to reach it', () => {
   const [world, a, , c] = circle()
   const close = (request: string): Effect[] =>
     dispatch(world, a, {
@@ -110,13 +110,17 @@ t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
   dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   pass(world, 1_200_000)
   const late = close('2')
-  assert.equal([reached(late), answerOf(late)], [[c.name], ['refused']], 'a link failed long ago')
+  assert.equal(
+    [reached(late), answerOf(late)],
+    [[c.name], ['refused']],
+    'the failed attempt is too old',
+  )
   dispatch(world, a, { kind: 'peerNotReached', site: c.name })
   pass(world, 60_000)
   assert.ok(!answerOf(close('3')).includes('refused'))
 })
 
-t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
+t('[LINK-3] an unreached site is considered unreachable, for longer after each failure', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
   const isAway = (): boolean =>
@@ -136,7 +140,7 @@ t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
   assert.equal(view(a).get('unreached', c.name), undefined)
 })
 
-t('[LINK-4] in a new epoch everybody is linked to once, for the close', () => {
+t('[LINK-4] in a new epoch, every site is linked once to exchange the close', () => {
   const [world, a, , c, d] = circle()
   assert.equal(
     reached(
@@ -157,11 +161,11 @@ t('[LINK-4] in a new epoch everybody is linked to once, for the close', () => {
       }),
     ),
     [d.name],
-    "who is away takes nobody's place",
+    'an unreachable site does not displace another',
   )
 })
 
-t('[ANNOUNCE-2] [ANNOUNCE-16] a call waits for the link to a stranger', () => {
+t('[ANNOUNCE-2] [ANNOUNCE-16] a call to a site without prior contact waits for its link', () => {
   const [world, a, , c] = circle()
   within(world, a, ({ view: records }) => {
     records.remove('heardPeers', c.name)
@@ -175,27 +179,33 @@ t('[ANNOUNCE-2] [ANNOUNCE-16] a call waits for the link to a stranger', () => {
   dispatch(world, a, { kind: 'peerCameUp', site: c.name })
   assert.equal(calls(), 1)
   const kinds = a.out.filter(({ to }) => to === c.name).map(({ message }) => message.kind)
-  assert.ok(kinds.indexOf('statements') < kinds.indexOf('announce'), 'our counter goes before it')
+  assert.ok(
+    kinds.indexOf('statements') < kinds.indexOf('announce'),
+    "the site's counter is sent before the call",
+  )
 })
 
-t('[ANNOUNCE-2] a round waits for links one window more, and a whole one for their answers', () => {
-  const [world, a, , c] = circle()
-  const job = jobWith({ place: 'anywhere', sites: [a.name, c.name], nonce: 'ef'.repeat(16) })
-  dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
-  carry(world)
-  const isOpen = (): boolean =>
-    [...view(a).entries('auctions')].some(([, { closedEpochMs }]) => closedEpochMs === 0)
-  const { windowMs } = a.self.market
-  pass(world, 2 * windowMs - 1)
-  assert.ok(isOpen())
-  dispatch(world, a, { kind: 'peerCameUp', site: c.name })
-  pass(world, windowMs - 1)
-  assert.ok(isOpen())
-  pass(world, 1)
-  assert.ok(!isOpen())
-})
+t(
+  '[ANNOUNCE-2] a round waits one extra window for links, and a full one for their responses',
+  () => {
+    const [world, a, , c] = circle()
+    const job = jobWith({ place: 'anywhere', sites: [a.name, c.name], nonce: 'ef'.repeat(16) })
+    dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
+    carry(world)
+    const isOpen = (): boolean =>
+      [...view(a).entries('auctions')].some(([, { closedEpochMs }]) => closedEpochMs === 0)
+    const { windowMs } = a.self.market
+    pass(world, 2 * windowMs - 1)
+    assert.ok(isOpen())
+    dispatch(world, a, { kind: 'peerCameUp', site: c.name })
+    pass(world, windowMs - 1)
+    assert.ok(isOpen())
+    pass(world, 1)
+    assert.ok(!isOpen())
+  },
+)
 
-t('[ANNOUNCE-2] an auction does not wait for who cannot be reached', () => {
+t('[ANNOUNCE-2] an auction does not wait for an unreachable site', () => {
   const [world, a, , c] = circle()
   const job = jobWith({ place: 'remote', sites: [c.name], nonce: 'cd'.repeat(16) })
   dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
@@ -205,7 +215,7 @@ t('[ANNOUNCE-2] an auction does not wait for who cannot be reached', () => {
   assert.equal(entry?.kind === 'unfit' && entry.reason, 'unreachable')
 })
 
-t('[PEER-6] news of a member go from neighbour to neighbour, once', () => {
+t("[PEER-6] a member's update is forwarded from neighbor to neighbor, once", () => {
   const [world, a, b, c, , e] = circle()
   const { genesis, policy, addresses } = view(a).get('members', c.name)!
   const news = { genesis, policy, addresses, renewals: renewals(c, 1) }
@@ -218,7 +228,7 @@ t('[PEER-6] news of a member go from neighbour to neighbour, once', () => {
   assert.equal(told(), [])
 })
 
-t('[HEAD-5] a customer shows the head that it was shown to a neighbour of that log', () => {
+t("[HEAD-5] a customer forwards the head that it received to a neighbor of that log's site", () => {
   const [world, a, b, c, d] = circle()
   const spokenTo = (work: (turn: Turn) => void): string[] =>
     within(world, a, (turn) => {

@@ -1,5 +1,5 @@
-// What a scheduler does not take, from its host to the home: other sites take it, a limit of the
-// moment makes tasks wait, and a site that is set up wrongly stops bidding.
+// Tests how a scheduler's refusal reaches the home: other sites get the tasks, a temporary limit
+// makes them wait, and a misconfigured site stops bidding.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
@@ -26,10 +26,10 @@ import {
 const t = suite('submissions that a scheduler refuses')
 const cheap = { ...federation(1)[1]!.self.tariff, coreHour: 1n as never }
 
-/** Why a scheduler refuses a tranche; undefined when it takes it. */
+/** Returns the scheduler's reason for refusing a tranche, or undefined if it accepts it. */
 type Scheduler = (tranche: HostTranche, host: Site) => string | undefined
 
-/** Schedulers do their part until the job is over, or nothing happens any more. */
+/** Runs the schedulers until the job ends or makes no more progress. */
 function run(world: World, home: Site, job: string, scheduler: Scheduler): Job {
   const now = (): Job => view(home).get('jobs', job)!
   for (let turn = 0; turn < 300 && now().state.kind === 'open'; turn++) {
@@ -87,7 +87,7 @@ const away = (change: Partial<JobDocument> = {}) =>
     ...change,
   })
 
-t('[RUN-9] [ANNOUNCE-18] go to another site, and use up no attempt', () => {
+t('[RUN-9] [ANNOUNCE-18] refused tasks move to another site without using an attempt', () => {
   const [world, home, broken, sound] = federation(3, [{}, { tariff: cheap }])
   const job = away()
   submitJob(world, home!, job)
@@ -101,7 +101,7 @@ t('[RUN-9] [ANNOUNCE-18] go to another site, and use up no attempt', () => {
   assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
 })
 
-t('[RUN-9] fail a job that nobody else takes, with the words of the scheduler', () => {
+t("[RUN-9] a job that no other site accepts fails with the scheduler's message", () => {
   const [world, home] = federation(2)
   const job = away()
   submitJob(world, home!, job)
@@ -113,7 +113,7 @@ t('[RUN-9] fail a job that nobody else takes, with the words of the scheduler', 
   )
 })
 
-t('for a limit of the moment are handed in again in parts of a size that is taken', () => {
+t('tasks refused for a temporary limit are resubmitted in smaller tranches', () => {
   const [world, home] = federation(2)
   const job = away({ tasks: '1-12' })
   submitJob(world, home!, job)
@@ -127,7 +127,7 @@ t('for a limit of the moment are handed in again in parts of a size that is take
   assert.equal([ended.done, ended.failed], [12, 0], JSON.stringify(sizes))
 })
 
-t('[RUN-10] three times in a row for the site itself end its bids for a while, with words', () => {
+t('[RUN-10] three consecutive site-level refusals suspend its bids, with the reason', () => {
   const [world, , host] = federation(2)
   const refuse = (words: string): void =>
     within(world, host!, (turn) => noteRefused(turn, words, 1))

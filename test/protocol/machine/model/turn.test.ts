@@ -1,4 +1,5 @@
-// `change` of records: from the newest state of the step, not from a copy that was read before.
+// Tests that `change` updates a record from the step's newest state, not from a copy that was read
+// earlier.
 
 import { draft, type Tables } from '../../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
@@ -7,7 +8,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('changes of records')
 
-t('keep what the same step has changed before', () => {
+t('a change preserves earlier changes of the same step', () => {
   const invite = { expiresEpochMs: 5, usedBy: '' }
   const tables: Tables = new Map([['invites', new Map([['a', invite]])]])
   const view = draft<CoreTables>(tables)
@@ -17,7 +18,7 @@ t('keep what the same step has changed before', () => {
   assert.equal(invite, { expiresEpochMs: 5, usedBy: '' })
 })
 
-t('make no record where there is none', () => {
+t('a change does not create a missing record', () => {
   const view = draft<CoreTables>(new Map())
   change({ view }, 'invites', 'a', { usedBy: 'b.example' })
   assert.equal(view.writes(), [])

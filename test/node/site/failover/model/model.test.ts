@@ -30,7 +30,7 @@ t(
   },
 )
 
-t('a seed always gives the same run', async () => {
+t('the same seed always produces the same run', async () => {
   assert.equal(await runModel(seed, 1), await runModel(seed, 1))
 })
 

@@ -43,7 +43,7 @@ interface World {
   readonly exposed: Exposed[]
 }
 
-/** Commits that a leader has revealed to the outside. */
+/** Commits that a leader has revealed externally. */
 interface Exposed {
   readonly how: 'acknowledged' | 'read'
   readonly generation: number
