@@ -4,6 +4,14 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
+import {
+  requestFor,
+  type AnyArgs,
+  type ArgsList,
+  type JsonRoute,
+  type ResponseOf,
+  type Route,
+} from '../../protocol/api/route-request.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import {
   chunksOf,
@@ -25,9 +33,12 @@ import type { Terminal } from './terminal.ts'
 
 export type Query = Readonly<Record<string, string | number | undefined>>
 
+type Abortable = { readonly signal?: AbortSignal | undefined }
+
 export interface Client {
   /** Set if requests may go to another machine. */
   readonly remote?: RemoteSite | undefined
+  call<R extends JsonRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<ResponseOf<R>>
   get<Result>(path: string, query?: Query): Promise<Result>
   /** Sends an object as JSON and a string as plain text. */
   post<Result>(path: string, body: object | string): Promise<Result>
@@ -110,6 +121,9 @@ function siteTransport(
 
 function clientOver(send: Transport, resumes = (): boolean => false): Client {
   return {
+    async call(route, ...[args]) {
+      return jsonOf(await send(callOf(route, args), requestBody))
+    },
     async get(path, query) {
       return jsonOf(await send({ method: 'GET', path: withQuery(path, query) }, requestBody))
     },
@@ -138,6 +152,22 @@ function clientOver(send: Transport, resumes = (): boolean => false): Client {
 /** Returns the user's name. Under sudo, this is the invoking user rather than root. */
 function nameOf({ env }: Terminal): string | undefined {
   return env['GRIDNODE_USER'] || env['SUDO_USER'] || env['LOGNAME'] || env['USER']
+}
+
+function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
+  const { method, path, body, isRepeatable } = requestFor(route, args)
+  const call = { method, path, isRepeatable, signal: args?.signal }
+  if (body === undefined) return call
+  if (body instanceof Uint8Array) {
+    const headers = { 'content-type': 'application/octet-stream' }
+    return { ...call, body, headers, isPooled: true }
+  }
+  const isText = typeof body === 'string'
+  return {
+    ...call,
+    body: Buffer.from(isText ? body : JSON.stringify(body)),
+    headers: { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
+  }
 }
 
 function postCall(path: string, body: object | string): Call {

@@ -12,6 +12,8 @@ export interface Call {
   readonly body?: Uint8Array
   readonly headers?: Readonly<Record<string, string>>
   readonly signal?: AbortSignal | undefined
+  /** The request may be sent again if it is unknown whether it has arrived. */
+  readonly isRepeatable?: boolean
   /** The response may be idle indefinitely once it has started. */
   readonly isStream?: boolean
   /** The request is one of many, so a local connection is worth keeping open. */

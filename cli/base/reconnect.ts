@@ -134,8 +134,8 @@ function isTemporary(error: unknown): error is CommandFailure {
   return temporaryCodes.some((code) => hasCode(error, code))
 }
 
-function isHarmless({ method, path }: Call): boolean {
-  return method !== 'POST' || harmlessPosts.test(path)
+function isHarmless({ method, path, isRepeatable }: Call): boolean {
+  return isRepeatable ?? (method !== 'POST' || harmlessPosts.test(path))
 }
 
 function unknownOutcome(site: string): CommandFailure {

@@ -1,9 +1,11 @@
 // Defines an endpoint of the local API: route, access rule, parameters and handler in one table
-// entry. The entries are in node/api/endpoints/.
+// entry. The entries are in node/api/endpoints/. An entry compiles only if its route, parameters and
+// response match the contract (protocol/api/routes.ts).
 //
 // A response is sent as JSON, with three exceptions: an async iterable is sent as JSON lines, a
 // `FileStream` as bytes, and undefined as an empty response.
 
+import type { Routes, WebSocketResponse } from '../../protocol/api/routes.ts'
 import type { Schema } from '../../protocol/api/schemas/schema.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -17,6 +19,7 @@ import type {
 } from './caller.ts'
 import type { ParamsParser } from './params.ts'
 import { refused, type ApiRefusal, type Reply } from './refusal.ts'
+import type { Upgrade } from './upgrade.ts'
 
 export interface FileStream {
   /** The exact size of the stream; undefined if it is not known yet. */
@@ -30,6 +33,9 @@ export interface FileStream {
     from(offset: number): AsyncIterable<Uint8Array>
   }
 }
+
+/** JSON that is too large to be built in memory. */
+type JsonStream = FileStream & { readonly type: 'application/json' }
 
 export function wholeFile(bytes: Uint8Array): FileStream {
   return { sizeBytes: bytes.length, bytes: onePiece(bytes) }
@@ -54,7 +60,10 @@ export type Call<Allowed extends Caller = Caller> = Allowed & {
 }
 
 /** Returns the arguments of the equivalent command, which the admin log records. */
-type AdminLogArgs<Params> = (params: Params, response: unknown) => readonly unknown[]
+type AdminLogArgs<Params, Response = unknown> = (
+  params: Params,
+  response: Response,
+) => readonly unknown[]
 
 /** Requires `log` on every endpoint through which the administrator changes something. */
 type LogRequired<Route, Socket> = Route extends `GET ${string}`
@@ -81,7 +90,8 @@ export interface Operation<T = unknown> {
 }
 
 /** `Node` is the type of the services passed to handlers. */
-export interface Endpoint<Node> {
+export interface Endpoint<Node, Route extends string = string> {
+  readonly route: Route
   readonly method: string
   readonly path: string
   readonly access: Access
@@ -129,14 +139,46 @@ const pathParsers: {
   site: ['a site name', parseSiteName],
 }
 
+type Contract<Table> = { readonly [Route in keyof Table]: { readonly response: unknown } }
+
+/** What a handler returns for a response of the contract. */
+type Served<Response> = [Response] extends [Uint8Array]
+  ? FileStream
+  : [Response] extends [WebSocketResponse]
+    ? Upgrade
+    : [Response] extends [readonly unknown[]]
+      ? Response | JsonStream
+      : Response
+
+/** `unknown` if a parser accepts the query or body of an entry of the contract. */
+type Accepts<Entry, Sent> = string extends keyof Entry
+  ? unknown
+  : Entry extends { readonly body: infer Body }
+    ? Sent extends { body: infer Parsed extends Body }
+      ? SameNames<Parsed, Body> & ([Body] extends [Present<Parsed>] ? unknown : never)
+      : never
+    : Entry extends { readonly query: infer Query }
+      ? Sent extends { query: infer Parsed extends Query }
+        ? SameNames<Parsed, Query>
+        : never
+      : Sent extends { query: infer Parsed }
+        ? SameNames<Parsed, unknown>
+        : never
+
+type Names<T> = T extends object ? (string extends keyof T ? never : keyof T) : never
+type SameNames<A, B> = [Names<A>, Names<B>] extends [Names<B>, Names<A>] ? unknown : never
+/** Any value that has the required fields of `T`. */
+type Present<T> = T extends object ? { readonly [Key in keyof T]: unknown } : T
+
 /** Returns the function that creates the entries of an endpoint table. */
-export function endpointsFor<Node>() {
+export function endpointsFor<Node, Table extends Contract<Table> = Routes>() {
   return <
-    const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`,
+    const Route extends keyof Table & string,
     Socket extends SocketAccess,
     Browser extends BrowserAccess,
     Remote extends RemoteAccess,
     Params extends object,
+    Sent,
     Response = unknown,
   >(
     route: Route,
@@ -147,18 +189,19 @@ export function endpointsFor<Node>() {
       log,
       stable,
     }: Access<Socket, Browser, Remote> & {
-      readonly log?: AdminLogArgs<Params>
+      readonly log?: AdminLogArgs<Params, Table[Route]['response']>
       readonly stable?: Operation<Response>
     } & LogRequired<Route, Socket>,
-    parser: ParamsParser<Params>,
+    parser: ParamsParser<Params, Sent> & NoInfer<Accepts<Table[Route], Sent>>,
     handler: (
       node: Node,
       params: Params & PathParamsOf<Route>,
       caller: Call<AllowedCaller<Socket, Browser, Remote>>,
-    ) => Reply<NoInfer<Response>>,
-  ): Endpoint<Node> => {
+    ) => Reply<NoInfer<Response & Served<Table[Route]['response']>>>,
+  ): Endpoint<Node, Route> => {
     const [method = '', path = ''] = route.split(' ')
     return {
+      route,
       method,
       path,
       access: { socket, browser, remote },

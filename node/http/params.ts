@@ -6,7 +6,9 @@ import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { shaped, schemaOf, type JsonSchema, type Shape } from '../../protocol/base/shape.ts'
 import { refused, type ApiRefusal } from './refusal.ts'
 
-export interface ParamsParser<Parsed extends object> {
+export interface ParamsParser<Parsed extends object, Sent = unknown> {
+  /** Carries the type of the query or body, for comparison with the contract. It is never set. */
+  readonly sent?: Sent
   readonly parameters: readonly string[]
   /** Keys of a JSON body, for the reference. */
   readonly bodyKeys?: readonly string[]
@@ -33,9 +35,21 @@ type Parsed<Parameters> = {
   readonly [Name in keyof Parameters]: Parameters[Name] extends Parameter<infer T> ? T : never
 }
 
+/** A decoded value as it is sent in JSON. */
+export type Encoded<T> = T extends bigint | Uint8Array
+  ? string
+  : T extends string | number | boolean | undefined
+    ? T
+    : { [Key in keyof T]: Encoded<T[Key]> }
+
+/** A parsed query as it is sent. A value that is parsed into an object has no known form. */
+type EncodedQuery<T> = {
+  [Name in keyof T]: T[Name] extends boolean ? 0 | 1 : Extract<T[Name], string | number>
+}
+
 export function query<const Parameters extends Readonly<Record<string, Parameter<unknown>>>>(
   parameters: Parameters,
-): ParamsParser<Parsed<Parameters>> {
+): ParamsParser<Parsed<Parameters>, { query: EncodedQuery<Parsed<Parameters>> }> {
   return {
     parameters: Object.keys(parameters),
     bodyBytesMax: 0,
@@ -57,7 +71,7 @@ export const noParams = query({})
 export function json<T extends object>(
   shape: Shape<T>,
   bodyBytesMax: number = limits.statementBytes,
-): ParamsParser<T> {
+): ParamsParser<T, { body: Encoded<T> }> {
   return {
     parameters: [],
     bodyKeys: 'fields' in shape ? Object.keys(shape.fields as object) : [],
@@ -73,7 +87,9 @@ export function json<T extends object>(
 }
 
 /** A body that is a signed note. */
-export function note(bodyBytesMax: number): ParamsParser<{ readonly note: string }> {
+export function note(
+  bodyBytesMax: number,
+): ParamsParser<{ readonly note: string }, { body: string }> {
   return {
     parameters: [],
     bodyBytesMax,
@@ -85,7 +101,9 @@ export function note(bodyBytesMax: number): ParamsParser<{ readonly note: string
 }
 
 /** The bytes are valid until the handler has responded. */
-export function bytes(bodyBytesMax: number): ParamsParser<{ readonly bytes: Uint8Array }> {
+export function bytes(
+  bodyBytesMax: number,
+): ParamsParser<{ readonly bytes: Uint8Array }, { body: Uint8Array }> {
   return {
     parameters: [],
     bodyBytesMax,
@@ -106,10 +124,10 @@ function readJson(body: Uint8Array): Outcome<unknown, ApiRefusal> {
 }
 
 /** A body that is either a signed note or JSON. The OpenAPI document describes only the latter. */
-export function noteOr<T extends object>(
+export function noteOr<T extends object, Body>(
   noteBytesMax: number,
-  other: ParamsParser<T>,
-): ParamsParser<T | { readonly note: string }> {
+  other: ParamsParser<T, { body: Body }>,
+): ParamsParser<T | { readonly note: string }, { body: Body | string }> {
   return {
     ...other,
     bodyBytesMax: Math.max(noteBytesMax, other.bodyBytesMax),

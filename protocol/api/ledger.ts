@@ -69,7 +69,8 @@ export interface OpenRow {
   readonly todo: readonly string[]
 }
 
-/** The result of an operator's request to issue statements. */ export interface IssuedResponse {
+/** The result of an operator's request to issue statements. */
+export interface IssuedResponse {
   /** The new statements. Empty if they had already been issued. */
   readonly sids: readonly string[]
   readonly detail: string

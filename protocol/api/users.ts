@@ -19,7 +19,8 @@ export interface ForgetResponse {
   readonly cancelled: boolean
 }
 
-/** A user's default notification settings. */ export interface NoticesResponse extends NoticeConstraints {
+/** A user's default notification settings. */
+export interface NoticesResponse extends NoticeConstraints {
   /** Whether the site sends job notifications at all. */
   readonly isSent: boolean
   /** Domains to which the site sends mail. The default address is the user name at the first. */

@@ -40,7 +40,7 @@ export const billingEndpoints = [
       log: ({ job, reason }, response) => [
         'refund',
         job,
-        creditsArg(BigInt((response as AdjustmentResponse).amount)),
+        creditsArg(BigInt(response.amount)),
         '--reason',
         reason,
       ],

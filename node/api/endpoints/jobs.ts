@@ -356,10 +356,10 @@ export const jobEndpoints = [
       /** Omits the jobs that ended before this time, in epoch milliseconds. */
       since: count({ min: 0, max: 99_999_999_999_999, otherwise: undefined }),
     }),
-    async (node, params, caller): Reply<FileStream> =>
+    async (node, params, caller) =>
       ok({
         sizeBytes: undefined,
-        type: 'application/json',
+        type: 'application/json' as const,
         bytes: batchText(node, params, readerOf(node, caller)),
       }),
   ),

@@ -6,8 +6,8 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { manifestBytesMax } from '../../../protocol/rules/jobs/manifest.ts'
-import { viewerOf } from '../../http/caller.ts'
-import type { Endpoint } from '../../http/endpoint.ts'
+import { viewerOf, type AllowedCaller } from '../../http/caller.ts'
+import type { Call, Endpoint } from '../../http/endpoint.ts'
 import { openApiDocument, withServers, type OpenApiDocument } from '../../http/openapi/document.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { treeRequestShape } from '../../http/openapi/script-request.ts'
@@ -22,11 +22,13 @@ import { endpoint, ofJob } from './endpoint.ts'
 import { listTasks, taskQuery } from './jobs.ts'
 
 const control = (verb: 'hold' | 'release') =>
-  endpoint(
-    `POST /v1/jobs/:id/${verb}`,
-    { socket: 'none', browser: 'none', remote: 'submit', stable: operations[`${verb}Job`] },
-    json(record({})),
-    ofJob(async (node, job, _, caller): Reply<JobDetail> => {
+  ofJob(
+    async (
+      node,
+      job,
+      _,
+      caller: Call<AllowedCaller<'none', 'none', 'submit'>>,
+    ): Reply<JobDetail> => {
       const bearer = bearerOf(caller)
       if (!bearer.ok) return bearer
       const note = signFor(node, bearer.value, { verb, job: job.id })
@@ -36,7 +38,7 @@ const control = (verb: 'hold' | 'release') =>
         args: {},
       })
       return done.ok ? ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job)) : done
-    }),
+    },
   )
 
 export const portalEndpoints = [
@@ -47,8 +49,19 @@ export const portalEndpoints = [
     listTasks,
   ),
 
-  control('hold'),
-  control('release'),
+  endpoint(
+    'POST /v1/jobs/:id/hold',
+    { socket: 'none', browser: 'none', remote: 'submit', stable: operations.holdJob },
+    json(record({})),
+    control('hold'),
+  ),
+
+  endpoint(
+    'POST /v1/jobs/:id/release',
+    { socket: 'none', browser: 'none', remote: 'submit', stable: operations.releaseJob },
+    json(record({})),
+    control('release'),
+  ),
 
   endpoint(
     'POST /v1/trees',
@@ -95,7 +108,9 @@ export const portalEndpoints = [
 ]
 
 /** @param table returns the entire endpoint table, which includes this entry */
-export function openApiEndpoint(table: () => readonly Endpoint<Services>[]): Endpoint<Services> {
+export function openApiEndpoint(
+  table: () => readonly Endpoint<Services>[],
+): Endpoint<Services, 'GET /v1/openapi.json'> {
   let document: OpenApiDocument | undefined
   return endpoint(
     'GET /v1/openapi.json',

@@ -1,6 +1,7 @@
 // The table of all local API endpoints. The API is stable: routes, parameters and JSON keys keep
 // their meaning, and changes only add to them.
 
+import type { Route } from '../../../protocol/api/route-request.ts'
 import type { Endpoint } from '../../http/endpoint.ts'
 import type { Services } from '../services.ts'
 import { billingEndpoints } from './billing.ts'
@@ -23,7 +24,7 @@ import { templateEndpoints } from './templates.ts'
 import { tunnelEndpoint } from './tunnel.ts'
 import { usersEndpoints } from './users.ts'
 
-export const endpoints: readonly Endpoint<Services>[] = [
+export const endpoints: readonly Endpoint<Services>[] = complete([
   ...siteEndpoints,
   ...invitationEndpoints,
   ...gatewayEndpoints,
@@ -44,7 +45,15 @@ export const endpoints: readonly Endpoint<Services>[] = [
   ...logLineEndpoints,
   ...portalEndpoints,
   openApiEndpoint(() => endpoints),
-].map(respondingOnceConfirmed)
+]).map(respondingOnceConfirmed)
+
+/** Does not compile unless `table` serves every route of the contract. */
+export function complete<Served extends Route>(
+  table: readonly Endpoint<Services, Served>[] &
+    NoInfer<[Route] extends [Served] ? unknown : { missing: Exclude<Route, Served> }>,
+): readonly Endpoint<Services>[] {
+  return table
+}
 
 /** [FAILOVER-3] Handlers read the loop's tables, which are ahead of the commit in progress. */
 function respondingOnceConfirmed(endpoint: Endpoint<Services>): Endpoint<Services> {

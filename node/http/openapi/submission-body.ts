@@ -16,7 +16,7 @@ import {
 import { secretsShape, type Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import { json, noteOr, type ParamsParser } from '../params.ts'
+import { json, noteOr, type Encoded, type ParamsParser } from '../params.ts'
 import { scriptRequestShape, type ScriptRequest } from './script-request.ts'
 
 /** Unlike `secretsShape`, its errors do not quote the value. */
@@ -49,7 +49,7 @@ const eitherShape: Shape<Submission> = {
 
 const body = noteOr(jobNoteBytesMax, json(eitherShape, limits.apiBodyBytes))
 
-export const submission: ParamsParser<Submission> = {
+export const submission: ParamsParser<Submission, { body: string | Encoded<Submission> }> = {
   ...body,
   bodyKeys: [signedShape, scriptRequestShape].flatMap(({ fields }) => Object.keys(fields)),
   read(parameters, bytes) {

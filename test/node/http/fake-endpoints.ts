@@ -30,7 +30,10 @@ export function fakeNode(): FakeNode {
   return { asked: [], chunks: new Map(), streams: [] }
 }
 
-const endpoint = endpointsFor<FakeNode>()
+/** A contract that allows any route, parameters and response. */
+export type AnyRoutes = Record<string, { readonly [key: string]: unknown; response: unknown }>
+
+const endpoint = endpointsFor<FakeNode, AnyRoutes>()
 const piece = Buffer.from('12345')
 
 export const endpoints = [

@@ -14,13 +14,14 @@ import { createLogger } from '../../../node/system/logger.ts'
 import { openWebSocket, UpgradeRefused } from '../../../node/web/websocket.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import type { AnyRoutes } from './fake-endpoints.ts'
 
 const t = suite('WebSocket endpoints')
 
 const viewer: Viewer = { user: 'ada', key: '', browser: '', isAdmin: false, others: 'none' }
 const access = { socket: 'user', browser: 'none', remote: 'read' } as const
 const headers = { authorization: 'ada' }
-const endpoint = endpointsFor<{ readonly signals: AbortSignal[] }>()
+const endpoint = endpointsFor<{ readonly signals: AbortSignal[] }, AnyRoutes>()
 const endpoints = [
   endpoint('GET /v1/echo', access, noParams, async ({ signals }, _, { signal }) => {
     signals.push(signal)

@@ -21,6 +21,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import { encodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import type { AnyRoutes } from '../http/fake-endpoints.ts'
 
 const t = suite('gateway')
 
@@ -49,7 +50,7 @@ const credentials: CredentialParts = {
 
 let advertised: readonly string[] = []
 
-const endpoint = endpointsFor<undefined>()
+const endpoint = endpointsFor<undefined, AnyRoutes>()
 const endpoints = [
   endpoint(
     'GET /v1/user',

@@ -9,6 +9,13 @@ import type {
   TicketResponse,
 } from '../../../../protocol/api/console.ts'
 import type { ApiError } from '../../../../protocol/api/jobs.ts'
+import {
+  requestFor,
+  type AnyArgs,
+  type ArgsList,
+  type JsonRoute,
+  type ResponseOf,
+} from '../../../../protocol/api/route-request.ts'
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import { idleSeconds } from './idle.ts'
 import { hex, signedNote, type BrowserKey } from './notes.ts'
@@ -136,6 +143,29 @@ async function sendVouches({ missingVouches = [] }: SessionResponse): Promise<vo
   const notes = (await Promise.all(signed)).map(({ note }) => note)
   const request = { user, key: key.publicKey, site, at, action: { kind: 'vouch', notes } }
   await send('v1/view/tokens', { text: (await signedNote('keys', request, { user, key })).note })
+}
+
+/** Sends a request to the daemon. An expired session is renewed with the browser's key. */
+export function call<R extends JsonRoute>(
+  route: R,
+  ...args: ArgsList<R, { readonly signal?: AbortSignal | undefined }>
+): Promise<ResponseOf<R>>
+export function call(
+  route: JsonRoute,
+  args: AnyArgs & { readonly signal?: AbortSignal | undefined } = {},
+): Promise<unknown> {
+  const query = Object.fromEntries(Object.entries(args.query ?? {}).filter(([, one]) => one !== ''))
+  const { path, body } = requestFor(route, { ...args, query })
+  return apiRequest(path.slice(1), {
+    ...(typeof body === 'string'
+      ? { text: body }
+      : body instanceof Uint8Array
+        ? { bytes: new Blob([body as Uint8Array<ArrayBuffer>]) }
+        : body instanceof Blob
+          ? { bytes: body }
+          : body && { body }),
+    ...(args.signal && { signal: args.signal }),
+  })
 }
 
 /** Sends a request to the daemon. An expired session is renewed with the browser's key. */

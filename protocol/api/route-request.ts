@@ -1,0 +1,105 @@
+// Builds the request for a route of the contract (routes.ts). The command line, the web console and
+// the federation driver all use it, so a wrong route, parameter or response type does not compile.
+
+import { repeatablePosts, type Routes, type WebSocketResponse } from './routes.ts'
+
+export type Route = keyof Routes
+export type ResponseOf<R extends Route> = Routes[R]['response']
+export type QueryOf<R extends Route> = Field<Routes[R], 'query'>
+export type BodyOf<R extends Route> = Field<Routes[R], 'body'>
+
+/** The routes whose response is a `Response`. */
+export type RouteTo<Response> = { [R in Route]: ResponseOf<R> extends Response ? R : never }[Route]
+export type BytesRoute = RouteTo<Uint8Array>
+export type LinesRoute = RouteTo<AsyncIterable<unknown>>
+export type WebSocketRoute = RouteTo<WebSocketResponse>
+/** The routes whose response is one JSON value, or empty. */
+export type JsonRoute = Exclude<Route, BytesRoute | LinesRoute | WebSocketRoute>
+export type LineOf<R extends Route> = ResponseOf<R> extends AsyncIterable<infer Line> ? Line : never
+
+/** The path parameter, `query` and `body` of a route. */
+export type RouteArgs<R extends Route> = {
+  readonly [Name in PathParam as R extends `${string}/:${Name}${string}` ? Name : never]: string
+} & (Routes[R] extends { query: unknown }
+  ? OptionalIfEmpty<'query', QueryOf<R>>
+  : { readonly query?: never }) &
+  (Routes[R] extends { body: unknown } ? { readonly body: BodyOf<R> } : { readonly body?: never })
+
+/** The parameters of a client function after the route. `Options` are those of the client. */
+export type ArgsList<R extends Route, Options = unknown> =
+  Record<never, never> extends RouteArgs<R>
+    ? [args?: RouteArgs<R> & Options]
+    : [args: RouteArgs<R> & Options]
+
+export interface RouteRequest<R extends Route = Route> {
+  readonly route: R
+  readonly method: 'GET' | 'POST' | 'PUT'
+  /** The path and query, from `/v1/` on. */
+  readonly path: string
+  readonly body?: string | object
+  /** The request may be sent again if it is unknown whether it has arrived. */
+  readonly isRepeatable: boolean
+}
+
+/** The arguments of any route, as the implementation of a client sees them. */
+export type AnyArgs = { readonly [Name in PathParam]?: string } & {
+  readonly query?: Readonly<Record<string, QueryValue | undefined>>
+  readonly body?: string | object
+}
+
+/**
+ * `unknown` if the response of `R` has every field of `Read` with a matching type, else `never`. It
+ * checks the schema of a client that validates responses instead of trusting them.
+ */
+export type Provides<R extends Route, Read> =
+  Complete<
+    R extends LinesRoute ? Extract<Complete<LineOf<R>>, Complete<Read>> : ResponseOf<R>
+  > extends infer Sent
+    ? [Sent] extends [never]
+      ? never
+      : [Sent] extends [Complete<Read>]
+        ? unknown
+        : never
+    : never
+
+type PathParam = 'id' | 'hash' | 'site'
+type QueryValue = string | number | readonly (string | number)[]
+
+/** An optional field may also be undefined, because it is then omitted. */
+type Field<Entry, Key extends string> = Entry extends { [K in Key]: infer T } ? Omittable<T> : never
+type Omittable<T> = T extends string | Uint8Array | Record<string, never>
+  ? T
+  : {
+      readonly [K in keyof T]: T[K] | (Record<never, never> extends Pick<T, K> ? undefined : never)
+    }
+type OptionalIfEmpty<Key extends string, T> =
+  Record<never, never> extends T ? { readonly [K in Key]?: T } : { readonly [K in Key]: T }
+type Complete<T> = T extends object
+  ? { readonly [K in keyof T]-?: Complete<Exclude<T[K], undefined>> }
+  : T
+
+/** Path parameters are ids, hashes and site names, which need no escaping. */
+export function routeRequest<R extends Route>(route: R, ...args: ArgsList<R>): RouteRequest<R>
+export function routeRequest(route: Route, args: AnyArgs = {}): RouteRequest {
+  return requestFor(route, args)
+}
+
+/** For the implementation of a client, whose own signature checks the arguments. */
+export function requestFor(route: Route, args: AnyArgs = {}): RouteRequest {
+  const { query = {}, body } = args
+  const space = route.indexOf(' ')
+  const method = route.slice(0, space) as RouteRequest['method']
+  const path = route
+    .slice(space + 1)
+    .replace(/(?<=\/):(id|hash|site)\b/, (_, name: PathParam) => args[name]!)
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${[value].flat().map(encodeURIComponent).join(',')}`],
+  )
+  return {
+    route,
+    method,
+    path: pairs.length === 0 ? path : `${path}?${pairs.join('&')}`,
+    ...(body !== undefined && { body }),
+    isRepeatable: method !== 'POST' || repeatablePosts.has(route),
+  }
+}

@@ -1,0 +1,421 @@
+// The contract of the HTTP API: every route with its query, its body and its response. The daemon's
+// endpoint table (node/api/endpoints/) and all clients are checked against it at compile time.
+//
+// - `:id`, `:hash` and `:site` are path parameters.
+// - A `string` body is a signed note, a `Uint8Array` is sent as bytes, and any other body as JSON.
+// - A `Uint8Array` response is bytes, an `AsyncIterable` is JSON Lines, `undefined` is an empty
+//   response, and any other response is JSON.
+
+import type { ReportScope } from '../accounting/report.ts'
+import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
+import type { BatchRow, ResultTree } from './batch.ts'
+import type { BidsResponse } from './bids.ts'
+import type { MissingChunks } from './chunk-bundle.ts'
+import type {
+  ActsPage,
+  ChangesResponse,
+  DrainPreview,
+  HistoryResponse,
+  JobValues,
+  JobsPage,
+  LogPart,
+  LoginInfoResponse,
+  LoginResponse,
+  MarketResponse,
+  MoneyResponse,
+  PromisesRow,
+  QueuePage,
+  ResultsPage,
+  SessionResponse,
+  TaskMap,
+  TicketResponse,
+  TodayResponse,
+  TradeResponse,
+} from './console.ts'
+import type {
+  DraftResponse,
+  ResubmissionResponse,
+  SiteDefaults,
+  Template,
+  TemplateNames,
+  TreeResponse,
+} from './drafts.ts'
+import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
+import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
+import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
+import type { HealthResponse } from './health.ts'
+import type { jobStates, taskStates } from './job-states.ts'
+import type {
+  DaemonInfo,
+  FederationResponse,
+  JobDetail,
+  JobEvent,
+  JobSummary,
+  OfferRow,
+  PeerRow,
+  ResultFile,
+  SubmitResponse,
+  TasksPage,
+  WhyResponse,
+} from './jobs.ts'
+import type {
+  DigestResponse,
+  DocumentsResponse,
+  DraftedResponse,
+  EntriesPage,
+  EntryProof,
+  ExportResponse,
+  IssuedResponse,
+  LedgerEntryRow,
+  LedgerNote,
+  LedgerSummary,
+  OpenRow,
+  PairResponse,
+  PruneResponse,
+  ReceiptResponse,
+  SnapshotResponse,
+} from './ledger.ts'
+import type { LogLine } from './log-lines.ts'
+import type { PricesResponse } from './prices.ts'
+import type {
+  PreflightNote,
+  PreflightResponse,
+  QuoteResponse,
+  RentalQuoteResponse,
+  SharePolicy,
+} from './quotes.ts'
+import type { BlockRow, ProjectHomesResponse } from './relations.ts'
+import type { AdjustmentResponse, ReportResponse } from './report.ts'
+import type {
+  CreditBody,
+  Document,
+  DraftBody,
+  DraftTreeBody,
+  QuoteBody,
+  RentalQuoteBody,
+  StatementBody,
+  StatementDraftBody,
+  SubmissionBody,
+  TreeBody,
+} from './request-bodies.ts'
+import type { AskBody, AskResponse, VerbResponse } from './requests.ts'
+import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
+import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
+import type { KeyResponses, TokensResponse } from './tokens.ts'
+import type { RemoteInputs } from './transfers.ts'
+import type {
+  AccountResponse,
+  ForgetResponse,
+  NonceResponse,
+  NoticesResponse,
+  ProjectRow,
+  UserDetails,
+  UserRow,
+  UsersResponse,
+} from './users.ts'
+
+/** The response of a route that upgrades the connection to a WebSocket. */
+export interface WebSocketResponse {
+  readonly isWebSocket: true
+}
+
+/** A sentence that states what was done. */
+export interface Done {
+  readonly detail: string
+}
+
+type Issued = { readonly sid: string }
+type Empty = Record<string, never>
+type Flag = 0 | 1
+/** Comma-separated values. */
+type List = string | readonly (string | number)[]
+
+type Page = { skip?: number; limit?: number }
+type TaskQuery = {
+  state?: (typeof taskStates)[number]
+  site?: string
+  from?: number
+  limit?: number
+}
+type LogQuery = { task?: number; stream?: 'stdout' | 'stderr' }
+type FilterField = 'type' | 'state' | 'site' | 'queue' | 'project' | 'name' | 'user'
+type JobSelection = {
+  [Name in FilterField | `-${FilterField}` | 'kind' | 'like' | 'whose' | 'sort']?: string
+}
+
+export interface Routes {
+  // The site
+  'GET /v1/info': { response: DaemonInfo }
+  'GET /v1/health': { response: HealthResponse }
+  'GET /v1/metrics': { response: Uint8Array }
+  'GET /v1/openapi.json': { response: object }
+  'GET /v1/offers': { query: { where?: string }; response: readonly OfferRow[] }
+  'GET /v1/prices': { query: { site?: string }; response: PricesResponse }
+  'GET /v1/peers': { response: readonly PeerRow[] }
+  'GET /v1/acts': { query: Page & { sort?: string }; response: ActsPage }
+  'GET /v1/bids': { query: { limit?: number; home?: string }; response: BidsResponse }
+  'POST /v1/mail/test': { body: { to: string }; response: { readonly to: string } }
+  'POST /v1/reload': { body: Empty; response: ReloadResponse }
+  'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
+  'POST /v1/drain': { body: { drain: number; reason: string; until_ms?: number }; response: Done }
+  'GET /v1/view/promises': { response: readonly PromisesRow[] }
+  'GET /v1/view/history': {
+    query: { site?: string; from?: number; until?: number }
+    response: HistoryResponse
+  }
+  'GET /v1/view/market': {
+    query: { sites?: List; days?: '2' | '14' | '90'; hours?: number }
+    response: MarketResponse
+  }
+  'GET /v1/view/today': { response: TodayResponse }
+  'GET /v1/view/queue': { response: QueuePage }
+  'GET /v1/view/drain': { response: DrainPreview }
+  'GET /v1/view/trade': { response: TradeResponse }
+
+  // Guest jobs
+  'GET /v1/guests': { query: { limit?: number }; response: GuestsResponse }
+  'GET /v1/view/guests': { query: { who?: string; at?: number }; response: HostedJobsResponse }
+  'POST /v1/guests/end': { body: { id: string; reason: string }; response: GuestsEnded }
+  'GET /v1/guests/blocked': { response: readonly BlockRow[] }
+  'POST /v1/guests/block': {
+    body: { site: string; user?: string; reason: string }
+    response: IssuedResponse
+  }
+  'POST /v1/guests/unblock': { body: { site: string; user?: string }; response: IssuedResponse }
+
+  // The federation
+  'GET /v1/federation': { response: FederationResponse }
+  'POST /v1/federation/policy': {
+    body: { witnesses: readonly string[]; quorum: number; authorities: readonly string[] }
+    response: Issued
+  }
+  'POST /v1/federation/grants': {
+    body: { grantee: string; name: string; amount: string; starts: number; until: number }
+    response: Issued
+  }
+  'POST /v1/federation/retire': {
+    body: { site: string; forgive: number }
+    response: IssuedResponse
+  }
+  'POST /v1/federation/reinstate': { body: { site: string }; response: IssuedResponse }
+  'GET /v1/invites': { response: InvitesResponse }
+  'POST /v1/invites': { body: { valid_seconds: number; note?: string }; response: InviteResponse }
+  'POST /v1/invites/revoke': { body: { id: string }; response: Done }
+
+  // Access from other machines
+  'GET /v1/gateway': { response: GatewayResponse }
+  'POST /v1/gateway/challenge': { body: { user: string; key: string }; response: ChallengeResponse }
+  'POST /v1/gateway/proof': {
+    body: { user: string; key: string; nonce: string }
+    response: ProofResponse
+  }
+  'GET /v1/tunnel': { response: WebSocketResponse }
+
+  // Job submission
+  'GET /v1/defaults': { response: SiteDefaults }
+  'POST /v1/chunks/missing': { body: { hashes: readonly string[] }; response: MissingChunks }
+  'PUT /v1/chunks': { body: Uint8Array; response: undefined }
+  'PUT /v1/chunks/:hash': { body: Uint8Array; response: undefined }
+  'POST /v1/trees': { body: TreeBody; response: TreeResponse }
+  'POST /v1/preflight': {
+    body: { job: Document; wishes?: Document; has_budget?: number }
+    response: PreflightResponse
+  }
+  'POST /v1/preflight/share': {
+    body: {
+      sites: readonly string[]
+      place: 'anywhere' | 'home' | 'remote'
+      user: string
+      project: string
+    }
+    response: SharePolicy
+  }
+  'POST /v1/preflight/mail': { body: { notify_to?: string }; response: readonly PreflightNote[] }
+  'POST /v1/quotes': { body: QuoteBody; response: QuoteResponse }
+  'POST /v1/quotes/rental': { body: RentalQuoteBody; response: RentalQuoteResponse }
+  'GET /v1/quotes/:hash': { response: QuoteResponse }
+  'POST /v1/jobs': { body: string | SubmissionBody; response: SubmitResponse }
+  'POST /v1/view/draft': { body: DraftBody; response: DraftResponse }
+  'POST /v1/view/tree': { body: DraftTreeBody; response: TreeResponse }
+  'GET /v1/view/templates': { response: TemplateNames }
+  'POST /v1/view/templates': {
+    body: { was?: string; name?: string; template?: Template }
+    response: TemplateNames
+  }
+  'GET /v1/view/template': { query: { name: string; whose?: 'own' | 'site' }; response: Template }
+
+  // Jobs
+  'GET /v1/jobs': {
+    query: Page & { state?: 'open' | 'ended' | 'all'; is?: (typeof jobStates)[number] } & {
+      [
+        Name in 'user' | 'before' | 'name' | 'like' | 'owner' | 'site' | 'queue' | 'project'
+      ]?: string
+    }
+    response: readonly JobSummary[]
+  }
+  'GET /v1/batch': {
+    query: {
+      jobs?: List
+      state?: 'open' | 'all'
+      user?: string
+      limit?: number
+      before?: string
+      since?: number
+    }
+    response: readonly BatchRow[]
+  }
+  'POST /v1/ask': { body: AskBody; response: AskResponse }
+  'GET /v1/jobs/:id': { query: { tasks?: List | number; wait?: number }; response: JobDetail }
+  'GET /v1/jobs/:id/tasks': { query: TaskQuery; response: TasksPage }
+  'GET /v1/jobs/:id/why': { response: WhyResponse }
+  'GET /v1/jobs/:id/events': { response: AsyncIterable<JobEvent> }
+  'GET /v1/jobs/:id/session': { response: WebSocketResponse }
+  'POST /v1/jobs/:id/cancel': { body: string | Empty; response: JobDetail }
+  'POST /v1/jobs/:id/hold': { body: Empty; response: JobDetail }
+  'POST /v1/jobs/:id/release': { body: Empty; response: JobDetail }
+  'GET /v1/jobs/:id/log': { query: LogQuery & { follow?: Flag }; response: Uint8Array }
+  'GET /v1/jobs/:id/log/lines': {
+    query: LogQuery & { follow?: Flag; tranche?: string; offset?: number }
+    response: AsyncIterable<LogLine>
+  }
+  'GET /v1/jobs/:id/results': { query: { directories?: Flag }; response: readonly ResultFile[] }
+  'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
+  'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
+  'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
+  'GET /v1/jobs/:id/tree': { query: { task?: number }; response: ResultTree }
+  'GET /v1/jobs/:id/tree/file': { query: { task?: number; path: string }; response: Uint8Array }
+  'GET /v1/view/changes': {
+    query: { since?: string; wait?: number; pages?: number }
+    response: ChangesResponse
+  }
+  'GET /v1/view/jobs': {
+    query: JobSelection & Page & { until?: number; shown?: List }
+    response: JobsPage
+  }
+  'GET /v1/view/jobs/csv': { query: JobSelection; response: Uint8Array }
+  'GET /v1/view/jobs/values': { query: { whose?: string }; response: JobValues }
+  'GET /v1/view/jobs/:id/tasks': { query: TaskQuery; response: TasksPage }
+  'GET /v1/view/jobs/:id/map': { query: { fields?: number }; response: TaskMap }
+  'GET /v1/view/jobs/:id/results': { query: { from?: number }; response: ResultsPage }
+  'GET /v1/view/jobs/:id/log': {
+    query: LogQuery & { from?: number; count_lines?: Flag; wait?: number }
+    response: LogPart
+  }
+  'GET /v1/view/jobs/:id/again': { response: ResubmissionResponse }
+  'GET /v1/view/jobs/:id/inputs': { response: RemoteInputs }
+  'POST /v1/view/jobs/:id/order': { body: string; response: VerbResponse }
+
+  // Users and projects
+  'GET /v1/account': { response: AccountResponse }
+  'POST /v1/keys': { body: string; response: KeyResponses[keyof KeyResponses] }
+  'GET /v1/people': { query: { user?: string }; response: readonly UserRow[] }
+  'POST /v1/people': { body: { nonce: string }; response: Done }
+  'POST /v1/people/nonce': { body: Empty; response: NonceResponse }
+  'POST /v1/people/bind': { body: { user: string; key: string }; response: Done }
+  'POST /v1/people/forget': { body: { user: string; cancel?: number }; response: ForgetResponse }
+  'POST /v1/people/erase': { body: { user: string }; response: Done }
+  'GET /v1/projects': { query: { name?: string }; response: readonly ProjectRow[] }
+  'GET /v1/projects/homes': {
+    query: { name?: string; month?: string }
+    response: ProjectHomesResponse
+  }
+  'GET /v1/view/account': { response: AccountResponse }
+  'POST /v1/view/account': { body: string; response: AccountResponse }
+  'GET /v1/view/tokens': { response: TokensResponse }
+  'POST /v1/view/tokens': { body: string; response: KeyResponses[keyof KeyResponses] }
+  'GET /v1/view/notices': { response: NoticesResponse }
+  'POST /v1/view/notices': { body: { notify?: Document; notify_to?: string }; response: undefined }
+  'POST /v1/view/choices': { body: { name: string; value: string }; response: undefined }
+  'GET /v1/view/users': { response: UsersResponse }
+  'GET /v1/view/user': { query: { name: string }; response: UserDetails }
+
+  // Logins to the web console
+  'GET /v1/view/door': { response: LoginInfoResponse }
+  'POST /v1/logins': { body: string; response: LoginResponse }
+  'POST /v1/session': {
+    body: { key: string; at: number; code: string; about: string; signature: string }
+    response: SessionResponse
+  }
+  'POST /v1/session/end': { body: Empty; response: undefined }
+  'POST /v1/ticket': { body: { path: string }; response: TicketResponse }
+  'GET /v1/sign-on': { response: SignOnInfo }
+  'POST /v1/sign-on/start': { body: { again?: number }; response: SignOnStart }
+  'POST /v1/sign-on/finish': { body: { attempt: string; response: string }; response: SignOnFinish }
+  'GET /v1/links': { response: readonly LinkRow[] }
+  'POST /v1/links': {
+    body: { user: string; role: 'user' | 'auditor'; valid_s?: number; access_s?: number }
+    response: NewLink
+  }
+  'POST /v1/links/revoke': { body: { id: string }; response: Done }
+
+  // The ledger
+  'GET /v1/ledger': { response: LedgerSummary }
+  'GET /v1/ledger/entries': {
+    query: { from?: number; limit?: number }
+    response: readonly LedgerEntryRow[]
+  }
+  'GET /v1/ledger/notes': {
+    query: { from?: number; limit?: number }
+    response: AsyncIterable<LedgerNote>
+  }
+  'GET /v1/ledger/receipt': { query: { entry: string }; response: ReceiptResponse }
+  'GET /v1/ledger/digest': { query: { day: number }; response: DigestResponse }
+  'GET /v1/ledger/documents': { query: { job: string }; response: DocumentsResponse }
+  'GET /v1/ledger/open': { response: readonly OpenRow[] }
+  'POST /v1/ledger/word': { body: StatementBody; response: IssuedResponse }
+  'POST /v1/ledger/snapshot': { body: Empty; response: SnapshotResponse }
+  'POST /v1/ledger/prune': {
+    body: { below: number; mirrors: readonly string[]; retention_seconds?: number }
+    response: PruneResponse
+  }
+  'POST /v1/ledger/export': { body: { directory: string }; response: ExportResponse }
+  'POST /v1/credit': { body: CreditBody; response: Issued }
+  'GET /v1/sites/:site/pair': { response: PairResponse }
+  'GET /v1/sites/:site/log': { query: { path: string }; response: Uint8Array }
+  'GET /v1/evidence': { response: readonly EvidenceRow[] }
+  'GET /v1/evidence/:hash': { response: EvidenceDocument }
+  'GET /v1/view/ledger': {
+    query: { kind?: string; site?: string; hold?: string; until?: number; limit?: number }
+    response: EntriesPage
+  }
+  'GET /v1/view/ledger/hold': { query: { entry?: number }; response: readonly LedgerEntryRow[] }
+  'GET /v1/view/ledger/proof': { query: { entry?: number }; response: EntryProof }
+  'GET /v1/view/ledger/export': { response: Uint8Array }
+  'POST /v1/view/ledger/draft': { body: StatementDraftBody; response: DraftedResponse }
+
+  // Usage and billing
+  'GET /v1/report': {
+    query: { from: string; until: string; by: List; scope?: ReportScope } & {
+      [Name in 'home' | 'site' | 'user' | 'project' | 'queue']?: string
+    }
+    response: ReportResponse
+  }
+  'GET /v1/view/money': { response: MoneyResponse }
+  'GET /v1/billing': { response: InvoiceTerms }
+  'POST /v1/refunds': {
+    body: { job: string; amount?: string; reason: string }
+    response: AdjustmentResponse
+  }
+  'POST /v1/topups': {
+    body: { payer: 'user' | 'project'; name: string; amount: string; reason: string }
+    response: AdjustmentResponse
+  }
+}
+
+/**
+ * The POST routes that a client may repeat when it does not know whether a request has arrived.
+ * They only read, or the daemon recognizes a repetition by its id or nonce [JOB-6] [ASK-2]. All GET
+ * and PUT routes may be repeated.
+ */
+export const repeatablePosts: ReadonlySet<keyof Routes> = new Set([
+  'POST /v1/ask',
+  'POST /v1/chunks/missing',
+  'POST /v1/gateway/challenge',
+  'POST /v1/jobs',
+  'POST /v1/jobs/:id/cancel',
+  'POST /v1/jobs/:id/results/files',
+  'POST /v1/preflight',
+  'POST /v1/preflight/mail',
+  'POST /v1/quotes',
+  'POST /v1/quotes/rental',
+] as const)
