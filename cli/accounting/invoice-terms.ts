@@ -15,6 +15,6 @@ export async function invoiceTerms(
   { origin }: LedgerSources,
 ): Promise<InvoiceTerms> {
   return origin === 'node' || context.args.flag('billing')
-    ? context.client().get<InvoiceTerms>('/v1/billing')
+    ? context.client().call('GET /v1/billing')
     : defaultTerms
 }

@@ -14,7 +14,6 @@ import {
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import type { LogReport, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
-import type { LedgerNote, LedgerSummary } from '../../protocol/api/ledger.ts'
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
@@ -181,7 +180,7 @@ function exportedLedger(log: LogReport, files: LogFiles): LedgerSource {
 
 async function liveLedger(context: Context): Promise<LedgerSource> {
   const client = context.client()
-  const { site: name, entries } = await client.get<LedgerSummary>('/v1/ledger')
+  const { site: name, entries } = await client.call('GET /v1/ledger')
   const site = parseSiteName(name)
   if (!site) throw new Error(`the daemon reported an invalid site name '${name}'`)
   return {
@@ -189,7 +188,7 @@ async function liveLedger(context: Context): Promise<LedgerSource> {
     name: `the daemon of ${site}`,
     entries,
     async *statements(signal) {
-      const notes = client.lines<LedgerNote>('/v1/ledger/notes', { from: 0 }, signal)
+      const notes = client.lines('GET /v1/ledger/notes', { query: { from: 0 }, signal })
       for await (const { index, note } of notes) yield logged(index, note)
     },
   }

@@ -6,11 +6,16 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import {
   requestFor,
+  type Abortable,
   type AnyArgs,
   type ArgsList,
+  type BytesRoute,
   type JsonRoute,
+  type LineOf,
+  type LinesRoute,
   type ResponseOf,
   type Route,
+  type WebSocketRoute,
 } from '../../protocol/api/route-request.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import {
@@ -31,26 +36,18 @@ import type { SelectedSite } from './site-selection.ts'
 import { socketTransport } from './socket-transport.ts'
 import type { Terminal } from './terminal.ts'
 
-export type Query = Readonly<Record<string, string | number | undefined>>
-
-type Abortable = { readonly signal?: AbortSignal | undefined }
-
 export interface Client {
   /** Set if requests may go to another machine. */
   readonly remote?: RemoteSite | undefined
   call<R extends JsonRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<ResponseOf<R>>
-  get<Result>(path: string, query?: Query): Promise<Result>
-  /** Sends an object as JSON and a string as plain text. */
-  post<Result>(path: string, body: object | string): Promise<Result>
   /** Returns the response body without parsing it. */
-  postForBytes(path: string, body: object, signal?: AbortSignal): Promise<Uint8Array>
-  put(path: string, bytes: Uint8Array): Promise<void>
+  callForBytes<R extends BytesRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<Uint8Array>
   /** Yields the values of a JSON Lines stream until the daemon closes it. */
-  lines<Line>(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Line>
+  lines<R extends LinesRoute>(route: R, ...args: ArgsList<R, Abortable>): AsyncIterable<LineOf<R>>
   /** At a remote site or after `awaitJob`, the download of a file resumes where it broke. */
-  bytes(path: string, query?: Query, signal?: AbortSignal): AsyncIterable<Uint8Array>
+  bytes<R extends BytesRoute>(route: R, ...args: ArgsList<R, Abortable>): AsyncIterable<Uint8Array>
   /** Opens a WebSocket as a byte stream. `signal` aborts only the handshake. */
-  upgrade(path: string, query?: Query, signal?: AbortSignal): Promise<Duplex>
+  upgrade<R extends WebSocketRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<Duplex>
 }
 
 export type SiteClient = Client & Pick<Reconnection, 'awaitJob' | 'tolerates'>
@@ -124,28 +121,19 @@ function clientOver(send: Transport, resumes = (): boolean => false): Client {
     async call(route, ...[args]) {
       return jsonOf(await send(callOf(route, args), requestBody))
     },
-    async get(path, query) {
-      return jsonOf(await send({ method: 'GET', path: withQuery(path, query) }, requestBody))
+    callForBytes: (route, ...[args]) =>
+      send({ ...callOf(route, args), isPooled: true }, requestBody),
+    async *lines(route, ...[args]) {
+      yield* linesOf<LineOf<typeof route>>(
+        await send({ ...callOf(route, args), isStream: true }, requestStream),
+      )
     },
-    async post(path, body) {
-      return jsonOf(await send(postCall(path, body), requestBody))
-    },
-    postForBytes(path, body, signal) {
-      return send({ ...postCall(path, body), signal, isPooled: true }, requestBody)
-    },
-    async put(path, body) {
-      const headers = { 'content-type': 'application/octet-stream' }
-      await send({ method: 'PUT', path, body, headers, isPooled: true }, requestBody)
-    },
-    async *lines<Line>(path: string, query?: Query, signal?: AbortSignal) {
-      yield* linesOf<Line>(await send(streamCall(path, query, signal), requestStream))
-    },
-    async *bytes(path, query, signal) {
-      const call = { ...streamCall(path, query, signal), isPooled: true }
+    async *bytes(route, ...[args]) {
+      const call = { ...callOf(route, args), isStream: true, isPooled: true }
       if (resumes()) yield* (await import('./resume.ts')).resumedDownload(send, call)
       else yield* chunksOf(await send(call, requestStream))
     },
-    upgrade: (path, query, signal) => send(streamCall(path, query, signal), requestUpgrade),
+    upgrade: (route, ...[args]) => send({ ...callOf(route, args), isStream: true }, requestUpgrade),
   }
 }
 
@@ -156,7 +144,7 @@ function nameOf({ env }: Terminal): string | undefined {
 
 function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
   const { method, path, body, isRepeatable } = requestFor(route, args)
-  const call = { method, path, isRepeatable, signal: args?.signal }
+  const call = { route, method, path, isRepeatable, signal: args?.signal }
   if (body === undefined) return call
   if (body instanceof Uint8Array) {
     const headers = { 'content-type': 'application/octet-stream' }
@@ -168,25 +156,4 @@ function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
     body: Buffer.from(isText ? body : JSON.stringify(body)),
     headers: { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
   }
-}
-
-function postCall(path: string, body: object | string): Call {
-  const isText = typeof body === 'string'
-  return {
-    method: 'POST',
-    path,
-    body: Buffer.from(isText ? body : JSON.stringify(body)),
-    headers: { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
-  }
-}
-
-function streamCall(path: string, query: Query | undefined, signal: AbortSignal | undefined): Call {
-  return { method: 'GET', path: withQuery(path, query), signal, isStream: true }
-}
-
-function withQuery(path: string, query: Query = {}): string {
-  const pairs = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined ? [] : [`${name}=${encodeURIComponent(String(value))}`],
-  )
-  return pairs.length === 0 ? path : `${path}?${pairs.join('&')}`
 }

@@ -3,9 +3,11 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ApiError } from '../../protocol/api/jobs.ts'
+import type { Route } from '../../protocol/api/route-request.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
+  readonly route?: Route
   readonly method: 'GET' | 'POST' | 'PUT'
   /** The path and query, without the prefix of a web server. */
   readonly path: string

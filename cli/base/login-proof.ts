@@ -15,8 +15,10 @@ import { openUser } from './user-key.ts'
 
 /** Proves the login on the daemon's machine [NAME-2]. */
 export async function proveLogin(client: Client, terminal: Terminal): Promise<void> {
-  const challenge = await client.post<NonceResponse>('/v1/people/nonce', {})
-  await withProof(challenge, terminal, () => client.post('/v1/people', { nonce: challenge.nonce }))
+  const challenge = await client.call('POST /v1/people/nonce', { body: {} })
+  await withProof(challenge, terminal, () =>
+    client.call('POST /v1/people', { body: { nonce: challenge.nonce } }),
+  )
 }
 
 /** Proves the login on a login node, in the site's shared directory [LOGIN-2]. */
@@ -27,9 +29,9 @@ export async function proveSharedLogin(
 ): Promise<void> {
   const { name: user, signer } = openUser(terminal)
   const claim = { user, key: toHex(signer.key.publicKey) }
-  const { nonce } = await client.post<{ readonly nonce: string }>('/v1/gateway/challenge', claim)
+  const { nonce } = await client.call('POST /v1/gateway/challenge', { body: claim })
   await withProof({ site, directory, nonce }, terminal, () =>
-    client.post('/v1/gateway/proof', { ...claim, nonce }),
+    client.call('POST /v1/gateway/proof', { body: { ...claim, nonce } }),
   )
 }
 

@@ -1,6 +1,5 @@
 // Warns that the daemon is quarantined and no longer issues ledger statements.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { wrap, type Context } from './command.ts'
 import { printable } from './output.ts'
 
@@ -8,7 +7,7 @@ import { printable } from './output.ts'
 export async function warnOfQuarantine({ client, terminal }: Context): Promise<void> {
   // If the daemon is unreachable, the command's own request reports the error.
   const info = await client()
-    .get<DaemonInfo>('/v1/info')
+    .call('GET /v1/info')
     .catch(() => undefined)
   const quarantine = info?.quarantine
   if (quarantine === undefined) return

@@ -1,7 +1,7 @@
 // Repeats the requests of a command while its daemon is unreachable, on every transport [GATE-4].
 //
 // Invariants: all requests of a command share one period of retries, which only a response starts
-// again. A request that may have reached the daemon is repeated only if that is harmless.
+// again. A request that may have reached the daemon is repeated only if its route allows that.
 
 import { existsSync } from 'node:fs'
 import type { Call } from './exchange.ts'
@@ -43,9 +43,6 @@ const sshPauseMs = 15_000
 
 /** The daemon is overloaded, or cannot reach the job's home or host. */
 const temporaryCodes = ['busy', 'timeout', 'peer_down']
-/** POST requests that only read, or that the daemon recognizes by id or nonce [JOB-6] [ASK-2]. */
-const harmlessPosts =
-  /^\/v1\/(jobs|jobs\/[^/]+\/(cancel|results\/files)|ask|chunks\/missing|preflight(\/mail)?|quotes(\/rental)?|gateway\/challenge)$/
 
 /** @param retries whether other commands wait for a remote site that does not respond */
 export function openReconnection(
@@ -107,12 +104,12 @@ export function openReconnection(
         } catch (error) {
           call.signal?.throwIfAborted()
           const isDown = isLost(error, progress)
-          if (!isDown && !(isAwaitingJob() && isHarmless(call) && isTemporary(error))) {
+          if (!isDown && !(isAwaitingJob() && call.isRepeatable && isTemporary(error))) {
             if (!isTemporary(error)) await onResponse()
             throw error
           }
           if (!remote && !isAwaitingJob()) throw error
-          if (progress.isSent && !isHarmless(call)) throw unknownOutcome(site)
+          if (progress.isSent && !call.isRepeatable) throw unknownOutcome(site)
           // The daemon may just have closed an idle connection.
           if (isDown && progress.isSent && failures === 0) continue
           const stops = [call.signal, isAwaitingJob() ? job?.stop : undefined]
@@ -132,10 +129,6 @@ export function openReconnection(
 
 function isTemporary(error: unknown): error is CommandFailure {
   return temporaryCodes.some((code) => hasCode(error, code))
-}
-
-function isHarmless({ method, path, isRepeatable }: Call): boolean {
-  return isRepeatable ?? (method !== 'POST' || harmlessPosts.test(path))
 }
 
 function unknownOutcome(site: string): CommandFailure {

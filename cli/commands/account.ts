@@ -126,7 +126,7 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
   )
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
   const params = { claim: { person, signature } }
-  const response = await requestValue<AccountResponse>(context, {
+  const response = await requestValue(context, {
     site,
     verb: 'claim',
     job: '',

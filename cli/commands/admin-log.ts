@@ -1,6 +1,5 @@
 // `gridnode admin-log`: lists administrative actions with their time and user.
 
-import type { ActsPage } from '../../protocol/api/console.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, jsonText, printable, table } from '../base/output.ts'
@@ -31,7 +30,9 @@ async function runAdminLog(context: Context): Promise<number> {
   if (!/^[1-9][0-9]{0,3}$/.test(limit) || Number(limit) > 1_000) {
     throw usageFailure(`--limit: expected a number from 1 to 1000, got '${limit}'`)
   }
-  const { rows, more } = await context.client().get<ActsPage>('/v1/acts', { limit })
+  const { rows, more } = await context
+    .client()
+    .call('GET /v1/acts', { query: { limit: Number(limit) } })
   if (json) await terminal.out.write(jsonText({ rows, more }))
   else if (rows.length === 0) await terminal.out.write('the admin log is empty\n')
   else {

@@ -33,7 +33,7 @@ async function runBids(context: Context): Promise<number> {
     throw usageFailure('unexpected argument; to select a site, use --home SITE')
   const limit = numberOption(args, 'limit', { max: 1_000 }) ?? 20
   const query = { limit, home: args.value('home') }
-  const response = await context.client().get<BidsResponse>('/v1/bids', query)
+  const response = await context.client().call('GET /v1/bids', { query })
   await terminal.out.write(json ? jsonText(response) : listText(context, response))
   return exitCodes.done
 }

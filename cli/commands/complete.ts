@@ -1,7 +1,6 @@
 // `gridnode complete`: lists the most recent jobs for the scripts of `gridnode completion`. Errors
 // are suppressed, because they would disrupt the user's command line.
 
-import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { siteClient } from '../base/client.ts'
 import { selectSite } from '../base/site-selection.ts'
@@ -13,9 +12,8 @@ const jobsShown = 100
 export async function printJobIds(terminal: Terminal): Promise<void> {
   try {
     const client = siteClient(await selectSite(undefined, terminal), { retries: false })
-    const jobs = await client.get<readonly JobSummary[]>('/v1/jobs', {
-      state: 'all',
-      limit: String(jobsShown),
+    const jobs = await client.call('GET /v1/jobs', {
+      query: { state: 'all', limit: jobsShown },
     })
     const lines = jobs.map(({ job, name, state }) => `${job}\t${printable(name)}, ${state}\n`)
     await terminal.out.write(lines.join(''))

@@ -1,6 +1,7 @@
 // `gridnode exec` and `gridnode shell`: start a process in the environment of a running task.
 
 import type { Readable } from 'node:stream'
+import type { ExecResponse } from '../../protocol/api/requests.ts'
 import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import type { OptionTable } from '../base/arguments.ts'
@@ -95,14 +96,6 @@ interface SessionOptions {
   readonly command: readonly string[]
   readonly terminal: 0 | 1
   readonly forwardsInput: boolean
-}
-
-interface ExecResponse {
-  readonly bytes: string
-  /** Number of input bytes received. */
-  readonly taken: number
-  readonly over: number
-  readonly code: number
 }
 
 const inputBytesMax = 48 * 1024
@@ -219,7 +212,7 @@ async function poll(
       ...(leave && { leave }),
     }
     const args = { offset: at }
-    return requestFromTask<ExecResponse>(context, home, {
+    return requestFromTask(context, home, {
       verb: 'exec',
       params: { exec: request },
       args,

@@ -14,7 +14,7 @@ import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, instant, jsonText, plural, table } from '../base/output.ts'
-import { requestStatement } from './ledger/statements.ts'
+import { printIssued } from './ledger/statements.ts'
 
 export const federation: Command = {
   usage: [
@@ -78,20 +78,28 @@ async function runFederation(context: Context): Promise<number> {
   }
 }
 
-function retire(context: Context, positionals: readonly string[]): Promise<number> {
+async function retire(context: Context, positionals: readonly string[]): Promise<number> {
   if (positionals.length !== 1)
     throw usageFailure(`expected one SITE, got '${positionals.join(' ')}'`)
   const site = siteOf(positionals[0]!, 'SITE')
   const [undo, forgive] = [context.args.flag('undo'), context.args.flag('forgive')]
   if (undo && forgive) throw usageFailure('--undo and --forgive are mutually exclusive')
   return undo
-    ? requestStatement(context, { site }, '/v1/federation/reinstate')
-    : requestStatement(context, { site, forgive: forgive ? 1 : 0 }, '/v1/federation/retire')
+    ? printIssued(
+        context,
+        await context.client().call('POST /v1/federation/reinstate', { body: { site } }),
+      )
+    : printIssued(
+        context,
+        await context
+          .client()
+          .call('POST /v1/federation/retire', { body: { site, forgive: forgive ? 1 : 0 } }),
+      )
 }
 
 async function show(context: Context): Promise<number> {
   const { terminal, json } = context
-  const response = await context.client().get<FederationResponse>('/v1/federation')
+  const response = await context.client().call('GET /v1/federation')
   await terminal.out.write(json ? jsonText(response) : federationText(context, response))
   return exitCodes.done
 }
@@ -202,7 +210,7 @@ async function setPolicy(context: Context, positionals: readonly string[]): Prom
   }
   const body = { witnesses, quorum, authorities }
   const client = context.client()
-  const response = await client.post<{ readonly sid: string }>('/v1/federation/policy', body)
+  const response = await client.call('POST /v1/federation/policy', { body })
   await terminal.out.write(
     json
       ? jsonText(response)
@@ -238,7 +246,7 @@ async function grant(context: Context, positionals: readonly string[]): Promise<
     until: starts + seconds * 1_000,
   }
   const client = context.client()
-  const response = await client.post<{ readonly sid: string }>('/v1/federation/grants', body)
+  const response = await client.call('POST /v1/federation/grants', { body })
   await terminal.out.write(json ? jsonText(response) : grantText(body, amount, response.sid))
   return exitCodes.done
 }

@@ -1,8 +1,7 @@
 // `gridnode guests`: lists the guest jobs at this site, and lets the administrator cancel or block
 // them.
 
-import type { GuestRow, GuestsEnded, GuestsResponse } from '../../protocol/api/guests.ts'
-import type { BlockRow } from '../../protocol/api/relations.ts'
+import type { GuestRow, GuestsResponse } from '../../protocol/api/guests.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -20,7 +19,7 @@ import {
   table,
 } from '../base/output.ts'
 import { showHistory, straysText } from './guests/history.ts'
-import { requestStatement } from './ledger/statements.ts'
+import { printIssued } from './ledger/statements.ts'
 
 export const guests: Command = {
   usage: [
@@ -92,7 +91,7 @@ async function runGuests(context: Context): Promise<number> {
   }
   if (reason !== undefined) throw usageFailure("--reason is valid only with 'cancel' and 'block'")
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
-  const response = await context.client().get<GuestsResponse>('/v1/guests', { limit })
+  const response = await context.client().call('GET /v1/guests', { query: { limit } })
   await terminal.out.write(
     json
       ? jsonText(response)
@@ -109,7 +108,7 @@ function lostText({ lost = [] }: GuestsResponse): string {
   return `\nWork that was discarded without payment in the last week:\n${lines.join('')}`
 }
 
-function changeBlock(context: Context, action: 'block' | 'unblock'): Promise<number> {
+async function changeBlock(context: Context, action: 'block' | 'unblock'): Promise<number> {
   const [, name = '', ...more] = context.args.words
   const at = name.lastIndexOf('@')
   const site = parseSiteName(name.slice(at + 1))
@@ -122,14 +121,16 @@ function changeBlock(context: Context, action: 'block' | 'unblock'): Promise<num
   }
   if (action === 'unblock' && reason !== undefined)
     throw usageFailure('unblock does not take --reason')
-  const body = { site, ...(at > 0 && { user: name.slice(0, at) }), ...(reason && { reason }) }
-  const path = action === 'block' ? '/v1/guests/block' : '/v1/guests/unblock'
-  return requestStatement(context, body, path)
+  const guest = { site, ...(at > 0 && { user: name.slice(0, at) }) }
+  const response = reason
+    ? await context.client().call('POST /v1/guests/block', { body: { ...guest, reason } })
+    : await context.client().call('POST /v1/guests/unblock', { body: guest })
+  return printIssued(context, response)
 }
 
 async function listBlocks(context: Context): Promise<number> {
   const { terminal, json, style } = context
-  const rows = await context.client().get<readonly BlockRow[]>('/v1/guests/blocked')
+  const rows = await context.client().call('GET /v1/guests/blocked')
   await terminal.out.write(
     json
       ? jsonText(rows)
@@ -149,7 +150,7 @@ async function listBlocks(context: Context): Promise<number> {
 }
 
 async function cancelGuest(context: Context, id: string, reason: string): Promise<number> {
-  const ended = await context.client().post<GuestsEnded>('/v1/guests/end', { id, reason })
+  const ended = await context.client().call('POST /v1/guests/end', { body: { id, reason } })
   const { job, owner, home, tasks } = ended
   await context.terminal.out.write(
     context.json

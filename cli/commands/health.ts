@@ -74,9 +74,7 @@ async function requestHealth(
 ): Promise<HealthResponse> {
   const signal = AbortSignal.timeout(seconds * 1000)
   try {
-    const parts: Uint8Array[] = []
-    for await (const part of client().bytes('/v1/health', {}, signal)) parts.push(part)
-    return JSON.parse(Buffer.concat(parts).toString()) as HealthResponse
+    return await client().call('GET /v1/health', { signal })
   } catch (error) {
     // EAGAIN: the socket's backlog is full, because the daemon accepts no connections.
     if (signal.aborted || (error as NodeJS.ErrnoException).code === 'EAGAIN') {
@@ -119,7 +117,7 @@ async function reportFailure(error: unknown, terminal: Terminal, json: boolean):
 }
 
 async function sendTestMail({ client, terminal, json }: Context, to: string): Promise<number> {
-  const response = await client().post<{ readonly to: string }>('/v1/mail/test', { to })
+  const response = await client().call('POST /v1/mail/test', { body: { to } })
   await terminal.out.write(
     json ? jsonText(response) : `OK: the mail program accepted a test mail to ${printable(to)}\n`,
   )
@@ -193,7 +191,7 @@ async function runMetrics({ args, client, terminal, json }: Context): Promise<nu
   }
   if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
   const parts: Uint8Array[] = []
-  for await (const part of client().bytes('/v1/metrics')) parts.push(part)
+  for await (const part of client().bytes('GET /v1/metrics')) parts.push(part)
   const text = Buffer.concat(parts).toString()
   await terminal.out.write(text.replaceAll(/^(?:# \w+ )?process_.*\n/gm, ''))
   return exitCodes.done
@@ -213,7 +211,7 @@ async function runVersion(context: Context): Promise<number> {
   const own = programVersion()
   let node: DaemonInfo | undefined
   try {
-    node = await context.client().get<DaemonInfo>('/v1/info')
+    node = await context.client().call('GET /v1/info')
   } catch (error) {
     // If the daemon is unreachable, only the client version is printed.
     if (hasCode(error, 'led_elsewhere')) await context.terminal.err.write(`${error.message}\n`)

@@ -1,7 +1,7 @@
 // `gridnode invite` and `gridnode join`: add a site to the federation. A member creates a token,
 // and the new site redeems it.
 
-import type { InviteResponse, InvitesResponse } from '../../protocol/api/site.ts'
+import type { InvitesResponse } from '../../protocol/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { readAtMost } from '../base/bounded-read.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -43,7 +43,7 @@ async function runInvite(context: Context): Promise<number> {
   }
   const note = args.value('note')?.trim()
   const body = { valid_seconds: validSeconds, ...(note && { note }) }
-  const response = await context.client().post<InviteResponse>('/v1/invites', body)
+  const response = await context.client().call('POST /v1/invites', { body })
   if (json) {
     await terminal.out.write(jsonText(response))
     return exitCodes.done
@@ -70,7 +70,7 @@ async function manageInvites(context: Context): Promise<number> {
     throw usageFailure('--expires-in and --note apply only to a new invitation')
   }
   if (action === 'list') {
-    const response = await context.client().get<InvitesResponse>('/v1/invites')
+    const response = await context.client().call('GET /v1/invites')
     await terminal.out.write(json ? jsonText(response) : invitesText(context, response))
     return exitCodes.done
   }
@@ -78,9 +78,7 @@ async function manageInvites(context: Context): Promise<number> {
   if (!/^[0-9a-f]{12}$/.test(id)) {
     throw usageFailure("expected an id of 12 hexadecimal digits from 'gridnode invite list'")
   }
-  const done = await context
-    .client()
-    .post<{ readonly detail: string }>('/v1/invites/revoke', { id })
+  const done = await context.client().call('POST /v1/invites/revoke', { body: { id } })
   await terminal.out.write(json ? jsonText(done) : `${done.detail}\n`)
   return exitCodes.done
 }

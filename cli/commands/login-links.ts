@@ -1,6 +1,6 @@
 // `gridnode users link`, `links` and `unlink`: login links that stay valid for days.
 
-import { linkSecondsMax, type LinkRow, type NewLink } from '../../protocol/api/sign-on.ts'
+import { linkSecondsMax } from '../../protocol/api/sign-on.ts'
 import { dateTimeText } from '../../protocol/base/months.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { auditSecondsMax } from '../../protocol/rules/jobs/users/login.ts'
@@ -14,11 +14,13 @@ export async function issueLink(context: Context, user: string): Promise<number>
   const valid = durationOf(context, 'valid', linkSecondsMax)
   const access = durationOf(context, 'for', auditSecondsMax)
   if (access !== undefined && !isAuditor) throw usageFailure('--for requires --auditor')
-  const issued = await context.client().post<NewLink>('/v1/links', {
-    user,
-    role: isAuditor ? 'auditor' : 'user',
-    ...(valid !== undefined && { valid_s: valid }),
-    ...(access !== undefined && { access_s: access }),
+  const issued = await context.client().call('POST /v1/links', {
+    body: {
+      user,
+      role: isAuditor ? 'auditor' : 'user',
+      ...(valid !== undefined && { valid_s: valid }),
+      ...(access !== undefined && { access_s: access }),
+    },
   })
   const { id, link, accessSeconds, untilEpochMs } = issued
   const lines = [
@@ -38,7 +40,7 @@ export async function issueLink(context: Context, user: string): Promise<number>
 
 export async function listLinks(context: Context): Promise<number> {
   const { terminal, style, json } = context
-  const links = await context.client().get<readonly LinkRow[]>('/v1/links')
+  const links = await context.client().call('GET /v1/links')
   const titles = ['ID', 'USER', 'ROLE', 'EXPIRES'].map((title) => ({ title }))
   const rows = links.map(({ id, user, role, untilEpochMs, issuedBy }) => [
     id,

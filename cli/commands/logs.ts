@@ -1,6 +1,7 @@
 // `gridnode logs` and `gridnode peek`: show the output and files of tasks, including running ones.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
+import type { PeekResponse } from '../../protocol/api/requests.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -140,10 +141,6 @@ export const peek: Command = {
   run: runPeek,
 }
 
-type PeekResponse =
-  | { readonly kind: 'file'; readonly bytes: string; readonly size: number }
-  | { readonly kind: 'directory'; readonly entries: string }
-
 interface Entry {
   readonly name: string
   readonly kind: string
@@ -176,7 +173,7 @@ function requestPeek(
   home: JobHome,
   args: { readonly task: number; readonly path: string; readonly offset: number },
 ): Promise<PeekResponse> {
-  return requestFromTask<PeekResponse>(context, home, { verb: 'peek', args })
+  return requestFromTask(context, home, { verb: 'peek', args })
 }
 
 async function printFile(

@@ -1,7 +1,7 @@
 // `gridnode reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
-import type { BackupResponse, ReloadResponse } from '../../protocol/api/site.ts'
+import type { BackupResponse } from '../../protocol/api/site.ts'
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
@@ -23,7 +23,7 @@ export const reload: Command = {
 async function runReload(context: Context): Promise<number> {
   const { args, terminal, json } = context
   if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
-  const response = await context.client().post<ReloadResponse>('/v1/reload', {})
+  const response = await context.client().call('POST /v1/reload', { body: {} })
   const { live, restart, programs = [] } = response
   if (json) {
     await terminal.out.write(jsonText({ live, restart, programs }))
@@ -76,7 +76,7 @@ const backupRequestsMax = 144
 async function requestBackup(context: Context, directory: string): Promise<BackupResponse> {
   for (let requests = 1; ; requests++) {
     try {
-      return await context.client().post<BackupResponse>('/v1/backup', { directory })
+      return await context.client().call('POST /v1/backup', { body: { directory } })
     } catch (error) {
       const isLate = error instanceof CommandFailure && error.code === 'timeout'
       if (!isLate || requests === backupRequestsMax) throw error
@@ -127,7 +127,7 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
     reason,
     ...(until !== undefined && { until_ms: endOf(until, now) }),
   }
-  const response = await context.client().post<{ readonly detail: string }>('/v1/drain', body)
+  const response = await context.client().call('POST /v1/drain', { body })
   await terminal.out.write(json ? jsonText(response) : `${inLocalTime(response.detail, now)}\n`)
   return exitCodes.done
 }

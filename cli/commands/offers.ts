@@ -53,7 +53,7 @@ async function runOffers(context: Context): Promise<number> {
       throw usageFailure(`--where: expected at most ${requirementBytesMax} bytes`)
     }
   }
-  const all = await context.client().get<readonly OfferRow[]>('/v1/offers', { where })
+  const all = await context.client().call('GET /v1/offers', { query: { where } })
   const rows = args.words.length === 0 ? all : all.filter((row) => args.words.includes(row.site))
   const unknown = args.words.find((word) => !all.some((row) => row.site === word))
   if (unknown !== undefined) {

@@ -4,7 +4,6 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LoginResponse } from '../../protocol/api/console.ts'
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
@@ -192,10 +191,9 @@ async function logIn(
 ): Promise<LoginResponse> {
   const { terminal, args } = context
   const { name: user, signer } = openUser(terminal)
-  const { site } = await context.client().get<DaemonInfo>('/v1/info')
-  return context.client().post<LoginResponse>(
-    '/v1/logins',
-    signLogin(
+  const { site } = await context.client().call('GET /v1/info')
+  return context.client().call('POST /v1/logins', {
+    body: signLogin(
       {
         user,
         key: toHex(signer.key.publicKey),
@@ -207,7 +205,7 @@ async function logIn(
       },
       signer,
     ),
-  )
+  })
 }
 
 /** Encodes 80 bits as 16 characters of an alphabet without ambiguous letters. */

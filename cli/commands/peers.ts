@@ -32,7 +32,7 @@ export const peers: Command = {
 
 async function runPeers(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const rows = await context.client().get<readonly PeerRow[]>('/v1/peers')
+  const rows = await context.client().call('GET /v1/peers')
   await warnOfQuarantine(context)
   const sorted = rows.toSorted((a, b) => compareBytes(a.site, b.site))
   if (json) await terminal.out.write(jsonText(sorted))

@@ -31,7 +31,7 @@ async function runPrices(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [site, ...more] = args.words
   if (more.length > 0) throw usageFailure('expected: gridnode prices, or gridnode prices SITE')
-  const response = await context.client().get<PricesResponse>('/v1/prices', { site })
+  const response = await context.client().call('GET /v1/prices', { query: { site } })
   await terminal.out.write(json ? jsonText(response) : pricesText(context, response))
   return exitCodes.done
 }

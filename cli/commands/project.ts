@@ -42,14 +42,14 @@ async function runProject(context: Context): Promise<number> {
   if (more.length > 0) throw usageFailure(`expected one NAME, got '${name} ${more.join(' ')}'`)
   const month = context.args.value('month')
   if (month !== undefined && name === undefined) throw usageFailure('--month requires a NAME')
-  const rows = await context.client().get<readonly ProjectRow[]>('/v1/projects', { name })
+  const rows = await context.client().call('GET /v1/projects', { query: { name } })
   if (name !== undefined && rows.length === 0) {
     throw failure('not_found', `the configuration has no section [project.${name}]`)
   }
   const spending =
     name === undefined
       ? undefined
-      : await context.client().get<ProjectHomesResponse>('/v1/projects/homes', { name, month })
+      : await context.client().call('GET /v1/projects/homes', { query: { name, month } })
   await terminal.out.write(
     json
       ? jsonText(rows.map((row) => ({ ...row, spending })))

@@ -1,7 +1,7 @@
 // `gridnode rent`: searches for starts at which sites have machines free, and reserves one of them.
 
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
-import type { RentalPlan, RentalQuoteResponse } from '../../protocol/api/quotes.ts'
+import type { RentalPlan } from '../../protocol/api/quotes.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
@@ -138,15 +138,17 @@ async function runRent(context: Context): Promise<number> {
     const dataList = prepared.data?.list
     const pieces = piecesOf({ ...prepared.snapshot, dataList, owner: document.key })
     const search = async (line?: number): Promise<Search> => {
-      const quote = await context.client().post<RentalQuoteResponse>('/v1/quotes/rental', {
-        job: unshape(document),
-        wishes: unshape(prepared.constraints ?? {}),
-        times: typedRange(request),
-        ...(pieces && { pieces }),
-        begin_ms: earliestEpochMs,
-        start_by_ms: latestEpochMs,
-        machines: at,
-        take: line,
+      const quote = await context.client().call('POST /v1/quotes/rental', {
+        body: {
+          job: unshape(document),
+          wishes: unshape(prepared.constraints ?? {}),
+          times: typedRange(request),
+          ...(pieces && { pieces }),
+          begin_ms: earliestEpochMs,
+          start_by_ms: latestEpochMs,
+          machines: at,
+          take: line,
+        },
       })
       return { document, at, earliestEpochMs, latestEpochMs, quote }
     }
@@ -185,7 +187,7 @@ function workOf(context: Context): Promise<Work> | Work {
 
 /** An older daemon would reject the request as malformed. */
 async function requireRentals({ client }: Context): Promise<DaemonInfo> {
-  const info = await client().get<DaemonInfo>('/v1/info')
+  const info = await client().call('GET /v1/info')
   if (info.acceptsRentals) return info
   throw failure(
     'unsupported',

@@ -127,11 +127,13 @@ async function runReport(context: Context): Promise<number> {
     throw usageFailure(`--by job requires --for own, got --for ${scope}`)
   }
   const months = monthsOf(args.value('period'), monthOf(terminal.nowEpochMs()))
-  const response = await context.client().get<ReportResponse>('/v1/report', {
-    ...months,
-    scope,
-    ...only,
-    by: [...new Set(by)].join(),
+  const response = await context.client().call('GET /v1/report', {
+    query: {
+      ...months,
+      scope,
+      ...only,
+      by: [...new Set(by)].join(),
+    },
   })
   await terminal.out.write(
     format === 'json'

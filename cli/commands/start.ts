@@ -199,7 +199,7 @@ const isRunning = ({ exitCode, signalCode }: ChildProcess): boolean =>
 
 async function infoIfRunning(context: Context): Promise<DaemonInfo | undefined> {
   try {
-    return await context.client().get<DaemonInfo>('/v1/info')
+    return await context.client().call('GET /v1/info')
   } catch (error) {
     const isUnreachable =
       error instanceof CommandFailure && error.exitCode === exitCodes.unreachable

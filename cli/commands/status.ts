@@ -1,9 +1,9 @@
 // `gridnode status`: lists jobs, or shows the details of a job.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
+import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Query } from '../base/client.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { age, credits, jsonText, printable, table } from '../base/output.ts'
@@ -87,14 +87,14 @@ async function runStatus(context: Context): Promise<number> {
     throw usageFailure('--all-users cannot be combined with --user or --home')
   }
   const own = home === undefined ? await defaultUser(context) : undefined
-  const query = { state, is, ...facts, ...named, user: args.value('user') ?? own }
+  const query = { state, is, ...facts, ...named, user: args.value('user') ?? own } as const
   const remoteLimit = isFiltered ? remoteJobsMax : Math.min(remoteJobsMax, limit)
   const remoteJobs =
     home === undefined
       ? undefined
       : await (
           await import('../jobs/job-home.ts')
-        ).remoteJobs<readonly JobSummary[]>(context, home, {
+        ).remoteJobs(context, home, {
           state,
           limit: remoteLimit,
         })
@@ -106,7 +106,7 @@ async function runStatus(context: Context): Promise<number> {
             (name === undefined || matchesNamePattern(name, job.name)),
         )
         .slice(0, limit)
-    : await context.client().get<readonly JobSummary[]>('/v1/jobs', { ...query, limit })
+    : await context.client().call('GET /v1/jobs', { query: { ...query, limit } })
   const isTruncated = remoteJobs
     ? remoteJobs.length === remoteLimit
     : !json && jobs.length === limit && (await hasOlder(context, { ...query, skip: limit }))
@@ -138,10 +138,10 @@ async function runStatus(context: Context): Promise<number> {
 /**
  * Checks whether more jobs follow the skipped ones. A version 1 daemon does not support skipping.
  */
-async function hasOlder(context: Context, query: Query): Promise<boolean> {
+async function hasOlder(context: Context, query: QueryOf<'GET /v1/jobs'>): Promise<boolean> {
   const [next] = await context
     .client()
-    .get<readonly JobSummary[]>('/v1/jobs', { ...query, limit: 1 })
+    .call('GET /v1/jobs', { query: { ...query, limit: 1 } })
     .catch(() => [])
   return next !== undefined
 }

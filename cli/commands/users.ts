@@ -1,6 +1,7 @@
 // `gridnode users`: lets the administrator list the site's users and manage their keys.
 
-import type { ForgetResponse, UserRow } from '../../protocol/api/users.ts'
+import type { Done } from '../../protocol/api/routes.ts'
+import type { ForgetResponse } from '../../protocol/api/users.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
@@ -64,19 +65,28 @@ async function runUsers(context: Context): Promise<number> {
   if (action === 'links' && name === undefined) return listLinks(context)
   if (action === 'link' || action === 'unlink') {
     if (name === undefined || key !== undefined) throw invalidUsage()
-    return postAndPrint(context, '/v1/links/revoke', { id: name })
+    return printDone(
+      context,
+      await context.client().call('POST /v1/links/revoke', { body: { id: name } }),
+    )
   }
   if (action === 'bind') {
     if (name === undefined || key === undefined) throw invalidUsage()
     const isKey = /^[0-9a-f]{64}$/.test(key) || key.startsWith(loginKeyPrefix)
     const text = isKey ? key : readKeyFile(context.terminal, key)
-    return postAndPrint(context, '/v1/people/bind', { user: name, key: text })
+    return printDone(
+      context,
+      await context.client().call('POST /v1/people/bind', { body: { user: name, key: text } }),
+    )
   }
   if (action === 'forget' || action === 'erase') {
     if (name === undefined || key !== undefined) throw invalidUsage()
     return action === 'forget'
       ? removeUser(context, name)
-      : postAndPrint(context, '/v1/people/erase', { user: name })
+      : printDone(
+          context,
+          await context.client().call('POST /v1/people/erase', { body: { user: name } }),
+        )
   }
   if (name !== undefined) throw invalidUsage()
   return list(context, action)
@@ -90,17 +100,16 @@ function invalidUsage() {
   )
 }
 
-async function postAndPrint(context: Context, path: string, body: object): Promise<number> {
-  const done = await context.client().post<{ readonly detail: string }>(path, body)
+async function printDone(context: Context, done: Done): Promise<number> {
   await context.terminal.out.write(context.json ? jsonText(done) : `${done.detail}\n`)
   return exitCodes.done
 }
 
 async function removeUser(context: Context, user: string): Promise<number> {
   const { terminal, style, json, args } = context
-  const done = await context.client().post<Partial<ForgetResponse>>('/v1/people/forget', {
-    user,
-    ...(args.flag('cancel') && { cancel: 1 }),
+  // An older daemon does not list the open jobs.
+  const done: Partial<ForgetResponse> = await context.client().call('POST /v1/people/forget', {
+    body: { user, ...(args.flag('cancel') && { cancel: 1 }) },
   })
   await terminal.out.write(json ? jsonText(done) : `${done.detail}\n`)
   const { openJobs = [], openJobsTotal = 0, cancelled } = done
@@ -122,7 +131,7 @@ async function removeUser(context: Context, user: string): Promise<number> {
 
 async function list(context: Context, user: string | undefined): Promise<number> {
   const { terminal, style, json } = context
-  const found = await context.client().get<readonly UserRow[]>('/v1/people', { user })
+  const found = await context.client().call('GET /v1/people', { query: { user } })
   if (json) await terminal.out.write(jsonText(found))
   else if (found.length === 0) {
     await terminal.out.write(`no keys are registered${user === undefined ? '' : ` for ${user}`}\n`)

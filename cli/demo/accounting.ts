@@ -1,7 +1,7 @@
 // Shows the balances between the sites and checks that they agree with each other and with the cost
 // of the jobs.
 
-import type { JobDetail, PeerRow } from '../../protocol/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { credits, table, type Column, type Style } from '../base/output.ts'
 import { home, siteNames, type Demo } from './federation.ts'
@@ -56,8 +56,8 @@ async function settledLedgers({ user }: Demo): Promise<LedgerSummary[] | undefin
   const ledgers: LedgerSummary[] = []
   for (const site of siteNames) {
     const client = user.client(site)
-    ledgers.push(await client.get<LedgerSummary>('/v1/ledger'))
-    const peers = await client.get<readonly PeerRow[]>('/v1/peers')
+    ledgers.push(await client.call('GET /v1/ledger'))
+    const peers = await client.call('GET /v1/peers')
     if (peers.some(({ undelivered }) => undelivered > 0)) return undefined
   }
   const balances = new Map<string, bigint>()

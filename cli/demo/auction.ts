@@ -1,6 +1,5 @@
 // Waits for a job's first auction to close and shows the bids.
 
-import type { WhyResponse } from '../../protocol/api/jobs.ts'
 import { credits, plural } from '../base/output.ts'
 import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
@@ -17,7 +16,7 @@ export async function showAuction(demo: Demo, job: string): Promise<void> {
   await screen.detail.line()
   const what = `the auction for job ${job} to close`
   const round = await pollUntil({ what, seconds: auctionSeconds, signal }, async () => {
-    const { rounds } = await user.client(home).get<WhyResponse>(`/v1/jobs/${job}/why`)
+    const { rounds } = await user.client(home).call('GET /v1/jobs/:id/why', { id: job })
     return rounds.find(({ closedEpochMs }) => closedEpochMs !== undefined)
   })
   await user.run(home, ['why', job])

@@ -2,7 +2,7 @@
 // that differ in size, speed and price.
 
 import { readFileSync } from 'node:fs'
-import type { DaemonInfo, OfferRow, PeerRow } from '../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { cut, printable } from '../base/output.ts'
@@ -134,7 +134,7 @@ async function startSite(demo: Demo, site: string): Promise<void> {
 
 async function probe(demo: Demo, site: string): Promise<DaemonInfo | undefined> {
   try {
-    return await demo.user.client(site).get<DaemonInfo>('/v1/info')
+    return await demo.user.client(site).call('GET /v1/info')
   } catch (error) {
     const starting = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
     if (starting) return undefined
@@ -145,8 +145,8 @@ async function probe(demo: Demo, site: string): Promise<DaemonInfo | undefined> 
 async function allConnected(demo: Demo): Promise<true | undefined> {
   for (const site of siteNames) {
     const client = demo.user.client(site)
-    const offers = await client.get<readonly OfferRow[]>('/v1/offers')
-    const peers = await client.get<readonly PeerRow[]>('/v1/peers')
+    const offers = await client.call('GET /v1/offers')
+    const peers = await client.call('GET /v1/peers')
     const others = siteNames.filter((name) => name !== site)
     const connected =
       siteNames.every((name) => offers.some((row) => row.site === name && row.up)) &&

@@ -25,7 +25,10 @@ export async function followJob(options: {
   const outputs: Promise<void>[] = []
   const printed = new Set<string>()
   const follow = async (): Promise<JobSummary> => {
-    for await (const event of client.lines<JobEvent>(`/v1/jobs/${job}/events`, {}, combined)) {
+    for await (const event of client.lines('GET /v1/jobs/:id/events', {
+      id: job,
+      signal: combined,
+    })) {
       if (event.kind === 'end') return event.summary
       await showEvent(options.screen, event, printed)
       if (event.kind !== 'award') continue
@@ -103,9 +106,9 @@ async function showOutput(
   const decoder = new TextDecoder()
   let rest = ''
   const show = (line: string): Promise<void> => screen.detail.line(`${label} ${printable(line)}`)
-  const query = { task, stream: 'stdout', follow: 1 }
+  const query = { task, stream: 'stdout', follow: 1 } as const
   try {
-    for await (const chunk of client.bytes(`/v1/jobs/${job}/log`, query, signal)) {
+    for await (const chunk of client.bytes('GET /v1/jobs/:id/log', { id: job, query, signal })) {
       const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n')
       rest = lines.pop() ?? ''
       for (const line of lines) await show(line)

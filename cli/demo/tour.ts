@@ -4,7 +4,7 @@
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { JobDetail, OfferRow } from '../../protocol/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import { credits } from '../base/output.ts'
 import { bar } from '../base/progress.ts'
@@ -46,7 +46,7 @@ async function showSites(demo: Demo): Promise<void> {
   )
   await screen.detail.line()
   await user.run(home, ['offers'])
-  const offers = await user.client(home).get<readonly OfferRow[]>('/v1/offers')
+  const offers = await user.client(home).call('GET /v1/offers')
   for (const { site, coresTotal, speedPermille, rateCoreHour } of offers) {
     const speed = (speedPermille / 1_000).toFixed(1)
     const price = `${credits(rateCoreHour)} credits per core-hour`

@@ -10,7 +10,7 @@ export function requestAccount(
   site: string,
   params?: RequestParams,
 ): Promise<AccountResponse> {
-  return requestValue<AccountResponse>(context, {
+  return requestValue(context, {
     site,
     verb: 'account',
     job: '',

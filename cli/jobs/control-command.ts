@@ -2,7 +2,7 @@
 // requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import type { JobAction } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
@@ -71,7 +71,7 @@ interface ControlResult {
 /** Sends a request for each job that the arguments or the filter options select. */
 export async function runControl(
   context: Context,
-  verb: JobRequest['verb'],
+  verb: JobAction,
   words: readonly string[],
   params: RequestParams = {},
   prepare?: ControlRequest['prepare'],
@@ -87,7 +87,7 @@ export async function runControl(
 /** Sends one request per job. A rejected request does not prevent the others. */
 export async function sendControl(
   context: Context,
-  verb: JobRequest['verb'],
+  verb: JobAction,
   selected: readonly string[],
   options: Partial<Pick<ControlRequest, 'params' | 'prepare'>> & { readonly isList?: boolean } = {},
 ): Promise<number> {
@@ -116,7 +116,7 @@ export async function sendControl(
 }
 
 interface ControlRequest {
-  readonly verb: JobRequest['verb']
+  readonly verb: JobAction
   readonly word: string
   readonly params: RequestParams
   readonly untilMs: number

@@ -1,6 +1,5 @@
 // Selects the user whose jobs a command lists or searches by name.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { Context } from '../base/command.ts'
 import { isSharedSite } from '../base/identify.ts'
 
@@ -9,6 +8,6 @@ export async function defaultUser(context: Context): Promise<string | undefined>
   const { args, directory, terminal } = context
   const isChosen = args.flag('all-users') || args.value('user') !== undefined
   if (isChosen || !(context.client().remote || isSharedSite(directory))) return undefined
-  if ((await context.client().get<DaemonInfo>('/v1/info')).showsAllJobs) return undefined
+  if ((await context.client().call('GET /v1/info')).showsAllJobs) return undefined
   return (await import('../base/user-key.ts')).userName(terminal)
 }

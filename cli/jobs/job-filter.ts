@@ -1,10 +1,10 @@
 // Filters jobs by name, user, state, site, queue or project.
 
 import type { JobStateName, JobSummary } from '../../protocol/api/jobs.ts'
+import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name-pattern.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
-import type { Query } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, usageFailure } from '../base/failure.ts'
 
@@ -51,10 +51,13 @@ export function passes(job: JobSummary, { name, state, site, queue, project }: F
 const pageSize = 1_000
 
 /** Returns all jobs that match `query`, newest first. */
-export async function allJobs(context: Context, query: Query): Promise<readonly JobSummary[]> {
+export async function allJobs(
+  context: Context,
+  query: QueryOf<'GET /v1/jobs'>,
+): Promise<readonly JobSummary[]> {
   const found = new Map<string, JobSummary>()
-  const page = (more: Query): Promise<readonly JobSummary[]> =>
-    context.client().get('/v1/jobs', { ...query, limit: pageSize, ...more })
+  const page = (more: QueryOf<'GET /v1/jobs'>): Promise<readonly JobSummary[]> =>
+    context.client().call('GET /v1/jobs', { query: { ...query, limit: pageSize, ...more } })
   let jobs = await page({})
   for (let skip = pageSize; ; skip += pageSize) {
     // With `skip`, jobs submitted in the meantime shift the pages, so a job may be returned twice.

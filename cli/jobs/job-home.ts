@@ -2,27 +2,22 @@
 // local daemon. Local jobs are read with plain API requests. Each request to a remote home is
 // signed by the job's owner, and is valid only for that home and only when relayed by this site.
 
-import type {
-  JobDetail,
-  DaemonInfo,
-  ResultFile,
-  SignedRequest,
-  WhyResponse,
-} from '../../protocol/api/jobs.ts'
-import type { LogLine } from '../../protocol/api/log-lines.ts'
+import type { JobDetail, ResultFile, SignedRequest, WhyResponse } from '../../protocol/api/jobs.ts'
 import type {
   AskArgs,
   AskBody,
   AskResponse,
+  AskValues,
   Located,
   VerbResponse,
 } from '../../protocol/api/requests.ts'
+import type { QueryOf, RouteArgs } from '../../protocol/api/route-request.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
-import type { Client, Query } from '../base/client.ts'
+import { signRequest, type JobAction, type JobRequest } from '../../protocol/rules/jobs/request.ts'
+import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
 import { CommandFailure, exitCodes, failure, hasCode } from '../base/failure.ts'
@@ -82,8 +77,7 @@ export async function homeOf(
 ): Promise<JobHome> {
   const name = jobName(jobArg)
   const client = context.client()
-  const isHere =
-    name.site === undefined || name.site === (await client.get<DaemonInfo>('/v1/info')).site
+  const isHere = name.site === undefined || name.site === (await client.call('GET /v1/info')).site
   const here = isHere ? await unlessUnknown(localJob(client, name.id).status()) : undefined
   if (here && !(here instanceof CommandFailure)) {
     return { ...localJob(client, here.job), name, job: here.job, site: '', detail: here }
@@ -110,7 +104,7 @@ async function unlessUnknown<T>(response: Promise<T>): Promise<T | CommandFailur
 
 async function located(context: Context, id: string, here: CommandFailure): Promise<Located> {
   try {
-    return await requestValue<Located>(context, { site: '', verb: 'locate', job: id })
+    return await requestValue(context, { site: '', verb: 'locate', job: id })
   } catch (error) {
     // If there is no other site or none knows the job, the local daemon's error is more
     // informative.
@@ -136,7 +130,7 @@ export async function signForHome(
 ): Promise<{ readonly note: string; readonly home: string; readonly via: string }> {
   const client = context.client()
   const { name: user, signer } = openUser(context.terminal)
-  const { site: via } = await client.get<DaemonInfo>('/v1/info')
+  const { site: via } = await client.call('GET /v1/info')
   const home = request.site === '' && request.verb !== 'locate' ? via : request.site
   const note = signRequest(
     {
@@ -163,7 +157,7 @@ async function sendSigned(context: Context, request: HomeRequest): Promise<AskRe
     const { note, home } = await signForHome(context, request)
     const body: AskBody = { site: home, note, args: request.args ?? {} }
     try {
-      return await context.client().post<AskResponse>('/v1/ask', body)
+      return await context.client().call('POST /v1/ask', { body })
     } catch (error) {
       // The note may have expired during an outage. A wrong clock is refused at once.
       const hasWaited = context.terminal.nowEpochMs() - startEpochMs > outageMsMin
@@ -172,10 +166,13 @@ async function sendSigned(context: Context, request: HomeRequest): Promise<AskRe
   }
 }
 
-export async function requestValue<T>(context: Context, request: HomeRequest): Promise<T> {
+export async function requestValue<Verb extends keyof AskValues>(
+  context: Context,
+  request: HomeRequest & { readonly verb: Verb },
+): Promise<AskValues[Verb]> {
   const response = await sendSigned(context, request)
   if (response.kind !== 'value') throw malformed(request.site)
-  return response.value as T
+  return response.value as AskValues[Verb]
 }
 
 function malformed(site: string): CommandFailure {
@@ -190,47 +187,54 @@ export async function requestControl(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
   params: RequestParams & {
-    readonly verb: JobRequest['verb']
+    readonly verb: JobAction
     readonly nonce: string
     readonly isOperator: boolean
   },
 ): Promise<VerbResponse> {
   const { verb, nonce, isOperator, ...rest } = params
   const { job, site } = home
-  return requestValue<VerbResponse>(context, { site, verb, job, nonce, isOperator, params: rest })
+  return requestValue(context, { site, verb, job, nonce, isOperator, params: rest })
 }
 
 /** Sends a request to a running task, to read its files or run a process in its environment. */
-export async function requestFromTask<T>(
+export async function requestFromTask<Verb extends 'peek' | 'exec'>(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
   request: {
-    readonly verb: 'peek' | 'exec'
+    readonly verb: Verb
     readonly params?: RequestParams
     readonly args: AskArgs
   },
-): Promise<T> {
-  return requestValue<T>(context, { site: home.site, job: home.job, ...request })
+): Promise<AskValues[Verb]> {
+  return requestValue(context, { site: home.site, job: home.job, ...request })
 }
 
 /** Lists the user's jobs at a remote home. */
-export function remoteJobs<T>(context: Context, site: string, args: AskArgs): Promise<T> {
-  return requestValue<T>(context, { site, verb: 'list', job: '', args })
+export function remoteJobs(
+  context: Context,
+  site: string,
+  args: AskArgs,
+): Promise<AskValues['list']> {
+  return requestValue(context, { site, verb: 'list', job: '', args })
 }
 
 /** Returns a reader for a local job. `id` may be a prefix. */
 export function localJob(client: Client, id: string): JobReader {
-  const path = `/v1/jobs/${id}`
   return {
-    status: (tasks) => client.get(path, { tasks }),
-    why: () => client.get(`${path}/why`),
-    results: (directories) => client.get(`${path}/results`, directories ? { directories: 1 } : {}),
-    resultFile: (file, signal) => client.bytes(`${path}/results/file`, { path: file }, signal),
-    smallFiles: (paths, signal) => client.postForBytes(`${path}/results/files`, { paths }, signal),
+    status: (tasks) => client.call('GET /v1/jobs/:id', { id, query: { tasks } }),
+    why: () => client.call('GET /v1/jobs/:id/why', { id }),
+    results: (directories) =>
+      client.call('GET /v1/jobs/:id/results', { id, query: directories ? { directories: 1 } : {} }),
+    resultFile: (path, signal) =>
+      client.bytes('GET /v1/jobs/:id/results/file', { id, query: { path }, signal }),
+    smallFiles: (paths, signal) =>
+      client.callForBytes('POST /v1/jobs/:id/results/files', { id, body: { paths }, signal }),
     log({ task, stream, follow }, signal) {
-      const query = { task, stream, follow: follow ? 1 : 0 }
-      if (client.remote || follow) return resumedLog(client, { path: `${path}/log`, query, signal })
-      return client.bytes(`${path}/log`, query, signal)
+      const args = { id, query: { task, stream, follow: follow ? 1 : 0 }, signal } as const
+      return client.remote || follow
+        ? resumedLog(client, args)
+        : client.bytes('GET /v1/jobs/:id/log', args)
     },
   }
 }
@@ -238,12 +242,16 @@ export function localJob(client: Client, id: string): JobReader {
 /** Reads a task's output, and continues at the same byte after a broken connection [GATE-5]. */
 async function* resumedLog(
   client: Client,
-  { path, query, signal }: { path: string; query: Query; signal: AbortSignal | undefined },
+  { id, query, signal }: RouteArgs<'GET /v1/jobs/:id/log'> & { signal: AbortSignal | undefined },
 ): AsyncIterable<Uint8Array> {
   const { resumed } = await import('../base/resume.ts')
-  let position: Query | undefined
+  let position: QueryOf<'GET /v1/jobs/:id/log/lines'> | undefined
   const read = async function* (): AsyncIterable<Uint8Array> {
-    const lines = client.lines<LogLine>(`${path}/lines`, { ...query, ...position }, signal)
+    const lines = client.lines('GET /v1/jobs/:id/log/lines', {
+      id,
+      query: { ...query, ...position },
+      signal,
+    })
     for await (const line of lines) {
       if (line.kind === 'end') return
       position = { tranche: line.tranche || undefined, offset: line.next }
@@ -256,7 +264,7 @@ async function* resumedLog(
   } catch (error) {
     // A daemon before 0.3 has only the route without positions.
     if (position || client.remote || !hasCode(error, 'not_found')) throw error
-    yield* client.bytes(path, query, signal)
+    yield* client.bytes('GET /v1/jobs/:id/log', { id, ...(query && { query }), signal })
   }
 }
 
@@ -265,10 +273,10 @@ function remoteJob(
   context: Context,
   at: { readonly site: string; readonly job: string; readonly isOperator: boolean },
 ): JobReader {
-  const query = <T>(
-    verb: 'status' | 'why' | 'fetch',
-    more: Partial<HomeRequest> = {},
-  ): Promise<T> => requestValue<T>(context, { ...at, verb, ...more })
+  const query = <Verb extends 'status' | 'why' | 'fetch'>(
+    verb: Verb,
+    more: Pick<HomeRequest, 'params' | 'args'> = {},
+  ): Promise<AskValues[Verb]> => requestValue(context, { ...at, verb, ...more })
   return {
     status: (tasks) => query('status', tasks === undefined ? {} : { params: { tasks } }),
     why: () => query('why'),
@@ -306,5 +314,5 @@ async function* chunksOf(
 export function cancelOwnJob({ terminal, client }: Context, job: string): Promise<JobDetail> {
   const request: SignedRequest = { verb: 'cancel', job, at: terminal.nowEpochMs() }
   const { note } = seal('request', unshape(request), openUser(terminal).signer)
-  return client().post<JobDetail>(`/v1/jobs/${job}/cancel`, note)
+  return client().call('POST /v1/jobs/:id/cancel', { id: job, body: note })
 }

@@ -1,6 +1,5 @@
 // Finds a job by id or by name. An id takes precedence; a name selects the newest job of that name.
 
-import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, usageFailure } from '../base/failure.ts'
@@ -20,10 +19,10 @@ export async function homeByIdOrName(context: Context, word = ''): Promise<JobHo
     if (!mayBeName) throw error
     const looksLikeId = /^[0-9a-f]{4,15}($|[[@])/.test(word)
     const user = context.args.value('user') ?? (await defaultUser(context))
-    const query = { state: 'all', name: word, user, limit: 2 }
+    const query = { state: 'all', name: word, user, limit: 2 } as const
     const [newest, older] = await context
       .client()
-      .get<readonly JobSummary[]>('/v1/jobs', query)
+      .call('GET /v1/jobs', { query })
       .catch((cause: unknown) => {
         throw looksLikeId ? error : cause
       })

@@ -1,6 +1,5 @@
 // Sends signed key requests, with which commands add logins, vouch for keys and manage tokens.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { KeyInfo, KeyResponses } from '../../protocol/api/tokens.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -20,10 +19,11 @@ export async function requestKeys<Action extends KeyAction>(
   const { terminal } = context
   const client = context.client()
   const { name: user, signer } = openUser(terminal)
-  const site = (client.remote ?? (await client.get<DaemonInfo>('/v1/info'))).site as SiteName
+  const site = (client.remote ?? (await client.call('GET /v1/info'))).site as SiteName
   const key = toHex(signer.key.publicKey)
   const note = signKeyRequest({ user, key, site, at: terminal.nowEpochMs(), action }, signer)
-  return client.post('/v1/keys', note)
+  // The action is inside the signed note, where the type of the route cannot see it.
+  return (await client.call('POST /v1/keys', { body: note })) as KeyResponses[Action['kind']]
 }
 
 /** Fails with `no_login` while the site does not know the key. */

@@ -61,7 +61,7 @@ export async function openSession(
   const { note, via } = await signForHome(context, { ...home, verb: 'exec', params: { exec } })
   const connection = await context
     .client()
-    .upgrade(`/v1/jobs/${home.job}/session`, {}, signal)
+    .upgrade('GET /v1/jobs/:id/session', { id: home.job, signal })
     .catch((error: unknown) => {
       // The endpoint reports an unknown job in a frame, so this is an unknown endpoint.
       throw error instanceof CommandFailure && error.code === 'not_found' ? new TooOld(via) : error

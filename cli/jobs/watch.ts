@@ -124,7 +124,7 @@ async function follow(
   const read = async function* (): AsyncIterable<JobEvent> {
     // After a reconnection, the daemon first repeats the job's current awards and state.
     let isReplay = connections++ > 0
-    const events = context.client().lines<JobEvent>(`/v1/jobs/${watch.job}/events`, {}, signal)
+    const events = context.client().lines('GET /v1/jobs/:id/events', { id: watch.job, signal })
     for await (const event of events) {
       const text = JSON.stringify(event)
       const isRepeated = isReplay && (text === state || awards.has(text))

@@ -1,7 +1,7 @@
 // Builds the constraints that accompany a job, such as its deadline and site limit. They are signed
 // as a separate request that is submitted with the job and is visible only to the home.
 
-import type { DaemonInfo, SubmitResponse } from '../../protocol/api/jobs.ts'
+import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
@@ -82,8 +82,8 @@ async function post(
   }
   const extra = secrets.length > 0 ? { secrets } : undefined
   const plain = extra ? { job: note, ...extra } : note
-  if (!constraints) return client.post<SubmitResponse>('/v1/jobs', plain)
-  const info = await client.get<DaemonInfo>('/v1/info')
+  if (!constraints) return client.call('POST /v1/jobs', { body: plain })
+  const info = await client.call('GET /v1/info')
   const site = info.site as SiteName
   const supported =
     info.tellsOwners === true || !constraints.notify
@@ -94,7 +94,7 @@ async function post(
       'note: this site does not send notifications; use gridnode status to check the job\n',
     )
   }
-  if (Object.keys(supported).length === 0) return client.post<SubmitResponse>('/v1/jobs', plain)
+  if (Object.keys(supported).length === 0) return client.call('POST /v1/jobs', { body: plain })
   const alter = signRequest(
     {
       verb: 'alter',
@@ -109,7 +109,7 @@ async function post(
     },
     user.signer,
   )
-  return client.post<SubmitResponse>('/v1/jobs', { job: note, alter, ...extra })
+  return client.call('POST /v1/jobs', { body: { job: note, alter, ...extra } })
 }
 
 function withoutNotifications({ notify: _, notify_to: __, ...others }: JobChange): JobChange {

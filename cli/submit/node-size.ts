@@ -1,6 +1,5 @@
 // Determines the size of a whole node for jobs submitted at this site: its most common node size.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { DirectivesRefusal, NodeSize } from '../../protocol/scripts/directives.ts'
 import type { Context } from '../base/command.ts'
@@ -11,7 +10,7 @@ import { CommandFailure } from '../base/failure.ts'
  */
 async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {
   try {
-    return (await context.client().get<DaemonInfo>('/v1/info')).node
+    return (await context.client().call('GET /v1/info')).node
   } catch (error) {
     if (error instanceof CommandFailure) return undefined
     throw error

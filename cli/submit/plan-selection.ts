@@ -2,7 +2,6 @@
 // plan's terms with the job [QUOTE-5], and reports what has changed if the plan is no longer
 // available.
 
-import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
@@ -56,11 +55,13 @@ export function requestQuote(
   context: Context,
   { document, constraints, times, pieces }: QuotedJob,
 ): Promise<QuoteResponse> {
-  return context.client().post<QuoteResponse>('/v1/quotes', {
-    job: unshape(document),
-    wishes: unshape(constraints),
-    ...(times !== '' && { times }),
-    ...(pieces && { pieces }),
+  return context.client().call('POST /v1/quotes', {
+    body: {
+      job: unshape(document),
+      wishes: unshape(constraints),
+      ...(times !== '' && { times }),
+      ...(pieces && { pieces }),
+    },
   })
 }
 
@@ -92,8 +93,8 @@ interface SelectedPlan extends Pick<QuoteResponse, 'madeEpochMs' | 'beginsEpochM
 }
 
 async function planNamed(context: Context, job: QuotedJob, number: string): Promise<SelectedPlan> {
-  const path = `/v1/quotes/${quoteKey(job.document, job.constraints, job.times)}` as const
-  const cached = context.client().get<QuoteResponse>(path)
+  const hash = quoteKey(job.document, job.constraints, job.times)
+  const cached = context.client().call('GET /v1/quotes/:hash', { hash })
   const response = await cached.catch((error: unknown) => {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     throw failure('no_quote', `${error.message}: ${sameCommand(context, 'quote')}`)
@@ -190,7 +191,7 @@ export async function settleChoice(
   request: QuotedJob & { readonly choice: Choice },
 ): Promise<void> {
   for (let tries = 0; tries < settleTries; tries++) {
-    const { state, note } = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
+    const { state, note } = await context.client().call('GET /v1/jobs/:id', { id: job })
     if (state === 'expired') throw await planUnavailable(context, request, note)
     if (state !== 'auctioning') return
     await context.terminal.sleep(settleMs)

@@ -1,6 +1,6 @@
 // Requests a job's default budget and advisory notes from the daemon before the job is signed.
 
-import type { PreflightNote, PreflightResponse } from '../../protocol/api/quotes.ts'
+import type { PreflightNote } from '../../protocol/api/quotes.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -23,16 +23,16 @@ export async function preflight(
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
   try {
-    const { budget, parent, notes } = await context
-      .client()
-      .post<PreflightResponse>('/v1/preflight', {
+    const { budget, parent, notes } = await context.client().call('POST /v1/preflight', {
+      body: {
         job: unshape({ ...document, script: '', args: [], environment: [] }),
         wishes: {
           ...(notify && { notify }),
           ...(notifyTo !== undefined && { notify_to: notifyTo }),
         },
         has_budget: options.budget === undefined ? 0 : 1,
-      })
+      },
+    })
     return {
       document: { ...asChildOf(parent, document), budget: BigInt(budget) as Microcredits },
       notes,
@@ -67,7 +67,7 @@ export async function preflightIfRunning(
 export async function mailNotes(context: Context, to: string): Promise<readonly PreflightNote[]> {
   return context
     .client()
-    .post<readonly PreflightNote[]>('/v1/preflight/mail', { notify_to: to })
+    .call('POST /v1/preflight/mail', { body: { notify_to: to } })
     .catch((error: unknown) => {
       if (isUnknownRoute(error)) return []
       throw error

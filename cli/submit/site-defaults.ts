@@ -3,7 +3,6 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SiteDefaults } from '../../protocol/api/drafts.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import type { Context } from '../base/command.ts'
@@ -15,7 +14,7 @@ export async function siteDefaults(context: Context): Promise<JobOptions> {
   const path = client.remote
     ? `${siteDefaultsFile} of ${client.remote.site}`
     : join(context.directory, siteDefaultsFile)
-  const text = client.remote ? (await client.get<SiteDefaults>('/v1/defaults')).text : textOf(path)
+  const text = client.remote ? (await client.call('GET /v1/defaults')).text : textOf(path)
   const read = readSiteDefaults(text)
   if (read.ok) return read.value
   throw failure('bad_defaults', `${path}:\n  ${read.refusal}`)

@@ -2,7 +2,6 @@
 
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Template, TemplateNames } from '../../protocol/api/drafts.ts'
 import {
   templateFile,
   templateNames,
@@ -24,12 +23,12 @@ export async function siteTemplate(
   const client = context.client()
   if (client.remote) {
     try {
-      const { fileName, script } = await client.get<Template>('/v1/view/template', { name })
+      const { fileName, script } = await client.call('GET /v1/view/template', { query: { name } })
       return { file: fileName, text: script }
     } catch (error) {
       const code = error instanceof CommandFailure && error.code
       if (code !== 'not_found' && code !== 'malformed') throw error
-      const { site: names } = await client.get<TemplateNames>('/v1/view/templates')
+      const { site: names } = await client.call('GET /v1/view/templates')
       throw notFound(name, names, `at ${client.remote.site}`)
     }
   }

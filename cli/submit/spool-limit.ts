@@ -1,6 +1,5 @@
 // Rejects inputs that exceed the site's spool limit before they are read.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
@@ -11,7 +10,7 @@ const uncheckedBytesMax = 64 * 2 ** 20
 export async function checkSpoolLimit({ client }: Context, sizeBytes: number): Promise<void> {
   if (sizeBytes <= uncheckedBytesMax) return
   const info = await client()
-    .get<DaemonInfo>('/v1/info')
+    .call('GET /v1/info')
     .catch((error: unknown) => {
       // A dry run needs no daemon.
       if (error instanceof CommandFailure) return undefined

@@ -66,7 +66,7 @@ async function findJobs(
 ): Promise<FoundJobs> {
   if (lookup.kind === 'id') {
     try {
-      return [(await context.client().get<JobSummary>(`/v1/jobs/${lookup.id}`)).job]
+      return [(await context.client().call('GET /v1/jobs/:id', { id: lookup.id })).job]
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
       return error.code === 'ambiguous' ? 'ambiguous' : []
@@ -76,7 +76,7 @@ async function findJobs(
   const newest = { state: 'all', owner: ownKey(context), name, limit: 1 } as const
   const jobs = await (kind === 'all'
     ? ownJobs(context, name)
-    : context.client().get<readonly JobSummary[]>('/v1/jobs', newest))
+    : context.client().call('GET /v1/jobs', { query: newest }))
   return jobs
     .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || isPending(job))
     .map(({ job }) => job)

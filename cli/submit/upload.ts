@@ -23,7 +23,7 @@ const parallelUploads = 8
  */
 export async function uploadAndPost<Response>(
   snapshot: Snapshot,
-  client: Client,
+  client: Pick<Client, 'call'>,
   line: LiveLine,
   post: () => Promise<Response>,
 ): Promise<{ readonly response: Response; readonly sentBytes: number }> {
@@ -40,7 +40,7 @@ export async function uploadAndPost<Response>(
 /** Uploads the missing chunks and returns the number of bytes sent. */
 export async function uploadSnapshot(
   snapshot: Snapshot,
-  client: Client,
+  client: Pick<Client, 'call'>,
   line: LiveLine,
 ): Promise<number> {
   const buffers: Buffer[] = []
@@ -61,16 +61,16 @@ export async function uploadSnapshot(
 
 export function missingChunks(
   hashes: readonly Hash[],
-  client: Client,
+  client: Pick<Client, 'call'>,
 ): Promise<{ readonly missing: Hash[]; readonly bytesFree: number }> {
   return findMissingChunks(hashes, chunkTarget(client))
 }
 
-function chunkTarget(client: Client): ChunkTarget<Uint8Array> {
+function chunkTarget(client: Pick<Client, 'call'>): ChunkTarget<Uint8Array> {
   return {
-    findMissing: (hashes) => client.post('/v1/chunks/missing', { hashes }),
-    put: (hash, content) => client.put(`/v1/chunks/${hash}`, content),
-    putBundle: (contents) => client.put('/v1/chunks', encodeBundle(contents)),
+    findMissing: (hashes) => client.call('POST /v1/chunks/missing', { body: { hashes } }),
+    put: (hash, content) => client.call('PUT /v1/chunks/:hash', { hash, body: content }),
+    putBundle: (contents) => client.call('PUT /v1/chunks', { body: encodeBundle(contents) }),
   }
 }
 

@@ -48,8 +48,13 @@ export interface TreeBody {
   directories?: readonly string[]
 }
 
+export interface DraftTreeFile extends TreeFile {
+  executable: number
+  modifiedEpochUs?: number
+}
+
 export interface DraftTreeBody {
-  files: readonly (TreeFile & { executable: number; modifiedEpochUs?: number })[]
+  files: readonly DraftTreeFile[]
   directories: readonly string[]
   again?: string
   draft?: DraftBody

@@ -1,7 +1,9 @@
 // Types of `POST /v1/ask`: a signed request about a job at this site or another one
 // (protocol/rules/jobs/request.ts).
 
-import type { JobDetail } from './jobs.ts'
+import type { JobAction } from '../rules/jobs/request.ts'
+import type { JobDetail, JobSummary, ResultFile, WhyResponse } from './jobs.ts'
+import type { AccountResponse } from './users.ts'
 
 export interface AskBody {
   /** The job's home; '' to search all members for it (verb `locate`). */
@@ -28,13 +30,35 @@ export interface AskArgs {
 }
 
 export type AskResponse =
-  /**
-   * JobDetail, WhyResponse, ResultFile[], JobSummary[], Located or VerbResponse, depending on the
-   * verb.
-   */
+  /** `AskValues` has the type for each verb. */
   | { readonly kind: 'value'; readonly value: unknown }
   /** At most 256 KiB from the offset, in base64. `end` means that no more data will follow. */
   | { readonly kind: 'bytes'; readonly bytes: string; readonly end: boolean }
+
+/** The value that each verb returns. `logs`, and `fetch` with a path, return bytes instead. */
+export interface AskValues extends Record<JobAction, VerbResponse> {
+  readonly locate: Located
+  readonly list: readonly JobSummary[]
+  readonly status: JobDetail
+  readonly why: WhyResponse
+  readonly fetch: readonly ResultFile[]
+  readonly peek: PeekResponse
+  readonly exec: ExecResponse
+  readonly account: AccountResponse
+  readonly claim: AccountResponse
+}
+
+export type PeekResponse =
+  | { readonly kind: 'file'; readonly bytes: string; readonly size: number }
+  | { readonly kind: 'directory'; readonly entries: string }
+
+export interface ExecResponse {
+  readonly bytes: string
+  /** Number of input bytes received. */
+  readonly taken: number
+  readonly over: number
+  readonly code: number
+}
 
 export interface Located {
   readonly site: string

@@ -17,19 +17,25 @@ export type WebSocketRoute = RouteTo<WebSocketResponse>
 export type JsonRoute = Exclude<Route, BytesRoute | LinesRoute | WebSocketRoute>
 export type LineOf<R extends Route> = ResponseOf<R> extends AsyncIterable<infer Line> ? Line : never
 
-/** The path parameter, `query` and `body` of a route. */
-export type RouteArgs<R extends Route> = {
+/** The path parameter, `query` and `body` of a route. `Bytes` is the type of an upload. */
+export type RouteArgs<R extends Route, Bytes = Uint8Array> = {
   readonly [Name in PathParam as R extends `${string}/:${Name}${string}` ? Name : never]: string
 } & (Routes[R] extends { query: unknown }
   ? OptionalIfEmpty<'query', QueryOf<R>>
   : { readonly query?: never }) &
-  (Routes[R] extends { body: unknown } ? { readonly body: BodyOf<R> } : { readonly body?: never })
+  (Routes[R] extends { body: unknown }
+    ? { readonly body: BodyOf<R> extends Uint8Array ? Bytes : BodyOf<R> }
+    : { readonly body?: never })
 
 /** The parameters of a client function after the route. `Options` are those of the client. */
-export type ArgsList<R extends Route, Options = unknown> =
+export type ArgsList<R extends Route, Options = unknown, Bytes = Uint8Array> =
   Record<never, never> extends RouteArgs<R>
-    ? [args?: RouteArgs<R> & Options]
-    : [args: RouteArgs<R> & Options]
+    ? [args?: RouteArgs<R, Bytes> & Options]
+    : [args: RouteArgs<R, Bytes> & Options]
+
+export interface Abortable {
+  readonly signal?: AbortSignal | undefined
+}
 
 export interface RouteRequest<R extends Route = Route> {
   readonly route: R
@@ -51,16 +57,9 @@ export type AnyArgs = { readonly [Name in PathParam]?: string } & {
  * `unknown` if the response of `R` has every field of `Read` with a matching type, else `never`. It
  * checks the schema of a client that validates responses instead of trusting them.
  */
-export type Provides<R extends Route, Read> =
-  Complete<
-    R extends LinesRoute ? Extract<Complete<LineOf<R>>, Complete<Read>> : ResponseOf<R>
-  > extends infer Sent
-    ? [Sent] extends [never]
-      ? never
-      : [Sent] extends [Complete<Read>]
-        ? unknown
-        : never
-    : never
+export type Provides<R extends Route, Read> = [Complete<ResponseOf<R>>] extends [Complete<Read>]
+  ? unknown
+  : never
 
 type PathParam = 'id' | 'hash' | 'site'
 type QueryValue = string | number | readonly (string | number)[]
@@ -78,14 +77,14 @@ type Complete<T> = T extends object
   ? { readonly [K in keyof T]-?: Complete<Exclude<T[K], undefined>> }
   : T
 
-/** Path parameters are ids, hashes and site names, which need no escaping. */
-export function routeRequest<R extends Route>(route: R, ...args: ArgsList<R>): RouteRequest<R>
-export function routeRequest(route: Route, args: AnyArgs = {}): RouteRequest {
-  return requestFor(route, args)
-}
+export const routeRequest: <R extends Route>(route: R, ...args: ArgsList<R>) => RouteRequest<R> =
+  requestFor
 
-/** For the implementation of a client, whose own signature checks the arguments. */
-export function requestFor(route: Route, args: AnyArgs = {}): RouteRequest {
+/**
+ * For the implementation of a client, whose own signature checks the arguments. Path parameters are
+ * ids, hashes and site names, which need no escaping. A list is sent with commas between its items.
+ */
+export function requestFor<R extends Route>(route: R, args: AnyArgs = {}): RouteRequest<R> {
   const { query = {}, body } = args
   const space = route.indexOf(' ')
   const method = route.slice(0, space) as RouteRequest['method']

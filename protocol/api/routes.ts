@@ -44,7 +44,7 @@ import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
 import type { HealthResponse } from './health.ts'
-import type { jobStates, taskStates } from './job-states.ts'
+import type { taskStates } from './job-states.ts'
 import type {
   DaemonInfo,
   FederationResponse,
@@ -127,6 +127,8 @@ export interface Done {
 type Issued = { readonly sid: string }
 type Empty = Record<string, never>
 type Flag = 0 | 1
+/** A page passes on the text from its address bar, and the daemon validates it. */
+type OrText<T> = T | string
 /** Comma-separated values. */
 type List = string | readonly (string | number)[]
 
@@ -137,10 +139,10 @@ type TaskQuery = {
   from?: number
   limit?: number
 }
-type LogQuery = { task?: number; stream?: 'stdout' | 'stderr' }
+type LogQuery = { task?: OrText<number>; stream?: 'stdout' | 'stderr' }
 type FilterField = 'type' | 'state' | 'site' | 'queue' | 'project' | 'name' | 'user'
 type JobSelection = {
-  [Name in FilterField | `-${FilterField}` | 'kind' | 'like' | 'whose' | 'sort']?: string
+  [Name in FilterField | `-${FilterField}` | 'kind' | 'like' | 'whose' | 'sort']?: List
 }
 
 export interface Routes {
@@ -164,7 +166,7 @@ export interface Routes {
     response: HistoryResponse
   }
   'GET /v1/view/market': {
-    query: { sites?: List; days?: '2' | '14' | '90'; hours?: number }
+    query: { sites?: List; days?: OrText<number>; hours?: number }
     response: MarketResponse
   }
   'GET /v1/view/today': { response: TodayResponse }
@@ -246,7 +248,7 @@ export interface Routes {
 
   // Jobs
   'GET /v1/jobs': {
-    query: Page & { state?: 'open' | 'ended' | 'all'; is?: (typeof jobStates)[number] } & {
+    query: Page & { state?: 'open' | 'ended' | 'all'; is?: string } & {
       [
         Name in 'user' | 'before' | 'name' | 'like' | 'owner' | 'site' | 'queue' | 'project'
       ]?: string
@@ -375,7 +377,7 @@ export interface Routes {
   'GET /v1/evidence': { response: readonly EvidenceRow[] }
   'GET /v1/evidence/:hash': { response: EvidenceDocument }
   'GET /v1/view/ledger': {
-    query: { kind?: string; site?: string; hold?: string; until?: number; limit?: number }
+    query: { kind?: string; site?: string; hold?: string; until?: OrText<number>; limit?: number }
     response: EntriesPage
   }
   'GET /v1/view/ledger/hold': { query: { entry?: number }; response: readonly LedgerEntryRow[] }
@@ -385,7 +387,7 @@ export interface Routes {
 
   // Usage and billing
   'GET /v1/report': {
-    query: { from: string; until: string; by: List; scope?: ReportScope } & {
+    query: { from: string; until: string; by: List; scope?: OrText<ReportScope> } & {
       [Name in 'home' | 'site' | 'user' | 'project' | 'queue']?: string
     }
     response: ReportResponse

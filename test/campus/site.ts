@@ -3,10 +3,10 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { openClient, type Client } from '../../cli/base/client.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Ran } from '../e2e/command.ts'
 import { eventually, exitOf, type Context } from '../harness.ts'
+import { openRawClient, type RawClient } from '../raw-client.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
 import { bootMachine, type Account, type MachinePlan, type RunOptions } from './machine.ts'
@@ -58,7 +58,7 @@ export interface CampusSite {
   /** A user on the login node, which only the site `firewalled` has. */
   onLoginNode(name: string): User
   /** The daemon's API, with the administrator's rights. */
-  readonly client: Client
+  readonly client: RawClient
   /** Everything that the daemon has logged. */
   log(): string
   /** Resolves when the API responds. */
@@ -306,7 +306,7 @@ function daemonOf(
     limits,
   }: { id: SiteId; env: Readonly<Record<string, string>>; limits: readonly string[] },
 ): Daemon {
-  const client = openClient(service.path(dataDirectory))
+  const client = openRawClient(service.path(dataDirectory))
   let log = ''
   let current: { readonly pid: number; readonly ended: Promise<unknown> } | undefined
   // The daemon ends with its machine.

@@ -7,19 +7,19 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openClient, type Client } from '../../cli/base/client.ts'
 import { configFileName } from '../../node/config/config.ts'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, exitOf, type Context } from '../harness.ts'
 import { checkingResponses } from '../node/http/openapi/conformance.ts'
+import { openRawClient, type RawClient } from '../raw-client.ts'
 
 export interface Site {
   readonly name: string
   readonly directory: string
   /** What starts its node, and the commands of its users. */
   readonly program: string
-  readonly client: Client
+  readonly client: RawClient
   /** Everything that the site's processes have logged so far. */
   log(): string
   running(): boolean
@@ -69,8 +69,8 @@ export function siteAt(
   const violations = new Set<string>()
   const client =
     own === program
-      ? checkingResponses(openClient(directory), (one) => violations.add(one))
-      : openClient(directory)
+      ? checkingResponses(openRawClient(directory), (one) => violations.add(one))
+      : openRawClient(directory)
   ctx.after(() => assert.equal([...violations], [], 'responses that do not fit their schema'))
   let current: Launched | undefined
   let log = ''

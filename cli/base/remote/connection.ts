@@ -13,6 +13,7 @@ import {
   type ApiAddress,
   type SiteConnection,
 } from '../../../node/web/site-connection.ts'
+import { routeRequest } from '../../../protocol/api/route-request.ts'
 import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { ConnectionLost, jsonOf, requestBody } from '../exchange.ts'
 import {
@@ -163,6 +164,7 @@ export async function describeGateway(
   { socket, host, prefix }: Pick<Connection, 'socket' | 'host' | 'prefix'>,
   signal: AbortSignal,
 ): Promise<{ readonly site: string; readonly key: string }> {
+  const { method, path } = routeRequest('GET /v1/gateway')
   const body = await requestBody(
     {
       prefix,
@@ -171,7 +173,7 @@ export async function describeGateway(
       connect: () => Promise.resolve(socket),
       watch: () => undefined,
     },
-    { method: 'GET', path: '/v1/gateway', signal },
+    { method, path, signal },
   )
   // The request releases the socket on a later tick.
   await new Promise(setImmediate)

@@ -3,6 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Route } from '../../../protocol/api/route-request.ts'
 import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import { remoteSiteFile, type RemoteSite } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import type { Call, Exchange, Transport } from '../exchange.ts'
@@ -25,9 +26,9 @@ export interface RemoteOptions {
 }
 
 /** These name a path on the daemon's machine. node.sock cannot tell that the client is remote. */
-const localCommands: Readonly<Record<string, string>> = {
-  '/v1/backup': 'backup',
-  '/v1/ledger/export': 'ledger export',
+const localCommands: Readonly<Partial<Record<Route, string>>> = {
+  'POST /v1/backup': 'backup',
+  'POST /v1/ledger/export': 'ledger export',
 }
 
 export function remoteTransport(
@@ -51,7 +52,7 @@ export function remoteTransport(
     }
     const pool = await pools.find(call.signal)
     progress.hasConnected = hasConnected = true
-    const command = localCommands[call.path]
+    const command = call.route && localCommands[call.route]
     if (command)
       throw failure('local_only', `${command} works only on the machine of ${remote.site}`)
     const { name, signer } = (user ??= openUser(terminal))

@@ -1,7 +1,7 @@
 // `gridnode guests who`: names the users of an account or of a scheduler job. Also formats the stray
 // jobs that `gridnode guests` lists.
 
-import type { HostedJobsResponse, StrayJobRow } from '../../../protocol/api/guests.ts'
+import type { StrayJobRow } from '../../../protocol/api/guests.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { instant, jsonText, printable, table } from '../../base/output.ts'
@@ -14,7 +14,7 @@ export async function showHistory(context: Context): Promise<number> {
   }
   const at = args.value('at')
   const query = { who, ...(at !== undefined && { at: epochMsOf(at) }) }
-  const { history } = await context.client().get<HostedJobsResponse>('/v1/view/guests', query)
+  const { history } = await context.client().call('GET /v1/view/guests', { query })
   if (!history) throw usageFailure('the daemon is too old to record who ran jobs; restart it')
   const { assignments, jobs, total } = history
   const hidden = total - assignments.length - jobs.length

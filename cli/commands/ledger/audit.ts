@@ -7,8 +7,6 @@
 
 import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
-import type { DaemonInfo, PeerRow } from '../../../protocol/api/jobs.ts'
-import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
@@ -46,8 +44,8 @@ async function runAudit(context: Context): Promise<number> {
   const [site, ...more] = args.words
   if (site === undefined || more.length > 0) throw usageFailure('expected one site name')
   const client = context.client()
-  const { site: own } = await client.get<DaemonInfo>('/v1/info')
-  const peers = await client.get<readonly PeerRow[]>('/v1/peers')
+  const { site: own } = await client.call('GET /v1/info')
+  const peers = await client.call('GET /v1/peers')
   const members = [own, ...peers.map((peer) => peer.site)]
   if (!members.includes(site)) {
     throw failure(
@@ -74,13 +72,13 @@ async function runLightAudit(
   { own, site }: { readonly own: SiteName; readonly site: SiteName },
 ): Promise<number> {
   const api = client()
-  const pair = await api.get<PairResponse>(`/v1/sites/${site}/pair`)
+  const pair = await api.call('GET /v1/sites/:site/pair', { site })
   const report = await lightAudit({
     pair: { ...pair, own, site },
-    own: (from) => api.lines<LedgerNote>('/v1/ledger/notes', { from }),
+    own: (from) => api.lines('GET /v1/ledger/notes', { query: { from } }),
     files: siteFiles(api, site, AbortSignal.timeout(lightMsMax)),
     receipt: (sid) =>
-      api.get<ReceiptResponse>('/v1/ledger/receipt', { entry: sid }).then(
+      api.call('GET /v1/ledger/receipt', { query: { entry: sid } }).then(
         ({ proof }) => proof,
         (error: unknown) => {
           if (error instanceof CommandFailure && error.code === 'not_found') return undefined
@@ -119,7 +117,11 @@ function siteFiles(client: Client, site: string, signal: AbortSignal): LogFiles 
       const parts: Uint8Array[] = []
       let size = 0
       try {
-        for await (const part of client.bytes(`/v1/sites/${site}/log`, { path }, signal)) {
+        for await (const part of client.bytes('GET /v1/sites/:site/log', {
+          site,
+          query: { path },
+          signal,
+        })) {
           parts.push(part)
           size += part.length
           if (size > bytesMax) break

@@ -3,7 +3,7 @@
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { EvidenceDocument, EvidenceRow } from '../../../protocol/api/evidence.ts'
+import type { EvidenceRow } from '../../../protocol/api/evidence.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import {
   checkEvidence,
@@ -54,7 +54,7 @@ async function runEvidence(context: Context): Promise<number> {
 
 async function list(context: Context, arg: string | undefined): Promise<number> {
   const { args, terminal, json } = context
-  const all = await context.client().get<readonly EvidenceRow[]>('/v1/evidence')
+  const all = await context.client().call('GET /v1/evidence')
   const rows =
     arg === undefined
       ? all
@@ -116,7 +116,7 @@ async function exportDocument(
       `--export requires exactly one document, but ${rows.length} match; specify an id`,
     )
   }
-  const response = await client().get<EvidenceDocument>(`/v1/evidence/${row.id}`)
+  const response = await client().call('GET /v1/evidence/:hash', { hash: row.id })
   const path = resolve(terminal.cwd, file)
   await writeFile(path, response.document, { flag: 'wx' }).catch((error: unknown) => {
     throw failure('conflict', `cannot write ${path}: ${messageOf(error)}; choose another file name`)

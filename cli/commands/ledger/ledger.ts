@@ -2,7 +2,7 @@
 // credit limits of other sites.
 
 import { resolve } from 'node:path'
-import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../protocol/api/ledger.ts'
 import { compareBytes, parseSiteName } from '../../../protocol/base/ids.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
@@ -163,7 +163,7 @@ function expectArguments(
 
 async function summary(context: Context, _positionals: readonly string[]): Promise<number> {
   const { terminal, json, style } = context
-  const response = await context.client().get<LedgerSummary>('/v1/ledger')
+  const response = await context.client().call('GET /v1/ledger')
   if (json) {
     await terminal.out.write(jsonText(response))
     return exitCodes.done
@@ -204,12 +204,10 @@ async function entries(context: Context, _positionals: readonly string[]): Promi
   const limit = numberOption(args, 'limit', {}) ?? 20
   let from = numberOption(args, 'from', { min: 0 })
   if (from === undefined) {
-    const { entries: count } = await context.client().get<LedgerSummary>('/v1/ledger')
+    const { entries: count } = await context.client().call('GET /v1/ledger')
     from = Math.max(0, count - limit)
   }
-  const rows = await context
-    .client()
-    .get<readonly LedgerEntryRow[]>('/v1/ledger/entries', { from, limit })
+  const rows = await context.client().call('GET /v1/ledger/entries', { query: { from, limit } })
   await terminal.out.write(json ? jsonText(rows) : entriesText(context, rows))
   return exitCodes.done
 }
@@ -268,7 +266,7 @@ function fullEntryText(context: Context, row: LedgerEntryRow): string {
 async function exportLedger(context: Context, [named]: readonly string[]): Promise<number> {
   const { terminal, json } = context
   const directory = resolve(terminal.cwd, named!)
-  const response = await context.client().post<ExportResponse>('/v1/ledger/export', { directory })
+  const response = await context.client().call('POST /v1/ledger/export', { body: { directory } })
   await terminal.out.write(
     json
       ? jsonText(response)
@@ -288,7 +286,7 @@ async function setCreditLimit(context: Context, positionals: readonly string[]):
   const limit = parseCredits(text)
   if (limit === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
   const body = { site, limit: String(limit) }
-  const response = await context.client().post<{ readonly sid: string }>('/v1/credit', body)
+  const response = await context.client().call('POST /v1/credit', { body })
   await terminal.out.write(
     json
       ? jsonText(response)

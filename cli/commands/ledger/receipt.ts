@@ -6,7 +6,6 @@ import { resolve } from 'node:path'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
 import { openTreeFiles } from '../../../protocol/accounting/verify/tree-files.ts'
-import type { ReceiptResponse } from '../../../protocol/api/ledger.ts'
 import { parseCheckpoint, type Checkpoint } from '../../../protocol/base/checkpoint.ts'
 import { sameBytes } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
@@ -44,7 +43,7 @@ async function show(context: Context, entry: string): Promise<number> {
   if (!/^([0-9a-f]{64}|[0-9]{1,15})$/.test(entry)) {
     throw usageFailure(`expected a statement id or an entry index, got '${entry}'`)
   }
-  const response = await context.client().get<ReceiptResponse>('/v1/ledger/receipt', { entry })
+  const response = await context.client().call('GET /v1/ledger/receipt', { query: { entry } })
   const out = args.value('out')
   if (out !== undefined) {
     const path = resolve(terminal.cwd, out)

@@ -35,10 +35,9 @@ export const refund: Command = {
           `'${context.args.words.join(' ')}'`,
       )
     }
-    return adjust(context, '/v1/refunds', {
-      job,
-      ...(credits !== undefined && { amount: amountOf(credits) }),
-    })
+    const amount = credits === undefined ? undefined : amountOf(credits)
+    const body = { job, amount, reason: requiredReason(context) }
+    return printAdjustment(context, await context.client().call('POST /v1/refunds', { body }))
   },
 }
 
@@ -67,11 +66,13 @@ export const topup: Command = {
     if ((user === undefined) === (project === undefined)) {
       throw usageFailure('expected either --user or --project')
     }
-    return adjust(context, '/v1/topups', {
+    const body = {
       payer: user === undefined ? 'project' : 'user',
-      name: user ?? project,
+      name: user ?? project!,
       amount: amountOf(args.words.join(' ')),
-    })
+      reason: requiredReason(context),
+    } as const
+    return printAdjustment(context, await context.client().call('POST /v1/topups', { body }))
   },
 }
 
@@ -81,12 +82,13 @@ function amountOf(text: string): string {
   return String(amount)
 }
 
-async function adjust(context: Context, route: string, params: object): Promise<number> {
-  const why = context.args.value('reason') ?? ''
-  if (why === '') throw usageFailure('--reason TEXT is required')
-  const response = await context
-    .client()
-    .post<AdjustmentResponse>(route, { ...params, reason: why })
+function requiredReason({ args }: Context): string {
+  const text = args.value('reason') ?? ''
+  if (text === '') throw usageFailure('--reason TEXT is required')
+  return text
+}
+
+async function printAdjustment(context: Context, response: AdjustmentResponse): Promise<number> {
   await context.terminal.out.write(
     context.json ? jsonText(response) : `${printable(response.detail)}\n`,
   )

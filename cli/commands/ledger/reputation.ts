@@ -8,7 +8,6 @@ import {
   type HoldOutcome,
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
-import type { PeerRow } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { dayMs, formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
@@ -154,7 +153,7 @@ async function scoreAll(
  * Checks whether the subject has an unanswered challenge from the daemon, which no ledger records.
  */
 async function isChallenged(context: Context, subject: SiteName): Promise<boolean> {
-  const peers = await context.client().get<readonly PeerRow[]>('/v1/peers')
+  const peers = await context.client().call('GET /v1/peers')
   return peers.some(({ site, challenged }) => site === subject && challenged === true)
 }
 

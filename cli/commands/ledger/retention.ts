@@ -3,12 +3,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type {
-  DigestResponse,
-  DocumentsResponse,
-  PruneResponse,
-  SnapshotResponse,
-} from '../../../protocol/api/ledger.ts'
+import type { DigestResponse } from '../../../protocol/api/ledger.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
@@ -19,7 +14,7 @@ import { jsonText, plural, table } from '../../base/output.ts'
 import { jobArgument } from '../../jobs/job-name.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
-  const response = await client().post<SnapshotResponse>('/v1/ledger/snapshot', {})
+  const response = await client().call('POST /v1/ledger/snapshot', { body: {} })
   await terminal.out.write(
     json
       ? jsonText(response)
@@ -43,10 +38,12 @@ export async function prune(context: Context): Promise<number> {
   if (retention !== undefined && seconds === undefined) {
     throw usageFailure(`--retention: expected a duration such as 3650d, got '${retention}'`)
   }
-  const response = await context.client().post<PruneResponse>('/v1/ledger/prune', {
-    below: Number(below),
-    mirrors,
-    ...(seconds !== undefined && { retention_seconds: seconds }),
+  const response = await context.client().call('POST /v1/ledger/prune', {
+    body: {
+      below: Number(below),
+      mirrors,
+      ...(seconds !== undefined && { retention_seconds: seconds }),
+    },
   })
   await terminal.out.write(
     json
@@ -59,7 +56,7 @@ export async function prune(context: Context): Promise<number> {
 export async function digest(context: Context, arg: string): Promise<number> {
   const { terminal, json, style } = context
   const day = dayNumber(arg)
-  const response = await context.client().get<DigestResponse>('/v1/ledger/digest', { day })
+  const response = await context.client().call('GET /v1/ledger/digest', { query: { day } })
   if (json) {
     // Prints the format that `gridnode verify --documents` reads.
     for (const line of digestLines(response)) await terminal.out.write(`${line}\n`)
@@ -123,7 +120,7 @@ function dayText(day: number): string {
 export async function documents(context: Context, arg: string): Promise<number> {
   const { args, terminal, json } = context
   const job = jobArgument(arg)
-  const response = await context.client().get<DocumentsResponse>('/v1/ledger/documents', { job })
+  const response = await context.client().call('GET /v1/ledger/documents', { query: { job } })
   if (response.lines.length === 0) throw failure('no_documents', response.missing.join('\n'))
   const out = args.value('out')
   const text = response.lines.map((line) => `${line}\n`).join('')

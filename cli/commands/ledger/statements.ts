@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { IssuedResponse, OpenRow } from '../../../protocol/api/ledger.ts'
+import type { StatementBody } from '../../../protocol/api/request-bodies.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
@@ -82,9 +83,9 @@ export const statementActions: Readonly<Record<string, Run>> = {
   },
   resolve: resolveHold,
   forgive: (context, positionals) => {
-    const [target, amount] = expectArguments(positionals, ['HOLD or SITE', 'CREDITS'])
+    const [target = '', amount] = expectArguments(positionals, ['HOLD or SITE', 'CREDITS'])
     // A site name contains a dot or a letter after f, whereas a hold id is hexadecimal.
-    if (/^[0-9a-f]{8,64}$/.test(target!)) {
+    if (/^[0-9a-f]{8,64}$/.test(target)) {
       return requestStatement(context, {
         verb: 'forgive_claim',
         hold: target,
@@ -101,8 +102,8 @@ export const statementActions: Readonly<Record<string, Run>> = {
     })
   },
   rule: (context, positionals) => {
-    const [hold, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'])
-    if (!/^[0-9a-f]{64}$/.test(hold!)) {
+    const [hold = '', amount] = expectArguments(positionals, ['HOLD', 'CREDITS'])
+    if (!/^[0-9a-f]{64}$/.test(hold)) {
       throw usageFailure(
         `expected the full statement id of a credit hold (64 hexadecimal digits), got '${hold}'`,
       )
@@ -122,7 +123,7 @@ function resolveHold(context: Context, positionals: readonly string[]): Promise<
   const [arg, amount] = expectArguments(positionals, ['HOLD', 'CREDITS'], 1)
   const hold = holdArgument(arg)
   const [offer, file] = [args.value('offer'), args.value('ruling')]
-  const chosen = [
+  const options: readonly (StatementBody | false)[] = [
     offer !== undefined && { verb: 'offer', hold, amount: creditsArgument(offer) },
     args.flag('agree') && {
       verb: 'agree',
@@ -135,7 +136,8 @@ function resolveHold(context: Context, positionals: readonly string[]): Promise<
       hold,
       note: fileBytes(resolve(terminal.cwd, file)).toString(),
     },
-  ].filter((one) => one !== false)
+  ]
+  const chosen = options.filter((one) => one !== false)
   const [only] = chosen
   if (chosen.length !== 1 || !only || (amount !== undefined && only.verb !== 'agree')) {
     throw usageFailure('expected one of --offer CREDITS, --agree, --clause and --ruling FILE')
@@ -218,14 +220,15 @@ function fileBytes(path: string): Buffer {
   }
 }
 
-/** Sends an operator's request, and prints the result and the items that remain open. */
-export async function requestStatement(
-  context: Context,
-  body: object,
-  route = '/v1/ledger/word',
+export async function requestStatement(context: Context, body: StatementBody): Promise<number> {
+  return printIssued(context, await context.client().call('POST /v1/ledger/word', { body }))
+}
+
+/** Prints the result of an operator's request, and the items that remain open. */
+export async function printIssued(
+  { terminal, json }: Context,
+  response: IssuedResponse,
 ): Promise<number> {
-  const { terminal, json } = context
-  const response = await context.client().post<IssuedResponse>(route, body)
   if (json) {
     await terminal.out.write(jsonText(response))
     return exitCodes.done
@@ -246,7 +249,7 @@ export async function requestStatement(
 async function listOpen(context: Context, positionals: readonly string[]): Promise<number> {
   expectArguments(positionals, [])
   const { terminal, json } = context
-  const rows = await context.client().get<readonly OpenRow[]>('/v1/ledger/open')
+  const rows = await context.client().call('GET /v1/ledger/open')
   await terminal.out.write(json ? jsonText(rows) : openText(context, rows))
   return exitCodes.done
 }

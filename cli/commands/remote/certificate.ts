@@ -1,6 +1,6 @@
 // `gridnode certificate`: prints the certificate with which programs verify the site's port.
 
-import { curlPin, type GatewayResponse } from '../../../protocol/api/gateway.ts'
+import { curlPin } from '../../../protocol/api/gateway.ts'
 import type { Command } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { jsonText } from '../../base/output.ts'
@@ -18,7 +18,7 @@ export const certificate: Command = {
   examples: [['gridnode certificate >site.pem', 'save it for curl --cacert or a TLS library']],
   async run({ args, client, json, terminal }) {
     if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words[0]}'`)
-    const { site, key, certificate: pem } = await client().get<GatewayResponse>('/v1/gateway')
+    const { site, key, certificate: pem } = await client().call('GET /v1/gateway')
     if (pem === undefined) {
       throw failure('too_old', `${site} runs a version without an authority; pin ${curlPin(key)}`)
     }

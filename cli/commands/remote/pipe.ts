@@ -51,7 +51,7 @@ async function connect(context: Context): Promise<Greeting & { readonly socket: 
   const { directory, terminal } = context
   const { remote } = context.client()
   try {
-    const { site, key } = await openClient(directory).get<Greeting>('/v1/gateway')
+    const { site, key } = await openClient(directory).call('GET /v1/gateway')
     const socket = await connectSocket(directory, 'node.sock')
     return { site, key, socket, isSocket: true, host: 'localhost', prefix: '' }
   } catch (error) {

@@ -120,7 +120,7 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
   const client = context.client()
   let tree: ResultTree
   try {
-    tree = await client.get<ResultTree>(`/v1/jobs/${row.job}/tree`, { task })
+    tree = await client.call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
   } catch (error) {
     // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error

@@ -89,7 +89,9 @@ export async function* resultBytes(
   { path, sizeBytes }: ResultFile,
 ): AsyncIterable<Uint8Array> {
   let size = 0
-  for await (const piece of context.client().bytes(`/v1/jobs/${job}/tree/file`, { task, path })) {
+  for await (const piece of context
+    .client()
+    .bytes('GET /v1/jobs/:id/tree/file', { id: job, query: { task, path } })) {
     size += piece.length
     yield piece
   }
@@ -107,7 +109,9 @@ async function readBundle(
 ): Promise<readonly Uint8Array[]> {
   const paths = files.map(({ path }) => (isArray ? `${task}/${path}` : path))
   try {
-    const body = await context.client().postForBytes(`/v1/jobs/${job}/results/files`, { paths })
+    const body = await context
+      .client()
+      .callForBytes('POST /v1/jobs/:id/results/files', { id: job, body: { paths } })
     return decodeBundle(body) ?? []
   } catch (error) {
     if (error instanceof CommandFailure && error.code !== 'unreachable') return []

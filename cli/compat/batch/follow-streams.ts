@@ -7,7 +7,6 @@
 import { statSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
-import type { LogLine } from '../../../protocol/api/log-lines.ts'
 import type { Context } from '../../base/command.ts'
 import type { Records } from './records.ts'
 import {
@@ -154,7 +153,7 @@ async function readPiece(
     const signals = AbortSignal.any([stop.signal, ...(signal ? [signal] : [])])
     for await (const line of context
       .client()
-      .lines<LogLine>(`/v1/jobs/${record.job}/log/lines`, query, signals)) {
+      .lines('GET /v1/jobs/:id/log/lines', { id: record.job, query, signal: signals })) {
       if (line.kind !== 'data' || (tranche !== '' && line.tranche !== tranche)) break
       timer.refresh()
       const block = Buffer.from(line.bytes, 'base64')

@@ -5,7 +5,7 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import {
   signalNames,
   type JobChange,
-  type JobRequest,
+  type JobAction,
 } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
@@ -21,7 +21,7 @@ import { rescanHeld } from './rescan.ts'
 export async function sendJobRequest(
   context: Context,
   named: NamedJob,
-  verb: JobRequest['verb'],
+  verb: JobAction,
   constraint: RequestParams = {},
 ): Promise<void> {
   const { job, tasks } = named
@@ -40,7 +40,7 @@ export async function sendJobRequest(
 }
 
 export interface ControlRequest {
-  readonly verb: JobRequest['verb']
+  readonly verb: JobAction
   readonly params?: RequestParams
   /** Formats the message for an unknown job id. `unknownCode` is the exit code in that case. */
   unknown(text: string): string

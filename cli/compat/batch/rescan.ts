@@ -6,7 +6,6 @@
 // files.
 
 import { inParallel } from '../../../node/system/parallel.ts'
-import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
@@ -66,8 +65,8 @@ export async function rescanDue(context: Context, records: Records): Promise<num
 export async function rescanHeld(context: Context, job: string): Promise<void> {
   const records = openRecords(context.terminal)
   if (records.get(job)?.whole !== false) return
-  const query = { jobs: job, state: 'all' }
-  const [row] = await context.client().get<readonly BatchRow[]>('/v1/batch', query)
+  const query = { jobs: job, state: 'all' } as const
+  const [row] = await context.client().call('GET /v1/batch', { query })
   if (!row?.onHold) return
   const rescan = row.taskRows.length === 0 && row.waiting === '' && records.rescanOf(job)
   // An earlier rescan may have replaced the tree, and the owner may have changed the begin time.

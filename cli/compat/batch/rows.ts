@@ -3,6 +3,7 @@
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
+import type { QueryOf } from '../../../protocol/api/route-request.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
@@ -18,7 +19,6 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
-import type { Query } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
@@ -103,8 +103,8 @@ export async function findLines(context: Context, query: LineQuery): Promise<Fou
   const rows: (readonly BatchRow[])[] = []
   const jobs = [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
   for (const piece of inBatches(jobs)) {
-    const ids = { jobs: piece.join(','), state: 'all', user: query.user, limit: rowsMax }
-    rows.push(await context.client().get<readonly BatchRow[]>('/v1/batch', ids))
+    const ids = { jobs: piece.join(','), state: 'all', user: query.user, limit: rowsMax } as const
+    rows.push(await context.client().call('GET /v1/batch', { query: ids }))
   }
   const alone = !rows.flat().some(({ job }) => followsOpen(records, job))
   const lines = await linesAfterCopyBack(context, records, rows.flat(), { jobs, alone })
@@ -131,8 +131,8 @@ export async function* linePages(
   { state, user, since }: Omit<LineQuery, 'ids'>,
 ): AsyncIterable<readonly Line[]> {
   const records = openRecords(context.terminal)
-  const page = (more: Query): Promise<readonly BatchRow[]> =>
-    context.client().get('/v1/batch', { state, user, limit: rowsMax, ...more })
+  const page = (more: QueryOf<'GET /v1/batch'>): Promise<readonly BatchRow[]> =>
+    context.client().call('GET /v1/batch', { query: { state, user, limit: rowsMax, ...more } })
   const bounds = state === 'all' && since ? { since: Math.max(0, Math.floor(since)) } : undefined
   let rows = await (bounds ? orWithEarlierVersion(page(bounds), () => page({})) : page({}))
   for (let alone = false; ; alone = true) {
@@ -226,10 +226,12 @@ async function withOpen(
   const found: BatchRow[] = [...rows]
   for (const piece of inBatches(others.map(({ job }) => job))) {
     found.push(
-      ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
-        jobs: piece.join(','),
-        state: 'all',
-        limit: idsMax,
+      ...(await context.client().call('GET /v1/batch', {
+        query: {
+          jobs: piece.join(','),
+          state: 'all',
+          limit: idsMax,
+        },
       })),
     )
   }

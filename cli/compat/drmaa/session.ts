@@ -3,7 +3,6 @@
 // number. The client side is in session.h.
 
 import { BoundedMap } from '../../../node/system/bounded-map.ts'
-import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -115,7 +114,7 @@ async function handleRequest(
   const [first = '', ...rest] = fields
   switch (call) {
     case 'hello':
-      return [(await context.client().get<DaemonInfo>('/v1/info')).site]
+      return [(await context.client().call('GET /v1/info')).site]
     case 'run':
       return run(context, request)
     case 'ps':

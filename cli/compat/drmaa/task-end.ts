@@ -36,7 +36,9 @@ async function readEndRecord(context: Context, { row, record, task }: Line): Pro
   let text = ''
   try {
     const query = { task: task ?? 0, path }
-    for await (const piece of context.client().bytes(`/v1/jobs/${row.job}/tree/file`, query)) {
+    for await (const piece of context
+      .client()
+      .bytes('GET /v1/jobs/:id/tree/file', { id: row.job, query })) {
       text += Buffer.from(piece).toString()
       if (text.length > recordBytesMax) break
     }

@@ -1,7 +1,6 @@
 // Emulates the Grid Engine commands `qsub`, `qstat`, `qacct`, `qdel`, `qhold`, `qrls`, `qalter`,
 // `qmod`, `qconf` and `qselect`, with the output formats that their callers parse.
 
-import type { DaemonInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
@@ -453,8 +452,8 @@ export async function qconf(context: Context, args: readonly string[]): Promise<
     case '-sh':
     case '-ss':
     case '-sel': {
-      const { site } = await context.client().get<DaemonInfo>('/v1/info')
-      const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+      const { site } = await context.client().call('GET /v1/info')
+      const offers = await context.client().call('GET /v1/offers')
       const names = option === '-sel' ? offers.map((row) => row.site) : [site]
       await out.write(`${names.join('\n')}\n`)
       return exitCodes.done
@@ -473,7 +472,7 @@ export async function qselect(context: Context, args: readonly string[]): Promis
     options: ['q - =', 'l - =', 'pe - =', 's - =', 'U - ='],
     words: true,
   })
-  const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+  const offers = await context.client().call('GET /v1/offers')
   await context.terminal.out.write(offers.map(({ site }) => `${queueName}@${site}\n`).join(''))
   return exitCodes.done
 }

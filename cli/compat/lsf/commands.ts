@@ -3,7 +3,6 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { DaemonInfo, OfferRow } from '../../../protocol/api/jobs.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -184,7 +183,7 @@ export async function bqueues(context: Context, args: readonly string[]): Promis
 
 export async function bhosts(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, { command: 'bhosts', words: true, options: ['l -', 'w -', 'X -'] })
-  const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+  const offers = await context.client().call('GET /v1/offers')
   const rows = offers.filter(
     ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
   )
@@ -215,7 +214,7 @@ export async function bhosts(context: Context, args: readonly string[]): Promise
 /** Shows the static resources of each site. bhosts shows the load. */
 export async function lshosts(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, { command: 'lshosts', words: true, options: ['w -', 'l -', 'T -'] })
-  const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+  const offers = await context.client().call('GET /v1/offers')
   const rows = offers.filter(
     ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
   )
@@ -242,7 +241,7 @@ export async function lshosts(context: Context, args: readonly string[]): Promis
 
 /** Prints the version, which callers use to detect whether bjobs supports JSON. */
 export async function lsid(context: Context): Promise<number> {
-  const { site, federationName } = await context.client().get<DaemonInfo>('/v1/info')
+  const { site, federationName } = await context.client().call('GET /v1/info')
   await context.terminal.out.write(
     'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode\n' +
       `\nMy cluster name is ${federationName}\nMy master name is ${site}\n`,

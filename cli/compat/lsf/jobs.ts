@@ -1,6 +1,5 @@
 // Emulates `bjobs`, `bhist` and `bacct`, with the output formats that LSF clients parse.
 
-import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
@@ -79,7 +78,7 @@ export async function bjobs(context: Context, args: readonly string[]): Promise<
     (line) =>
       (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
   )
-  const { site: home } = await context.client().get<DaemonInfo>('/v1/info')
+  const { site: home } = await context.client().call('GET /v1/info')
   const view: LsfView = { home, nowEpochMs: context.terminal.nowEpochMs() }
   const format = requestedFormat(context, parsed)
   if (parsed.has('json')) {
@@ -311,7 +310,7 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
   if (unknown.length > 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
   }
-  const { site: home } = await context.client().get<DaemonInfo>('/v1/info')
+  const { site: home } = await context.client().call('GET /v1/info')
   const now = context.terminal.nowEpochMs()
   const { out } = context.terminal
   if (parsed.has('l')) {
@@ -379,7 +378,7 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   if (lines.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
   }
-  const { site: home } = await context.client().get<DaemonInfo>('/v1/info')
+  const { site: home } = await context.client().call('GET /v1/info')
   const now = context.terminal.nowEpochMs()
   const done = lines.filter(({ state }) => state === 'done').length
   const seconds = lines.reduce((sum, { cpuMs = 0 }) => sum + cpuMs / 1_000, 0)

@@ -1,6 +1,5 @@
 // Emulates `qsub`, `qstat` and `qselect` of OpenPBS and Torque.
 
-import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
@@ -32,7 +31,7 @@ const finishedJobCode = 35
 export function qsubOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const { job, directives } = await readBatchScript(context, flavor, args)
-    const { site } = await context.client().get<DaemonInfo>('/v1/info')
+    const { site } = await context.client().call('GET /v1/info')
     const { id } = await submitBatch(context, job)
     const array = (directives.options.array ?? directives.options.each) === undefined ? '' : '[]'
     if (!directives.switches.quiet) await context.terminal.out.write(`${id}${array}.${site}\n`)
@@ -88,7 +87,7 @@ export function qstatOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const parsed = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
     const { out, err } = context.terminal
-    const { site: server } = await context.client().get<DaemonInfo>('/v1/info')
+    const { site: server } = await context.client().call('GET /v1/info')
     const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     if (parsed.has('server')) return showServer(context, server, parsed.has('full'))
     if (parsed.has('limits')) return showLimits(context, server)
@@ -383,7 +382,7 @@ export function qselectOf(flavor: PbsFlavor) {
     const parsed = getopt(args, { command: 'qselect', options: qselectOptions })
     const unsupported = qselectUnsupported.find((name) => parsed.has(name))
     if (unsupported) throw badUsage('qselect', `selecting jobs by ${unsupported} is not supported`)
-    const { site: server } = await context.client().get<DaemonInfo>('/v1/info')
+    const { site: server } = await context.client().call('GET /v1/info')
     const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     const states = parsed.value('states')
     const withFinished = parsed.has('history') || /[CF]/.test(states ?? '')

@@ -60,7 +60,7 @@ export async function showQueues(context: Context, full: boolean): Promise<numbe
 /** Implements `qstat -q`: the queue's per-job limits and job counts. */
 export async function showLimits(context: Context, server: string): Promise<number> {
   const { all } = await countsOf(context)
-  const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+  const offers = await context.client().call('GET /v1/offers')
   const longest = Math.max(0, ...offers.map((row) => row.walltimeSecondsMax))
   const [queued = 0, running = 0, held = 0, waiting = 0] = all
   const wait = queued + held + waiting
@@ -91,7 +91,7 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
       'server s =',
     ],
   })
-  const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
+  const offers = await context.client().call('GET /v1/offers')
   const names = parsed.operands
   const rows = offers
     .filter(({ site }) => names.length === 0 || names.includes(site))

@@ -1,7 +1,7 @@
 // Implements `-M`, `--clusters`. Each site is treated as a cluster, because SLURM_CLUSTER_NAME in a
 // task is its site's name. `all`, `gridnode` and the federation's name select all sites.
 
-import type { DaemonInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
@@ -26,11 +26,11 @@ export async function sitesOfClusters(
   // Workflow managers poll with `all`.
   if (list === undefined || list === 'all') return undefined
   const client = context.client()
-  const info = await client.get<DaemonInfo>('/v1/info')
-  const members = await client.get<readonly PeerRow[]>('/v1/peers').catch((error: unknown) => {
+  const info = await client.call('GET /v1/info')
+  const members = await client.call('GET /v1/peers').catch((error: unknown) => {
     // A token can list only the offers.
     if (!(error instanceof CommandFailure) || error.code !== 'not_allowed') throw error
-    return client.get<readonly OfferRow[]>('/v1/offers')
+    return client.call('GET /v1/offers')
   })
   const known = [info.site, ...members.map(({ site }) => site)]
   const names = [

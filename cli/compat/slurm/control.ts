@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
-import type { DaemonInfo, OfferRow } from '../../../protocol/api/jobs.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
@@ -157,7 +157,7 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
     return exitCodes.done
   }
   if (verb === 'ping') {
-    const { site } = await context.client().get<DaemonInfo>('/v1/info')
+    const { site } = await context.client().call('GET /v1/info')
     await context.terminal.out.write(`Slurmctld(primary) at ${site} is UP\n`)
     return exitCodes.done
   }
@@ -313,7 +313,7 @@ function jobBlock(line: Line, now: number): string {
 }
 
 async function showConfig(context: Context): Promise<string> {
-  const info = await context.client().get<DaemonInfo>('/v1/info')
+  const info = await context.client().call('GET /v1/info')
   const { site, version } = info
   const rows: readonly (readonly [string, string])[] = [
     ['AccountingStorageType', 'accounting_storage/gridnode'],

@@ -8,7 +8,7 @@ import { sitesOfClusters } from './clusters.ts'
 import { partitionDefault, sacctTime } from './fields.ts'
 
 export async function offersOf(context: Context): Promise<readonly OfferRow[]> {
-  return context.client().get<readonly OfferRow[]>('/v1/offers')
+  return context.client().call('GET /v1/offers')
 }
 
 export function nodeState(row: OfferRow): string {

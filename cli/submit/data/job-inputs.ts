@@ -86,7 +86,7 @@ function withLiteralPath(input: InputOption, from: string): InputOption {
 async function requireDataSupport({ client }: Context): Promise<void> {
   let info: DaemonInfo
   try {
-    info = await client().get<DaemonInfo>('/v1/info')
+    info = await client().call('GET /v1/info')
   } catch (error) {
     // `explain` and a dry run need no daemon. Other commands fail at their next request.
     if (error instanceof CommandFailure) return

@@ -1,7 +1,6 @@
 // Adds the user's S3 key to a job that inherits files from a bucket [PLACE-4]. The home deletes the
 // parent's key when that job finishes, which may happen before this job is submitted [DATA-8].
 
-import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
@@ -19,7 +18,7 @@ export async function withParentSecrets(
   for (const { kind, job: parent } of job.value.document.after ?? []) {
     if (kind === 'singleton') continue
     // The home reports an unknown parent when the job is submitted.
-    const detail = context.client().get<JobDetail>(`/v1/jobs/${parent}`)
+    const detail = context.client().call('GET /v1/jobs/:id', { id: parent })
     const url = (await detail.catch(() => undefined))?.uploads?.url
     if (url === undefined) continue
     const secret = await secretFor(env, url, `parent-${parent}`)

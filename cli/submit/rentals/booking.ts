@@ -102,7 +102,7 @@ async function outcomeOf(
   const untilEpochMs = Math.max(terminal.nowEpochMs(), plan.startEpochMs) + graceMs
   context.client().awaitJob(signal)
   for (let pauseMs: number = pollMs.first; !signal.aborted; pauseMs *= 1.25) {
-    const detail = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
+    const detail = await context.client().call('GET /v1/jobs/:id', { id: job })
     const { confirmed = false, failure: reason } = detail.rental ?? {}
     const isDecided = confirmed || reason !== undefined || detail.endedEpochMs !== undefined
     if (isDecided && !signal.aborted) return detail

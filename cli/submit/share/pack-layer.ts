@@ -117,7 +117,7 @@ async function pack(
   let sizeBytes = 0
   const upload = async (hash: Hash, content: Buffer): Promise<void> => {
     const { missing } = await missingChunks([hash], client)
-    if (missing.length > 0) await client.put(`/v1/chunks/${hash}`, content)
+    if (missing.length > 0) await client.call('PUT /v1/chunks/:hash', { hash, body: content })
   }
   try {
     for await (const content of inChunks(compressed)) {

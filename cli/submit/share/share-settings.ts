@@ -67,11 +67,13 @@ export async function sharePolicy(
 ): Promise<SharePolicy> {
   const { sites = [], place = 'anywhere', project = '' } = options
   try {
-    return await client().post<SharePolicy>('/v1/preflight/share', {
-      sites,
-      place,
-      project,
-      user: userName(terminal),
+    return await client().call('POST /v1/preflight/share', {
+      body: {
+        sites,
+        place,
+        project,
+        user: userName(terminal),
+      },
     })
   } catch (error) {
     // An older daemon has no roots. `explain` needs no daemon, and a submission fails later without one.

@@ -4,10 +4,7 @@ import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
-import {
-  defaultTerms,
-  type InvoiceTerms,
-} from '../../../protocol/rules/jobs/users/billing-rules.ts'
+import { defaultTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
@@ -23,7 +20,7 @@ export const billingEndpoints = [
     'GET /v1/billing',
     { socket: 'user', browser: 'login', remote: 'read' },
     noParams,
-    async ({ self }): Reply<InvoiceTerms> => {
+    async ({ self }) => {
       const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
       return ok({ creditValue, paymentTermSeconds, addresses, note })
     },
@@ -52,7 +49,7 @@ export const billingEndpoints = [
         reason,
       }),
     ),
-    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> => {
+    async (node, { reason: _, ...params }) => {
       const [job = params.job, other] = await chargedJobs(node.tables, params.job)
       return other === undefined
         ? adjust(node, { verb: 'refund', ...params, job })
@@ -84,8 +81,7 @@ export const billingEndpoints = [
         reason,
       }),
     ),
-    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
-      adjust(node, { verb: 'topup', ...params }),
+    async (node, { reason: _, ...params }) => adjust(node, { verb: 'topup', ...params }),
   ),
 ]
 

@@ -1,13 +1,7 @@
 // Local API endpoints through which the web console submits and modifies jobs.
 
-import type {
-  ResubmissionResponse,
-  DraftResponse,
-  TreeResponse,
-  Value,
-} from '../../../protocol/api/drafts.ts'
+import type { ResubmissionResponse, DraftResponse, Value } from '../../../protocol/api/drafts.ts'
 import type { VerbResponse } from '../../../protocol/api/requests.ts'
-import type { RemoteInputs } from '../../../protocol/api/transfers.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -33,7 +27,7 @@ import {
 import { isJobAction, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf, type Viewer } from '../../http/caller.ts'
 import { json, noParams, note } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { requestReasons } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
@@ -107,7 +101,7 @@ export const consoleJobEndpoints = [
     'POST /v1/view/draft',
     { socket: 'none', browser: 'user', remote: 'none' },
     json(draftShape, 2 * limits.scriptBytes + 1_048_576),
-    async (node, draft, { viewer }): Reply<DraftResponse> => {
+    async (node, draft, { viewer }) => {
       const response = await parseDraft(node, draft, viewer)
       const prices = response.job && (await draftPrices(node, response.job))
       return ok({ ...response, ...(prices && { prices }) })
@@ -119,7 +113,7 @@ export const consoleJobEndpoints = [
     'POST /v1/view/tree',
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(treeShape, manifestBytesMax),
-    async (node, { files, directories, again, draft }, caller): Reply<TreeResponse> => {
+    async (node, { files, directories, again, draft }, caller) => {
       const { chunks, uploads } = node
       const viewer = viewerOf(caller)
       if (draft && caller.via !== 'browser')
@@ -166,7 +160,7 @@ export const consoleJobEndpoints = [
     'GET /v1/view/jobs/:id/again',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    ofJob(async (node, job, _, { viewer }): Reply<ResubmissionResponse> => {
+    ofJob(async (node, job, _, { viewer }) => {
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const { data } = document
       const stored = data && (await storedData(node.chunks, { ...document, data }))
@@ -203,7 +197,7 @@ export const consoleJobEndpoints = [
     'GET /v1/view/jobs/:id/inputs',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    ofJob(async (node, job): Reply<RemoteInputs> => ok(await remoteInputsOf(node, job.id))),
+    ofJob(async (node, job) => ok(await remoteInputsOf(node, job.id))),
   ),
 
   /** Applies a job control command signed with the browser's own key. */
@@ -211,7 +205,7 @@ export const consoleJobEndpoints = [
     'POST /v1/view/jobs/:id/order',
     { socket: 'none', browser: 'user', remote: 'none' },
     note(requestBytesMax),
-    ofJob(async ({ self: { site }, requests }, job, params, { viewer }): Reply<VerbResponse> => {
+    ofJob(async ({ self: { site }, requests }, job, params, { viewer }) => {
       const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const request = read.value

@@ -1,23 +1,5 @@
 // Local API endpoints for the web console.
 
-import type {
-  ChangesResponse,
-  LoginInfoResponse,
-  DrainPreview,
-  HistoryResponse,
-  JobsPage,
-  JobValues,
-  LoginResponse,
-  LogPart,
-  MarketResponse,
-  QueuePage,
-  ResultsPage,
-  SessionResponse,
-  TaskMap,
-  TicketResponse,
-  TodayResponse,
-  TradeResponse,
-} from '../../../protocol/api/console.ts'
 import { jobStates } from '../../../protocol/api/job-states.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -26,7 +8,6 @@ import { hex, integer, record, text } from '../../../protocol/base/shape.ts'
 import { readLogin } from '../../../protocol/rules/jobs/users/login.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { checkSigner, sessionOf } from '../../http/caller.ts'
-import type { FileStream } from '../../http/endpoint.ts'
 import {
   booleanParam,
   atMost,
@@ -39,7 +20,7 @@ import {
   query,
   stringParam,
 } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
@@ -131,7 +112,7 @@ export const consoleEndpoints = [
     'POST /v1/logins',
     { socket: 'user', browser: 'none', remote: 'user' },
     note(limits.statementBytes),
-    async ({ logins }, params, caller): Reply<LoginResponse> => {
+    async ({ logins }, params, caller) => {
       if (caller.via === 'socket') return logins.begin(params.note, caller.isAdmin)
       const read = readLogin(params.note)
       if (!read.ok) return refused('malformed', `invalid login: ${read.refusal}`)
@@ -144,7 +125,7 @@ export const consoleEndpoints = [
     'GET /v1/view/door',
     { socket: 'user', browser: 'public', remote: 'public' },
     noParams,
-    async ({ tables, self }): Reply<LoginInfoResponse> =>
+    async ({ tables, self }) =>
       ok({
         site: self.site,
         federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
@@ -168,7 +149,7 @@ export const consoleEndpoints = [
         signature: hex({ bytes: 64 }),
       }),
     ),
-    async (node, params): Reply<SessionResponse> => {
+    async (node, params) => {
       const opened = await node.logins.open(params)
       if (!opened.ok) return opened
       const session = { ...opened.value, at: changeCursor(node) }
@@ -194,7 +175,7 @@ export const consoleEndpoints = [
         value: text({ bytesMax: 400, pattern: printable }),
       }),
     ),
-    async ({ directory }, params, { viewer }): Reply<undefined> => {
+    async ({ directory }, params, { viewer }) => {
       const done = setPreference(directory, viewer.user, params)
       return done.ok ? ok(undefined) : refused('too_large', done.refusal)
     },
@@ -212,7 +193,7 @@ export const consoleEndpoints = [
         path: text({ bytesMax: limits.pathBytes * 3 + 100, pattern: forDownload }),
       }),
     ),
-    async ({ logins }, { path }, { viewer }): Reply<TicketResponse> => logins.ticket(path, viewer),
+    async ({ logins }, { path }, { viewer }) => logins.ticket(path, viewer),
   ),
 
   /** Waits for job changes after `since`. `pages` is the number of pages open in this browser. */
@@ -224,7 +205,7 @@ export const consoleEndpoints = [
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
       pages: count({ min: 1, max: 1_000, otherwise: 1 }),
     }),
-    async (node, { since, wait, pages }, caller): Reply<ChangesResponse> => {
+    async (node, { since, wait, pages }, caller) => {
       const viewer = sessionOf(caller)
       if (viewer) node.metrics.pages.seen(viewer.key, pages)
       return ok(await nextChanges(node, { since, viewer, waitSeconds: wait }, caller.signal))
@@ -240,7 +221,7 @@ export const consoleEndpoints = [
       from: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
       until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: Number.MAX_SAFE_INTEGER }),
     }),
-    async ({ self, history }, { site = self.site, from, until }): Reply<HistoryResponse> => {
+    async ({ self, history }, { site = self.site, from, until }) => {
       const found = await history.read(site, from ?? clock.now() - twoDaysMs, until)
       return found
         ? ok(found)
@@ -257,7 +238,7 @@ export const consoleEndpoints = [
       days: oneOf(marketDays, '2'),
       hours: count({ min: 1, max: 24, otherwise: undefined }),
     }),
-    async (node, { sites = node.self.site, days, hours }): Reply<MarketResponse> =>
+    async (node, { sites = node.self.site, days, hours }) =>
       ok(
         await marketView(
           node,
@@ -275,7 +256,7 @@ export const consoleEndpoints = [
     'GET /v1/view/today',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ today }): Reply<TodayResponse> => ok(await today()),
+    async ({ today }) => ok(await today()),
   ),
 
   /** Lists pending jobs in placement order. */
@@ -283,20 +264,14 @@ export const consoleEndpoints = [
     'GET /v1/view/queue',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     noParams,
-    ofAllJobs(
-      async ({ tables, self }): Reply<QueuePage> => ok(queuePage(tables, self, clock.now())),
-      'control',
-    ),
+    ofAllJobs(async ({ tables, self }) => ok(queuePage(tables, self, clock.now())), 'control'),
   ),
 
   endpoint(
     'GET /v1/view/drain',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     noParams,
-    ofAllJobs(
-      async ({ tables, self }): Reply<DrainPreview> => ok(drainPreview(tables, self.site)),
-      'summary',
-    ),
+    ofAllJobs(async ({ tables, self }) => ok(drainPreview(tables, self.site)), 'summary'),
   ),
 
   /** Reports payments between this site and each member in the last 30 days. */
@@ -304,7 +279,7 @@ export const consoleEndpoints = [
     'GET /v1/view/trade',
     { socket: 'user', browser: 'auditor', remote: 'admin' },
     noParams,
-    async ({ trade }): Reply<TradeResponse> => ok(await trade.summarize(clock.now())),
+    async ({ trade }) => ok(await trade.summarize(clock.now())),
   ),
 
   endpoint(
@@ -323,7 +298,7 @@ export const consoleEndpoints = [
           : undefined
       }),
     }),
-    async (node, params, caller): Reply<JobsPage> => {
+    async (node, params, caller) => {
       const { tables } = node
       const reader = readerOf(node, caller)
       const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = params
@@ -347,7 +322,7 @@ export const consoleEndpoints = [
     'GET /v1/view/jobs/csv',
     { socket: 'user', browser: 'user', remote: 'user' },
     query(whichJobs),
-    async (node, { whose, kind, like, sort, ...filter }, caller): Reply<FileStream> => {
+    async (node, { whose, kind, like, sort, ...filter }, caller) => {
       const reader = readerOf(node, caller)
       const key = seenBy(whose, reader)
       const jobs = allJobsOf(node.tables, { key, kind, like, sort, filter })
@@ -359,7 +334,7 @@ export const consoleEndpoints = [
     'GET /v1/view/jobs/values',
     { socket: 'user', browser: 'user', remote: 'user' },
     query({ whose }),
-    async (node, params, caller): Reply<JobValues> =>
+    async (node, params, caller) =>
       ok(jobValues(node.tables, seenBy(params.whose, readerOf(node, caller)))),
   ),
 
@@ -369,10 +344,7 @@ export const consoleEndpoints = [
     query({
       fields: count({ min: 1, max: 1_000, otherwise: 240 }),
     }),
-    ofJob(
-      async ({ tables }, job, { fields }): Reply<TaskMap> => ok(taskMap(tables, job, fields)),
-      'summary',
-    ),
+    ofJob(async ({ tables }, job, { fields }) => ok(taskMap(tables, job, fields)), 'summary'),
   ),
 
   endpoint(
@@ -382,7 +354,7 @@ export const consoleEndpoints = [
       from: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }),
     }),
     ofJob(
-      async ({ tables, chunks }, job, { from }): Reply<ResultsPage> =>
+      async ({ tables, chunks }, job, { from }) =>
         resultsPage(tables, chunks, job, { from, filesMax }).then(ok, stagingRefusal),
       'contents',
     ),
@@ -402,7 +374,7 @@ export const consoleEndpoints = [
       count_lines: booleanParam,
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
-    ofJob(async (node, job, { stream, from, wait, ...params }, { signal }): Reply<LogPart> => {
+    ofJob(async (node, job, { stream, from, wait, ...params }, { signal }) => {
       const task = selectTask(node.tables, job, params.task)
       if (!task.ok) return task
       const request = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }

@@ -1,17 +1,12 @@
 // The public endpoints through which a command on another machine identifies the site and, on a
 // login node, proves its account.
 
-import type {
-  ChallengeResponse,
-  GatewayResponse,
-  ProofResponse,
-} from '../../../protocol/api/gateway.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { hex, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { authorityOf } from '../../http/certificate.ts'
 import { json, noParams } from '../../http/params.ts'
-import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'
+import { refused, type ApiRefused } from '../../http/refusal.ts'
 import { version } from '../../system/version.ts'
 import { noRemote } from '../../users/gateway-info.ts'
 import type { Services } from '../services.ts'
@@ -23,23 +18,18 @@ const bodyBytesMax = 1_024
 
 export const gatewayEndpoints = [
   /** The Unix sockets respond even without `api.remote`, for a login over ssh. */
-  endpoint(
-    'GET /v1/gateway',
-    access,
-    noParams,
-    async ({ gateway, networkKey }, _, { via }): Reply<GatewayResponse> => {
-      const { site, key } = gateway.address()
-      return gateway.isEnabled || via === 'socket'
-        ? ok({ site, key, version, certificate: authorityOf(site, networkKey) })
-        : refuse(noRemote(site))
-    },
-  ),
+  endpoint('GET /v1/gateway', access, noParams, async ({ gateway, networkKey }, _, { via }) => {
+    const { site, key } = gateway.address()
+    return gateway.isEnabled || via === 'socket'
+      ? ok({ site, key, version, certificate: authorityOf(site, networkKey) })
+      : refuse(noRemote(site))
+  }),
 
   endpoint(
     'POST /v1/gateway/challenge',
     access,
     json(record(claim), bodyBytesMax),
-    async (node, params): Reply<ChallengeResponse> =>
+    async (node, params) =>
       node.sharedDirectory
         ? ok({ nonce: node.sharedDirectory.challenge(params) })
         : notShared(node),
@@ -49,8 +39,7 @@ export const gatewayEndpoints = [
     'POST /v1/gateway/proof',
     access,
     json(record({ ...claim, nonce: hex({ bytes: 16 }) }), bodyBytesMax),
-    async (node, params): Reply<ProofResponse> =>
-      node.sharedDirectory?.prove(params) ?? notShared(node),
+    async (node, params) => node.sharedDirectory?.prove(params) ?? notShared(node),
   ),
 ]
 

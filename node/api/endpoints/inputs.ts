@@ -3,12 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import {
-  bundleBytesMax,
-  decodeBundle,
-  type MissingChunks,
-} from '../../../protocol/api/chunk-bundle.ts'
-import type { SiteDefaults } from '../../../protocol/api/drafts.ts'
+import { bundleBytesMax, decodeBundle } from '../../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -17,7 +12,7 @@ import { siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { bytes, json, noParams } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { codeOf } from '../../system/failure.ts'
 import { endpoint } from './endpoint.ts'
@@ -28,7 +23,7 @@ export const inputEndpoints = [
     'GET /v1/defaults',
     { socket: 'user', browser: 'none', remote: 'read' },
     noParams,
-    async ({ directory }): Reply<SiteDefaults> => {
+    async ({ directory }) => {
       try {
         return ok({ text: await readFile(join(directory, siteDefaultsFile), 'utf8') })
       } catch (error) {
@@ -45,7 +40,7 @@ export const inputEndpoints = [
     'POST /v1/chunks/missing',
     { socket: 'user', browser: 'user', remote: 'submit', stable: operations.findMissingChunks },
     json(record({ hashes: list(hash(), { max: limits.filesPerManifest }) }), limits.apiBodyBytes),
-    async ({ uploads }, { hashes }, caller): Reply<MissingChunks> => {
+    async ({ uploads }, { hashes }, caller) => {
       const viewer = viewerOf(caller)
       const missing = await uploads.missing(viewer, hashes)
       return ok({ missing, ...(viewer && { bytesFree: uploads.bytesFree(viewer) }) })
@@ -57,7 +52,7 @@ export const inputEndpoints = [
     'PUT /v1/chunks',
     { socket: 'user', browser: 'user', remote: 'submit' },
     bytes(bundleBytesMax),
-    async ({ uploads }, params, caller): Reply<undefined> => {
+    async ({ uploads }, params, caller) => {
       const all = decodeBundle(params.bytes)
       if (!all) {
         return refused(
@@ -78,7 +73,7 @@ export const inputEndpoints = [
     'PUT /v1/chunks/:hash',
     { socket: 'user', browser: 'user', remote: 'submit', stable: operations.uploadChunk },
     bytes(limits.chunkBytes),
-    async ({ uploads }, params, caller): Reply<undefined> =>
+    async ({ uploads }, params, caller) =>
       uploads
         .put(viewerOf(caller), params.hash, params.bytes)
         .then(() => ok(undefined), stagingRefusal),

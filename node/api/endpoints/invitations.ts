@@ -1,7 +1,6 @@
 // Local API endpoints that create, list and revoke the invitations with which sites join the
 // federation [PEER-2].
 
-import type { InviteResponse, InvitesResponse } from '../../../protocol/api/site.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -11,7 +10,7 @@ import { formatJoinToken, secretBytes } from '../../../protocol/rules/ledger/mem
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { sorted, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
@@ -43,7 +42,7 @@ export const invitationEndpoints = [
         note: optional(text({ bytesMax: 100, pattern: /^[^\u0000-\u001f\u007f]+$/ })),
       }),
     ),
-    async (node, { valid_seconds: validSeconds, note }, caller): Reply<InviteResponse> => {
+    async (node, { valid_seconds: validSeconds, note }, caller) => {
       const { self, loop, tables, watchers, network, networkKey, tunnelUrl: url } = node
       if (network.addresses().length === 0 && url === '') {
         return refused(
@@ -88,7 +87,7 @@ export const invitationEndpoints = [
     'GET /v1/invites',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ tables }): Reply<InvitesResponse> => {
+    async ({ tables }) => {
       const open = sorted(tables, 'invites')
         .filter(([, { usedBy, expiresEpochMs }]) => usedBy === '' && expiresEpochMs > clock.now())
         .map(([hash, { expiresEpochMs, note }]) => ({
@@ -110,7 +109,7 @@ export const invitationEndpoints = [
       log: ({ id }) => ['invite', 'revoke', id],
     },
     json(record({ id: hex({ bytes: idDigits / 2 }) })),
-    async ({ tables, loop, watchers }, { id }): Reply<{ readonly detail: string }> => {
+    async ({ tables, loop, watchers }, { id }) => {
       const found = sorted(tables, 'invites').find(([hash]) => hash.startsWith(id))
       if (!found) {
         return refused('not_found', `invitation ${id} not found; run 'gridnode invite list'`)

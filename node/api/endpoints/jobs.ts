@@ -1,22 +1,12 @@
 // Local API endpoints for jobs: submission, status, logs and results.
 
-import type { ResultTree } from '../../../protocol/api/batch.ts'
 import {
   bundleChunksMax,
   bundledBytesMax,
   encodeBundle,
 } from '../../../protocol/api/chunk-bundle.ts'
 import { jobStates, taskStates } from '../../../protocol/api/job-states.ts'
-import {
-  type JobDetail,
-  type JobEvent,
-  type JobSummary,
-  type ResultFile,
-  type SubmitResponse,
-  type TasksPage,
-  type WhyResponse,
-} from '../../../protocol/api/jobs.ts'
-import type { AskResponse } from '../../../protocol/api/requests.ts'
+import type { JobEvent, TasksPage } from '../../../protocol/api/jobs.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -26,7 +16,7 @@ import { list, record, text } from '../../../protocol/base/shape.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf } from '../../http/caller.ts'
-import { wholeFile, type FileStream } from '../../http/endpoint.ts'
+import { wholeFile } from '../../http/endpoint.ts'
 import { askShape } from '../../http/job-request-schema.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { submission } from '../../http/openapi/submission-body.ts'
@@ -124,7 +114,7 @@ export const jobEndpoints = [
     'POST /v1/jobs',
     { socket: 'user', browser: 'user', remote: 'submit', stable: operations.submitJob },
     submission,
-    async (node, submitted, caller): Reply<SubmitResponse> => {
+    async (node, submitted, caller) => {
       if ('job' in submitted) {
         return submit(
           { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) },
@@ -158,7 +148,7 @@ export const jobEndpoints = [
       queue: stringParam,
       project: stringParam,
     }),
-    async (node, params, caller): Reply<readonly JobSummary[]> => {
+    async (node, params, caller) => {
       const { tables, users } = node
       const reader = readerOf(node, caller)
       // A user has a different key on each machine, and a new one after each login.
@@ -179,7 +169,7 @@ export const jobEndpoints = [
       ),
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
-    ofJob(async (node, found, { tasks, wait }, { reader, signal }): Reply<JobDetail> => {
+    ofJob(async (node, found, { tasks, wait }, { reader, signal }) => {
       const { tables, users } = node
       if (wait > 0) await jobEnd(node, found.id, { timeoutMs: wait * 1_000, signal })
       const job = get(tables, 'jobs', found.id)
@@ -207,7 +197,7 @@ export const jobEndpoints = [
     'GET /v1/jobs/:id/why',
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.explainJob },
     noParams,
-    ofJob(async ({ tables, self }, job, _, { reader }): Reply<WhyResponse> => {
+    ofJob(async ({ tables, self }, job, _, { reader }) => {
       const why = {
         ...whyResponse(tables, job),
         ...schedulingOf({ tables, self }, job, clock.now()),
@@ -221,7 +211,7 @@ export const jobEndpoints = [
     'POST /v1/jobs/:id/cancel',
     { socket: 'user', browser: 'none', remote: 'submit', stable: operations.cancelJob },
     noteOr(limits.statementBytes, json(record({}))),
-    ofJob(async (node, job, params, caller): Reply<JobDetail> => {
+    ofJob(async (node, job, params, caller) => {
       if ('note' in params) return cancelJob(node, job, params.note, viewerOf(caller))
       const bearer = bearerOf(caller)
       if (!bearer.ok) return bearer
@@ -236,7 +226,7 @@ export const jobEndpoints = [
     'POST /v1/ask',
     { socket: 'user', browser: 'none', remote: 'read' },
     json(askShape, 2 * requestBytesMax),
-    async (node, params, caller): Reply<AskResponse> =>
+    async (node, params, caller) =>
       caller.via === 'remote'
         ? node.requests.requestFrom(caller.viewer, params)
         : node.requests.request(params, caller.isAdmin),
@@ -248,7 +238,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none', remote: 'read', stable: operations.watchJob },
     noParams,
     ofJob(
-      async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
+      async ({ tables, watchers }, job, _, caller) =>
         ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
       'summary',
     ),
@@ -263,7 +253,7 @@ export const jobEndpoints = [
       stream: oneOf(['stdout', 'stderr'], 'stdout'),
       follow: booleanParam,
     }),
-    ofJob(async (node, job, { stream, follow, ...params }, { signal }): Reply<FileStream> => {
+    ofJob(async (node, job, { stream, follow, ...params }, { signal }) => {
       const only = selectTask(node.tables, job, params.task)
       if (!only.ok) return only
       const request = { job: job.id, task: only.value, stream, follow }
@@ -277,7 +267,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none', remote: 'read', stable: operations.listResults },
     query({ directories: booleanParam }),
     ofJob(
-      async ({ tables, chunks }, job, params): Reply<readonly ResultFile[]> =>
+      async ({ tables, chunks }, job, params) =>
         resultList(tables, chunks, job, params).then(ok, stagingRefusal),
       'contents',
     ),
@@ -289,7 +279,7 @@ export const jobEndpoints = [
     query({
       path: required('with a path from the list of results', atMost(limits.pathBytes + 16)),
     }),
-    ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
+    ofJob(async ({ tables, chunks }, job, { path }) => {
       const found = await resultNamed(tables, chunks, job, path)
       if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
       return ok(resultDownload(chunks, found))
@@ -302,7 +292,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.getAllResults },
     query({ format: oneOf(['tar', 'zip'], 'tar') }),
     ofJob(
-      async ({ tables, chunks }, job, { format }): Reply<FileStream> =>
+      async ({ tables, chunks }, job, { format }) =>
         (format === 'zip' ? resultsZip : resultsTar)(tables, chunks, job).then(ok, stagingRefusal),
       'contents',
     ),
@@ -318,7 +308,7 @@ export const jobEndpoints = [
       }),
       limits.apiBodyBytes,
     ),
-    ofJob(async ({ tables, chunks }, job, { paths }): Reply<FileStream> => {
+    ofJob(async ({ tables, chunks }, job, { paths }) => {
       const hashes: Hash[] = []
       for (const path of paths) {
         const found = await resultNamed(tables, chunks, job, path)
@@ -370,8 +360,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none', remote: 'read' },
     query({ task: count({ ...task, otherwise: 0 }) }),
     ofJob(
-      async (node, job, params): Reply<ResultTree> =>
-        resultTree(node, job.id, params.task).catch(stagingRefusal),
+      async (node, job, params) => resultTree(node, job.id, params.task).catch(stagingRefusal),
       'contents',
     ),
   ),
@@ -384,8 +373,7 @@ export const jobEndpoints = [
       path: required('with the path of a file in the tree', atMost(limits.pathBytes)),
     }),
     ofJob(
-      async (node, job, params): Reply<FileStream> =>
-        treeFile(node, job.id, params).catch(stagingRefusal),
+      async (node, job, params) => treeFile(node, job.id, params).catch(stagingRefusal),
       'contents',
     ),
   ),

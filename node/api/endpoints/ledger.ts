@@ -1,25 +1,6 @@
 // Local API endpoints for the ledger: its entries, the items that await operator action, and the
 // statements that an operator issues.
 
-import type { EvidenceDocument, EvidenceRow } from '../../../protocol/api/evidence.ts'
-import type { FederationResponse } from '../../../protocol/api/jobs.ts'
-import type {
-  DigestResponse,
-  DocumentsResponse,
-  DraftedResponse,
-  EntriesPage,
-  EntryProof,
-  ExportResponse,
-  IssuedResponse,
-  LedgerEntryRow,
-  LedgerNote,
-  LedgerSummary,
-  OpenRow,
-  PairResponse,
-  PruneResponse,
-  ReceiptResponse,
-  SnapshotResponse,
-} from '../../../protocol/api/ledger.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -41,7 +22,6 @@ import {
   witnessesMax,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { FileStream } from '../../http/endpoint.ts'
 import {
   atMost,
   count,
@@ -51,7 +31,7 @@ import {
   query,
   required,
 } from '../../http/params.ts'
-import { refused, type ApiRefusal, type Reply } from '../../http/refusal.ts'
+import { refused, type ApiRefusal } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import { exportLedger } from '../../store/ledger-export.ts'
@@ -82,7 +62,7 @@ export const ledgerEndpoints = [
     'GET /v1/ledger',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async ({ tables, self }): Reply<LedgerSummary> => ok(ledgerSummary(tables, self.site)),
+    async ({ tables, self }) => ok(ledgerSummary(tables, self.site)),
   ),
 
   endpoint(
@@ -92,7 +72,7 @@ export const ledgerEndpoints = [
       from: count({ ...anyIndex, otherwise: 0 }),
       limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
-    async ({ store }, { from, limit }): Reply<readonly LedgerEntryRow[]> => {
+    async ({ store }, { from, limit }) => {
       const rows = []
       for await (const [key, note] of store.range(
         'ledgerEntries',
@@ -118,7 +98,7 @@ export const ledgerEndpoints = [
       until: count({ ...anyIndex, otherwise: undefined }),
       limit: count({ min: 1, max: 100, otherwise: 50 }),
     }),
-    async (log, params): Reply<EntriesPage> => ok(await searchEntries(log, params)),
+    async (log, params) => ok(await searchEntries(log, params)),
   ),
 
   /** Returns all entries about the same credit hold as this entry. */
@@ -128,7 +108,7 @@ export const ledgerEndpoints = [
     query({
       entry: count({ ...anyIndex, otherwise: 0 }),
     }),
-    async (log, { entry }): Reply<readonly LedgerEntryRow[]> => ok(await holdWalk(log, entry)),
+    async (log, { entry }) => ok(await holdWalk(log, entry)),
   ),
 
   /** Returns the proofs with which a browser verifies an entry independently. */
@@ -138,7 +118,7 @@ export const ledgerEndpoints = [
     query({
       entry: count({ ...anyIndex, otherwise: 0 }),
     }),
-    async (node, { entry }): Reply<EntryProof> => entryProof(node, entry),
+    async (node, { entry }) => entryProof(node, entry),
   ),
 
   /** Returns the files of an export as a tar archive. */
@@ -146,7 +126,7 @@ export const ledgerEndpoints = [
     'GET /v1/view/ledger/export',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async (node): Reply<FileStream> => ok({ sizeBytes: undefined, bytes: ledgerTar(node) }),
+    async (node) => ok({ sizeBytes: undefined, bytes: ledgerTar(node) }),
   ),
 
   /**
@@ -160,7 +140,7 @@ export const ledgerEndpoints = [
       from: count({ ...anyIndex, otherwise: 0 }),
       limit: count({ min: 1, max: Number.MAX_SAFE_INTEGER, otherwise: Number.MAX_SAFE_INTEGER }),
     }),
-    async ({ tables, store }, { from, limit }, { signal }): Reply<AsyncIterable<LedgerNote>> => {
+    async ({ tables, store }, { from, limit }, { signal }) => {
       const below = get(tables, 'pruned', 'own')?.below ?? 0
       if (from < below) {
         return refused(
@@ -184,7 +164,7 @@ export const ledgerEndpoints = [
         matching(/^([0-9a-f]{64}|0|[1-9][0-9]{0,15})$/),
       ),
     }),
-    async (node, { entry }): Reply<ReceiptResponse> => receiptOf(node, entry),
+    async (node, { entry }) => receiptOf(node, entry),
   ),
 
   /** Returns one day's digest of local work, as published on the ledger. */
@@ -196,7 +176,7 @@ export const ledgerEndpoints = [
         /^(0|[1-9][0-9]{0,7})$/.test(day) ? Number(day) : undefined,
       ),
     }),
-    async (node, { day }): Reply<DigestResponse> => digestOf(node, day),
+    async (node, { day }) => digestOf(node, day),
   ),
 
   /** Returns the private documents of a job that are stored at this site. */
@@ -206,8 +186,7 @@ export const ledgerEndpoints = [
     query({
       job: required('with 4 to 12 hexadecimal digits', matching(/^[0-9a-f]{4,12}$/)),
     }),
-    async ({ tables, store }, { job }): Reply<DocumentsResponse> =>
-      jobDocuments(tables, store, job),
+    async ({ tables, store }, { job }) => jobDocuments(tables, store, job),
   ),
 
   endpoint(
@@ -219,7 +198,7 @@ export const ledgerEndpoints = [
       log: () => ['ledger', 'snapshot'],
     },
     json(record({})),
-    async (node): Reply<SnapshotResponse> => snapshot(node),
+    async (node) => snapshot(node),
   ),
 
   /** `retention_seconds` must be at least the configured retention. */
@@ -239,7 +218,7 @@ export const ledgerEndpoints = [
       }),
       16 * limits.statementBytes,
     ),
-    async (node, params): Reply<PruneResponse> => prune(node, params),
+    async (node, params) => prune(node, params),
   ),
 
   /** `directory` must be new or contain an earlier export of this ledger. */
@@ -252,7 +231,7 @@ export const ledgerEndpoints = [
       log: ({ directory }) => ['ledger', 'export', directory],
     },
     json(record({ directory })),
-    async ({ liveLog, store, logKey, snapshots }, params): Reply<ExportResponse> => {
+    async ({ liveLog, store, logKey, snapshots }, params) => {
       try {
         const signed = await liveLog.checkpoint()
         const exported = await exportLedger(store, logKey, params.directory, { signed, snapshots })
@@ -269,7 +248,7 @@ export const ledgerEndpoints = [
     'GET /v1/sites/:site/pair',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async ({ tables, self }, { site }): Reply<PairResponse> => pairOf(tables, self.site, site),
+    async ({ tables, self }, { site }) => pairOf(tables, self.site, site),
   ),
 
   /** Returns a file of that site's Merkle log, read live from its daemon. */
@@ -280,14 +259,14 @@ export const ledgerEndpoints = [
       // The limit exceeds the longest tile name.
       path: required('with checkpoint or a tlog-tiles path', atMost(128)),
     }),
-    async (node, params, { signal }): Reply<FileStream> => siteLogFile(node, { ...params, signal }),
+    async (node, params, { signal }) => siteLogFile(node, { ...params, signal }),
   ),
 
   endpoint(
     'GET /v1/federation',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async ({ tables, self }): Reply<FederationResponse> => ok(federationView(tables, self.site)),
+    async ({ tables, self }) => ok(federationView(tables, self.site)),
   ),
 
   /** Allowed only at the founder. */
@@ -306,7 +285,7 @@ export const ledgerEndpoints = [
         authorities: list(siteName(), { max: witnessesMax }),
       }),
     ),
-    async ({ loop, watchers }, policy): Reply<{ readonly sid: Hash }> =>
+    async ({ loop, watchers }, policy) =>
       issuedSid(
         await watchers.requestIssue((request) =>
           loop.push({ kind: 'policyRequested', request, policy }),
@@ -338,7 +317,7 @@ export const ledgerEndpoints = [
         until: epochMs,
       }),
     ),
-    async ({ loop, watchers }, grant): Reply<{ readonly sid: Hash }> =>
+    async ({ loop, watchers }, grant) =>
       issuedSid(
         await watchers.requestIssue((request) =>
           loop.push({ kind: 'grantRequested', request, grant }),
@@ -351,14 +330,14 @@ export const ledgerEndpoints = [
     'GET /v1/evidence',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async ({ tables }): Reply<readonly EvidenceRow[]> => ok(evidenceRows(tables)),
+    async ({ tables }) => ok(evidenceRows(tables)),
   ),
 
   endpoint(
     'GET /v1/evidence/:hash',
     { socket: 'user', browser: 'login', remote: 'user' },
     noParams,
-    async ({ tables }, { hash: id }): Reply<EvidenceDocument> => {
+    async ({ tables }, { hash: id }) => {
       const stored = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
       return stored
         ? ok({ id, document: stored.document })
@@ -371,8 +350,7 @@ export const ledgerEndpoints = [
     'GET /v1/ledger/open',
     { socket: 'user', browser: 'auditor', remote: 'user' },
     noParams,
-    async ({ tables, self }): Reply<readonly OpenRow[]> =>
-      ok(openRows(tables, self.site, clock.now())),
+    async ({ tables, self }) => ok(openRows(tables, self.site, clock.now())),
   ),
 
   /**
@@ -388,7 +366,7 @@ export const ledgerEndpoints = [
       log: (params) => statementArgs(params),
     },
     json(operatorShape),
-    async ({ loop, watchers }, params): Reply<IssuedResponse> => {
+    async ({ loop, watchers }, params) => {
       const response = await watchers.request((request) =>
         loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
       )
@@ -406,7 +384,7 @@ export const ledgerEndpoints = [
     'POST /v1/view/ledger/draft',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     json(draftShape),
-    async ({ tables, self }, params): Reply<DraftedResponse> =>
+    async ({ tables, self }, params) =>
       previewStatements(
         { tables, self },
         params.verb === 'credit'
@@ -426,7 +404,7 @@ export const ledgerEndpoints = [
       log: ({ site, limit }) => ['ledger', 'credit', site, creditsArg(limit)],
     },
     json(record({ site: siteName(), limit: amount() })),
-    async ({ tables, self, loop, watchers }, { site, limit }): Reply<{ readonly sid: Hash }> => {
+    async ({ tables, self, loop, watchers }, { site, limit }) => {
       const response = await watchers.request((request) =>
         loop.push({ kind: 'creditRequested', request, site, limit }),
       )

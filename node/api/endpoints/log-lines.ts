@@ -7,7 +7,6 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { atMost, booleanParam, count, oneOf, optional, query } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
 import { taskLogPieces, type LogPiece } from '../../views/jobs/job-streams.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
@@ -27,7 +26,7 @@ export const logLineEndpoints = [
       tranche: optional('a tranche id', atMost(64)),
       offset: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
     }),
-    ofJob(async (node, job, params, { signal }): Reply<AsyncIterable<LogLine>> => {
+    ofJob(async (node, job, params, { signal }) => {
       const task = selectTask(node.tables, job, params.task)
       if (!task.ok) return task
       const { stream, follow, offset, tranche = '' } = params

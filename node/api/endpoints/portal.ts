@@ -1,7 +1,6 @@
 // The stable endpoints that exist only for programs [API-2]. The other stable endpoints are shared
 // with the command line.
 
-import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
@@ -12,7 +11,6 @@ import { openApiDocument, withServers, type OpenApiDocument } from '../../http/o
 import { operations } from '../../http/openapi/operations.ts'
 import { treeRequestShape } from '../../http/openapi/script-request.ts'
 import { json, noParams } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { jobDetail } from '../../views/jobs/job-view.ts'
 import { bearerOf, signFor } from '../bearer.ts'
@@ -22,24 +20,17 @@ import { endpoint, ofJob } from './endpoint.ts'
 import { listTasks, taskQuery } from './jobs.ts'
 
 const control = (verb: 'hold' | 'release') =>
-  ofJob(
-    async (
-      node,
-      job,
-      _,
-      caller: Call<AllowedCaller<'none', 'none', 'submit'>>,
-    ): Reply<JobDetail> => {
-      const bearer = bearerOf(caller)
-      if (!bearer.ok) return bearer
-      const note = signFor(node, bearer.value, { verb, job: job.id })
-      const done = await node.requests.requestFrom(caller.viewer, {
-        site: node.self.site,
-        note,
-        args: {},
-      })
-      return done.ok ? ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job)) : done
-    },
-  )
+  ofJob(async (node, job, _, caller: Call<AllowedCaller<'none', 'none', 'submit'>>) => {
+    const bearer = bearerOf(caller)
+    if (!bearer.ok) return bearer
+    const note = signFor(node, bearer.value, { verb, job: job.id })
+    const done = await node.requests.requestFrom(caller.viewer, {
+      site: node.self.site,
+      note,
+      args: {},
+    })
+    return done.ok ? ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job)) : done
+  })
 
 export const portalEndpoints = [
   endpoint(

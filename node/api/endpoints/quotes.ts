@@ -1,12 +1,5 @@
 // Local API endpoints for quotes and preflight checks of a job.
 
-import type {
-  PreflightNote,
-  PreflightResponse,
-  QuoteResponse,
-  RentalQuoteResponse,
-  SharePolicy,
-} from '../../../protocol/api/quotes.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import {
   integer,
@@ -27,7 +20,6 @@ import { startMsMax } from '../../../protocol/rules/market/announce.ts'
 import { jobPiecesShape } from '../../../protocol/rules/market/locality/pieces.ts'
 import { checkSigner, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
 import { sharePolicy } from '../share-policy.ts'
 import { addressNotes, preflight } from '../submit/preflight.ts'
 import { endpoint } from './endpoint.ts'
@@ -68,11 +60,7 @@ export const quoteEndpoints = [
     'POST /v1/preflight',
     { socket: 'user', browser: 'none', remote: 'submit' },
     json(preflightRequest, 2 * jobNoteBytesMax),
-    async (
-      node,
-      { job, wishes: constraints = {}, has_budget },
-      caller,
-    ): Reply<PreflightResponse> => {
+    async (node, { job, wishes: constraints = {}, has_budget }, caller) => {
       // A dry run names no key.
       const viewer = viewerOf(caller)
       const own = viewer ? { ...job, user: viewer.user, key: viewer.key } : job
@@ -92,7 +80,7 @@ export const quoteEndpoints = [
         project: text({ bytesMax: 63 }),
       }),
     ),
-    async (node, job, caller): Reply<SharePolicy> =>
+    async (node, job, caller) =>
       ok(sharePolicy(node, { ...job, user: viewerOf(caller)?.user ?? job.user })),
   ),
 
@@ -101,8 +89,7 @@ export const quoteEndpoints = [
     'POST /v1/preflight/mail',
     { socket: 'user', browser: 'none', remote: 'submit' },
     json(record({ notify_to: constraintFields.notify_to })),
-    async (node, { notify_to: to = '' }): Reply<readonly PreflightNote[]> =>
-      ok(addressNotes(node, to)),
+    async (node, { notify_to: to = '' }) => ok(addressNotes(node, to)),
   ),
 
   /** Quotes an unsigned job: sites are asked for bids, but nothing is awarded. */
@@ -110,11 +97,7 @@ export const quoteEndpoints = [
     'POST /v1/quotes',
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(record(quoteFields), 2 * jobNoteBytesMax),
-    async (
-      { quotes, users },
-      { job, wishes: constraints = {}, times, pieces },
-      caller,
-    ): Reply<QuoteResponse> =>
+    async ({ quotes, users }, { job, wishes: constraints = {}, times, pieces }, caller) =>
       checkSigner(viewerOf(caller), job) ??
       (await users.checkMembership(job)) ??
       quotes.request(job, constraints, times, pieces),
@@ -125,7 +108,7 @@ export const quoteEndpoints = [
     'POST /v1/quotes/rental',
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(rentalQuoteRequest, 2 * jobNoteBytesMax),
-    async ({ quotes, users }, body, caller): Reply<RentalQuoteResponse> => {
+    async ({ quotes, users }, body, caller) => {
       const { job, wishes: constraints = {}, times, pieces, machines = [] } = body
       return (
         checkSigner(viewerOf(caller), job) ??
@@ -148,7 +131,6 @@ export const quoteEndpoints = [
     'GET /v1/quotes/:hash',
     { socket: 'user', browser: 'none', remote: 'submit' },
     noParams,
-    async ({ quotes }, { hash }, caller): Reply<QuoteResponse> =>
-      quotes.cached(hash, viewerOf(caller)?.key),
+    async ({ quotes }, { hash }, caller) => quotes.cached(hash, viewerOf(caller)?.key),
   ),
 ]

@@ -1,7 +1,6 @@
 // Local API endpoints that retire members, block guests, and list a project's homes.
 
 import type { IssuedResponse } from '../../../protocol/api/ledger.ts'
-import type { BlockRow, ProjectHomesResponse } from '../../../protocol/api/relations.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
 import type { RelationRequest } from '../../../protocol/machine/model/relation-records.ts'
@@ -23,8 +22,7 @@ export const relationEndpoints = [
     'GET /v1/guests/blocked',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ tables }): Reply<readonly BlockRow[]> =>
-      ok(sorted(tables, 'blocked').map(([, block]) => block)),
+    async ({ tables }) => ok(sorted(tables, 'blocked').map(([, block]) => block)),
   ),
 
   /** Without `user`, blocks the entire site. */
@@ -37,7 +35,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
     },
     json(record({ ...guest, reason })),
-    async (node, params): Reply<IssuedResponse> => {
+    async (node, params) => {
       node.pool.inspectSoon()
       return execute(node, { verb: 'block', ...params })
     },
@@ -52,7 +50,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'unblock', guestArg(params)],
     },
     json(record(guest)),
-    async (node, params): Reply<IssuedResponse> => execute(node, { verb: 'unblock', ...params }),
+    async (node, params) => execute(node, { verb: 'unblock', ...params }),
   ),
 
   endpoint(
@@ -69,7 +67,7 @@ export const relationEndpoints = [
       ],
     },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
-    async (node, { site, forgive }): Reply<IssuedResponse> =>
+    async (node, { site, forgive }) =>
       execute(node, { verb: 'retire', site, forgive: forgive === 1 }),
   ),
 
@@ -82,7 +80,7 @@ export const relationEndpoints = [
       log: ({ site }) => ['federation', 'retire', site, '--undo'],
     },
     json(record({ site: siteName() })),
-    async (node, { site }): Reply<IssuedResponse> => execute(node, { verb: 'reinstate', site }),
+    async (node, { site }) => execute(node, { verb: 'reinstate', site }),
   ),
 
   /** Without `month`, reports the current period of the project's allowance. */
@@ -90,7 +88,7 @@ export const relationEndpoints = [
     'GET /v1/projects/homes',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     query({ name: stringParam, month: stringParam }),
-    async ({ tables, self }, { name = '', month }): Reply<ProjectHomesResponse> => {
+    async ({ tables, self }, { name = '', month }) => {
       if (month !== undefined && !/^\d{4}-(0[1-9]|1[0-2])$/.test(month)) {
         return refused('malformed', 'expected a month such as 2026-03')
       }

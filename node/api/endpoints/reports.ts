@@ -8,14 +8,13 @@ import {
   restOf,
   type ReportSums,
 } from '../../../protocol/accounting/report.ts'
-import type { MoneyResponse } from '../../../protocol/api/console.ts'
-import type { ReportResponse, ReportSumsResponse } from '../../../protocol/api/report.ts'
+import type { ReportSumsResponse } from '../../../protocol/api/report.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { outOfScope, viewerOf, type Caller } from '../../http/caller.ts'
 import { noParams, oneOf, query, required, stringParam } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
@@ -47,7 +46,7 @@ export const reportEndpoints = [
       project: stringParam,
       queue: stringParam,
     }),
-    async (node, { from, until, scope, by, ...filters }, caller): Reply<ReportResponse> => {
+    async (node, { from, until, scope, by, ...filters }, caller) => {
       const { tables, self } = node
       // A report includes the user's other jobs.
       const token = viewerOf(caller)?.token
@@ -113,7 +112,7 @@ export const reportEndpoints = [
     'GET /v1/view/money',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    async ({ tables, users }, _, { viewer }): Reply<MoneyResponse> => {
+    async ({ tables, users }, _, { viewer }) => {
       const { allowances } = await users.account(viewer.user)
       const { user, key } = viewer
       return ok({

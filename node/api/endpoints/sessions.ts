@@ -3,8 +3,6 @@
 import { ok } from '../../../protocol/base/outcome.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { noParams } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import type { Upgrade } from '../../http/upgrade.ts'
 import { endpoint } from './endpoint.ts'
 
 export const sessionEndpoints = [
@@ -13,7 +11,7 @@ export const sessionEndpoints = [
     'GET /v1/jobs/:id/session',
     { socket: 'user', browser: 'none', remote: 'submit' },
     noParams,
-    async ({ sessions }, { id }, caller): Reply<Upgrade> => {
+    async ({ sessions }, { id }, caller) => {
       const params = { job: id, viewer: viewerOf(caller) }
       return ok({ upgrade: (stream) => sessions.accept(stream, params) })
     },

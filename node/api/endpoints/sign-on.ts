@@ -1,14 +1,6 @@
 // Local API endpoints for sign-on, logout, and the login links that an administrator issues.
 
-import {
-  linkSecondsDefault,
-  linkSecondsMax,
-  type LinkRow,
-  type NewLink,
-  type SignOnFinish,
-  type SignOnInfo,
-  type SignOnStart,
-} from '../../../protocol/api/sign-on.ts'
+import { linkSecondsDefault, linkSecondsMax } from '../../../protocol/api/sign-on.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import { formatDuration } from '../../../protocol/base/units.ts'
@@ -16,7 +8,7 @@ import { auditSecondsMax } from '../../../protocol/rules/jobs/users/login.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { endpoint } from './endpoint.ts'
 
 const accessSecondsDefault = 30 * 86_400
@@ -26,7 +18,7 @@ export const signOnEndpoints = [
     'GET /v1/sign-on',
     { socket: 'none', browser: 'public', remote: 'none' },
     noParams,
-    async ({ signOn }): Reply<SignOnInfo> => ok(signOn.info()),
+    async ({ signOn }) => ok(signOn.info()),
   ),
 
   /** `again` = 1 follows a logout or a refusal: the provider must ask for credentials. */
@@ -34,15 +26,14 @@ export const signOnEndpoints = [
     'POST /v1/sign-on/start',
     { socket: 'none', browser: 'public', remote: 'none' },
     json(record({ again: optional(integer({ min: 0, max: 1 })) })),
-    async ({ signOn }, { again }): Reply<SignOnStart> => signOn.start(again === 1),
+    async ({ signOn }, { again }) => signOn.start(again === 1),
   ),
 
   endpoint(
     'POST /v1/sign-on/finish',
     { socket: 'none', browser: 'public', remote: 'none' },
     json(record({ attempt: text({ bytesMax: 100 }), response: text({ bytesMax: 8_192 }) })),
-    async ({ signOn }, { attempt, response }): Reply<SignOnFinish> =>
-      signOn.finish(attempt, response),
+    async ({ signOn }, { attempt, response }) => signOn.finish(attempt, response),
   ),
 
   /** Logs out the calling browser, in all of its tabs. */
@@ -50,7 +41,7 @@ export const signOnEndpoints = [
     'POST /v1/session/end',
     { socket: 'none', browser: 'login', remote: 'none' },
     json(record({})),
-    async ({ logins }, _, { viewer }): Reply<undefined> => logins.end(viewer),
+    async ({ logins }, _, { viewer }) => logins.end(viewer),
   ),
 
   endpoint(
@@ -76,7 +67,7 @@ export const signOnEndpoints = [
         access_s: optional(integer({ min: 60, max: auditSecondsMax })),
       }),
     ),
-    async ({ logins }, { user, role, valid_s, access_s }, caller): Reply<NewLink> => {
+    async ({ logins }, { user, role, valid_s, access_s }, caller) => {
       if (role === 'user' && access_s !== undefined) {
         return refused('malformed', "access_s applies only to auditors; a user's is console.stay")
       }
@@ -92,7 +83,7 @@ export const signOnEndpoints = [
     'GET /v1/links',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ logins }): Reply<readonly LinkRow[]> => ok(logins.links.list()),
+    async ({ logins }) => ok(logins.links.list()),
   ),
 
   endpoint(
@@ -104,7 +95,7 @@ export const signOnEndpoints = [
       log: ({ id }) => ['users', 'unlink', id],
     },
     json(record({ id: hex({ bytes: 4 }) })),
-    async ({ logins }, { id }): Reply<{ readonly detail: string }> => {
+    async ({ logins }, { id }) => {
       const [link] = logins.links.revoke((one) => one.id === id)
       return link
         ? ok({ detail: `revoked the login link of ${link.user}` })

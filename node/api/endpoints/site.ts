@@ -1,16 +1,6 @@
 // Local API endpoints for the site itself: status, peers, guest jobs and administration.
 
-import type { BidsResponse } from '../../../protocol/api/bids.ts'
-import type { ActsPage, PromisesRow } from '../../../protocol/api/console.ts'
-import type {
-  GuestsEnded,
-  GuestsResponse,
-  HostedJobsResponse,
-} from '../../../protocol/api/guests.ts'
-import type { HealthResponse } from '../../../protocol/api/health.ts'
-import type { DaemonInfo, OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
-import type { PricesResponse } from '../../../protocol/api/prices.ts'
-import type { BackupResponse, ReloadResponse } from '../../../protocol/api/site.ts'
+import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { isoTime } from '../../../protocol/base/iso-time.ts'
@@ -28,10 +18,10 @@ import {
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
 import { searchHistory } from '../../host/accounts/history.ts'
 import { viewerOf } from '../../http/caller.ts'
-import { wholeFile, type FileStream } from '../../http/endpoint.ts'
+import { wholeFile } from '../../http/endpoint.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { count, json, noParams, oneOf, optional, query, stringParam } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { backUp } from '../../site/backup.ts'
@@ -60,7 +50,7 @@ export const siteEndpoints = [
     'GET /v1/info',
     { socket: 'user', browser: 'login', remote: 'read' },
     noParams,
-    async (node, _, caller): Reply<DaemonInfo> => {
+    async (node, _, caller) => {
       const { tables, self, info, logins } = node
       const held = get(tables, 'quarantine', 'own')
       const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
@@ -87,7 +77,7 @@ export const siteEndpoints = [
     'GET /v1/health',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ health }): Reply<HealthResponse> => ok(await health.check()),
+    async ({ health }) => ok(await health.check()),
   ),
 
   /** Returns metrics in the Prometheus text format. */
@@ -95,8 +85,7 @@ export const siteEndpoints = [
     'GET /v1/metrics',
     { socket: 'user', browser: 'none', remote: 'admin' },
     noParams,
-    async ({ metrics }): Reply<FileStream> =>
-      ok(wholeFile(Buffer.from((await metrics.text('')).text))),
+    async ({ metrics }) => ok(wholeFile(Buffer.from((await metrics.text('')).text))),
   ),
 
   /** Lists the offers of all sites, or of those that satisfy `where`. */
@@ -104,7 +93,7 @@ export const siteEndpoints = [
     'GET /v1/offers',
     { socket: 'user', browser: 'login', remote: 'read', stable: operations.listOffers },
     query({ where: stringParam }),
-    async ({ tables, self }, { where }): Reply<readonly OfferRow[]> => {
+    async ({ tables, self }, { where }) => {
       const compiled = where === undefined ? undefined : compileRequirement(where)
       if (compiled && !compiled.ok) {
         const { position, detail } = compiled.refusal
@@ -133,7 +122,7 @@ export const siteEndpoints = [
     'GET /v1/prices',
     { socket: 'user', browser: 'login', remote: 'read', stable: operations.getPrices },
     query({ site: stringParam }),
-    async ({ tables, self }, { site = self.site }): Reply<PricesResponse> => {
+    async ({ tables, self }, { site = self.site }) => {
       if (isBuyerOnly(site === self.site ? self : viewOf(tables).get('offers', site)?.offer)) {
         return refused(
           'not_found',
@@ -164,7 +153,7 @@ export const siteEndpoints = [
     'GET /v1/view/promises',
     { socket: 'user', browser: 'login', remote: 'read' },
     noParams,
-    async ({ tables, self }): Reply<readonly PromisesRow[]> =>
+    async ({ tables, self }) =>
       ok(reliabilityRows({ view: viewOf(tables), self, now: clock.now() })),
   ),
 
@@ -172,7 +161,7 @@ export const siteEndpoints = [
     'GET /v1/peers',
     { socket: 'user', browser: 'auditor', remote: 'user' },
     noParams,
-    async ({ tables, self, network }): Reply<readonly PeerRow[]> =>
+    async ({ tables, self, network }) =>
       ok(
         peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
           const version = network.versionOf(row.site as SiteName)
@@ -192,7 +181,7 @@ export const siteEndpoints = [
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
       limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
-    async ({ tables }, params): Reply<ActsPage> => ok(adminLogPage(tables, params)),
+    async ({ tables }, params) => ok(adminLogPage(tables, params)),
   ),
 
   /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
@@ -205,7 +194,7 @@ export const siteEndpoints = [
       log: ({ to }) => ['health', '--test-mail', to],
     },
     json(record({ to: text({ bytesMax: 254 }) })),
-    async ({ sendTestMail }, { to }): Reply<{ readonly to: string }> =>
+    async ({ sendTestMail }, { to }) =>
       sendTestMail(to).then(
         () => ok({ to }),
         (error) => refused('conflict', messageOf(error)),
@@ -222,7 +211,7 @@ export const siteEndpoints = [
       log: () => ['reload'],
     },
     json(record({})),
-    async ({ reload, users, logins }): Reply<ReloadResponse> => {
+    async ({ reload, users, logins }) => {
       const done = reload()
       if (done.ok) await Promise.all([logins.endLapsed(), users.recheckMembers()])
       return done.ok ? done : refused('malformed', done.refusal.detail)
@@ -239,7 +228,7 @@ export const siteEndpoints = [
       log: ({ directory }) => ['backup', directory],
     },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
-    async ({ directory, store }, params): Reply<BackupResponse> => {
+    async ({ directory, store }, params) => {
       try {
         const records = await backUp({ directory, store, target: params.directory })
         return ok({ ...params, records })
@@ -272,7 +261,7 @@ export const siteEndpoints = [
         until_ms: optionalField(integer({ min: 1, max: 2 ** 47 })),
       }),
     ),
-    async ({ loop, watchers }, { drain, reason, until_ms }): Reply<{ readonly detail: string }> => {
+    async ({ loop, watchers }, { drain, reason, until_ms }) => {
       const response = await watchers.request((request) =>
         loop.push({
           kind: 'drainRequested',
@@ -297,7 +286,7 @@ export const siteEndpoints = [
       limit: count({ min: 1, max: 1_000, otherwise: 20 }),
       home: optional('with a site name', parseSiteName),
     }),
-    async ({ tables }, params): Reply<BidsResponse> => ok(bidsResponse(tables, params)),
+    async ({ tables }, params) => ok(bidsResponse(tables, params)),
   ),
 
   /** Lists the guest jobs at this site, oldest first. */
@@ -305,7 +294,7 @@ export const siteEndpoints = [
     'GET /v1/guests',
     { socket: 'user', browser: 'none', remote: 'user' },
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    ofAllJobs(async ({ tables, self, pool }, { limit }): Reply<GuestsResponse> => {
+    ofAllJobs(async ({ tables, self, pool }, { limit }) => {
       const strays = pool.strays().slice(-limit)
       return ok({
         ...guestsResponse(tables, self.site, limit),
@@ -326,7 +315,7 @@ export const siteEndpoints = [
       who: stringParam,
       at: count({ min: 0, max: 10 ** 14, otherwise: undefined }),
     }),
-    async ({ tables, self, store }, { who, at }): Reply<HostedJobsResponse> => {
+    async ({ tables, self, store }, { who, at }) => {
       const history = who === undefined ? undefined : await searchHistory(store, who, at)
       return ok({ ...hostedJobs(tables, self.site), ...(history && { history }) })
     },
@@ -347,7 +336,7 @@ export const siteEndpoints = [
         reason: text({ bytesMax: 256, pattern: /\S/ }),
       }),
     ),
-    async ({ tables, self, loop, watchers }, { id, reason }): Reply<GuestsEnded> => {
+    async ({ tables, self, loop, watchers }, { id, reason }) => {
       const found = guestNamed(tables, self.site, id)
       if (!found.ok) return found
       const {

@@ -1,13 +1,12 @@
 // Local API endpoints for the job templates of the web console.
 
-import type { Template, TemplateNames } from '../../../protocol/api/drafts.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { list, optional, record, text } from '../../../protocol/base/shape.ts'
 import { sessionOf } from '../../http/caller.ts'
 import { atMost, json, noParams, oneOf, query, required } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import {
   changeTemplates,
   namesOfTemplates,
@@ -31,7 +30,7 @@ export const templateEndpoints = [
     'GET /v1/view/templates',
     { socket: 'user', browser: 'user', remote: 'read' },
     noParams,
-    async ({ directory }, _, caller): Reply<TemplateNames> =>
+    async ({ directory }, _, caller) =>
       ok(await namesOfTemplates(directory, sessionOf(caller)?.user ?? '')),
   ),
 
@@ -42,7 +41,7 @@ export const templateEndpoints = [
       name: required('with a template name', atMost(100)),
       whose: oneOf(['own', 'site'], 'site'),
     }),
-    async ({ directory }, { name, whose }, caller): Reply<Template> => {
+    async ({ directory }, { name, whose }, caller) => {
       const found =
         whose === 'site'
           ? await siteTemplate(directory, name)
@@ -63,7 +62,7 @@ export const templateEndpoints = [
       }),
       2 * limits.scriptBytes,
     ),
-    async ({ directory }, change, { viewer }): Reply<TemplateNames> => {
+    async ({ directory }, change, { viewer }) => {
       const done = changeTemplates(directory, viewer.user, change)
       return done.ok
         ? ok(await namesOfTemplates(directory, viewer.user))

@@ -3,15 +3,14 @@
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { noParams } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
-import type { Upgrade } from '../../http/upgrade.ts'
+import { refused } from '../../http/refusal.ts'
 import { endpoint } from './endpoint.ts'
 
 export const tunnelEndpoint = endpoint(
   'GET /v1/tunnel',
   { socket: 'none', browser: 'public', remote: 'none' },
   noParams,
-  async ({ network, tunnelUrl }): Reply<Upgrade> =>
+  async ({ network, tunnelUrl }) =>
     tunnelUrl === ''
       ? refused('not_found', 'this site has no tunnel; its administrator can set network.url')
       : ok({ upgrade: (stream, address) => network.accept(stream, address) }),

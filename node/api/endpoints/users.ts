@@ -1,16 +1,6 @@
 // Local API endpoints for the site's users and their keys.
 
-import type { TokensResponse } from '../../../protocol/api/tokens.ts'
-import type {
-  AccountResponse,
-  ForgetResponse,
-  NonceResponse,
-  NoticesResponse,
-  ProjectRow,
-  UserDetails,
-  UserRow,
-  UsersResponse,
-} from '../../../protocol/api/users.ts'
+import type { AccountResponse } from '../../../protocol/api/users.ts'
 import { dateTimeText } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
@@ -21,7 +11,7 @@ import { loginKeyPrefix } from '../../../protocol/rules/jobs/users/token.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams, note, query, required, stringParam } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
 import { requestReasons } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
@@ -31,8 +21,6 @@ import { userSummaries } from '../../users/user-summaries.ts'
 import { logAdminAction } from '../admin-log.ts'
 import { endpoint, isTrusted } from './endpoint.ts'
 
-type Done = { readonly detail: string }
-
 const user = text({ bytesMax: 64, pattern: userPattern })
 
 export const usersEndpoints = [
@@ -41,7 +29,7 @@ export const usersEndpoints = [
     'POST /v1/people/nonce',
     { socket: 'user', browser: 'none', remote: 'local' },
     json(record({})),
-    async ({ users }): Reply<NonceResponse> => users.nonce(),
+    async ({ users }) => users.nonce(),
   ),
 
   /** Completes the proof after the client has written the file. */
@@ -49,7 +37,7 @@ export const usersEndpoints = [
     'POST /v1/people',
     { socket: 'user', browser: 'none', remote: 'local' },
     json(record({ nonce: hex({ bytes: 16 }) })),
-    async ({ users }, { nonce }): Reply<Done> => users.proveByLogin(nonce),
+    async ({ users }, { nonce }) => users.proveByLogin(nonce),
   ),
 
   /** Returns the account of the logged-in user, including the user's other keys. */
@@ -57,8 +45,7 @@ export const usersEndpoints = [
     'GET /v1/view/account',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    async ({ users }, _, { viewer }): Reply<AccountResponse> =>
-      ok(await users.account(viewer.user)),
+    async ({ users }, _, { viewer }) => ok(await users.account(viewer.user)),
   ),
 
   /** Revokes a key on a request signed with the browser's own key. A browser cannot add keys. */
@@ -66,7 +53,7 @@ export const usersEndpoints = [
     'POST /v1/view/account',
     { socket: 'none', browser: 'user', remote: 'none' },
     note(requestBytesMax),
-    async ({ self: { site }, requests }, params, { viewer }): Reply<AccountResponse> => {
+    async ({ self: { site }, requests }, params, { viewer }) => {
       const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const { verb, key, user: name, keys } = read.value
@@ -86,7 +73,7 @@ export const usersEndpoints = [
     'GET /v1/view/tokens',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    async (node, _, { viewer }): Reply<TokensResponse> =>
+    async (node, _, { viewer }) =>
       ok({
         tokens: tokensOf(node, viewer.user),
         address: node.gateway.address(),
@@ -113,7 +100,7 @@ export const usersEndpoints = [
     'GET /v1/view/notices',
     { socket: 'none', browser: 'user', remote: 'none' },
     noParams,
-    async ({ directory, self, mailDomains }, _, { viewer }): Reply<NoticesResponse> =>
+    async ({ directory, self, mailDomains }, _, { viewer }) =>
       ok({
         ...defaultNotifications(directory, viewer.user),
         isSent: self.tellsOwners === true,
@@ -126,7 +113,7 @@ export const usersEndpoints = [
     'POST /v1/view/notices',
     { socket: 'none', browser: 'user', remote: 'none' },
     json(record({ notify: constraintFields.notify, notify_to: constraintFields.notify_to })),
-    async ({ directory, mailDomains }, params, { viewer }): Reply<undefined> => {
+    async ({ directory, mailDomains }, params, { viewer }) => {
       const done = setDefaultNotifications(directory, viewer.user, params, mailDomains())
       return done.ok ? ok(undefined) : refused('malformed', done.refusal)
     },
@@ -136,15 +123,14 @@ export const usersEndpoints = [
     'GET /v1/people',
     { socket: 'admin', browser: 'none', remote: 'admin' },
     query({ user: stringParam }),
-    async ({ users }, params): Reply<readonly UserRow[]> => ok(users.list(params.user)),
+    async ({ users }, params) => ok(users.list(params.user)),
   ),
 
   endpoint(
     'GET /v1/view/users',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     noParams,
-    async ({ tables, self }): Reply<UsersResponse> =>
-      ok(userSummaries({ self, view: viewOf(tables), now: clock.now() })),
+    async ({ tables, self }) => ok(userSummaries({ self, view: viewOf(tables), now: clock.now() })),
   ),
 
   endpoint(
@@ -153,7 +139,7 @@ export const usersEndpoints = [
     query({
       name: required('with a user name', (name) => (userPattern.test(name) ? name : undefined)),
     }),
-    async (node, { name }): Reply<UserDetails> =>
+    async (node, { name }) =>
       ok({ ...(await node.users.account(name)), tokens: tokensOf(node, name) }),
   ),
 
@@ -161,7 +147,7 @@ export const usersEndpoints = [
     'GET /v1/projects',
     { socket: 'admin', browser: 'admin', remote: 'admin' },
     query({ name: stringParam }),
-    async ({ users }, { name }): Reply<readonly ProjectRow[]> => ok(users.projects(name)),
+    async ({ users }, { name }) => ok(users.projects(name)),
   ),
 
   /** `key` is a user key in hexadecimal, a login key (`gnk1.`) or an SSH public key line. */
@@ -174,7 +160,7 @@ export const usersEndpoints = [
       log: ({ user, key }) => ['people', 'bind', user, key.slice(0, 40)],
     },
     json(record({ user, key: text({ bytesMax: 8_192 }) })),
-    async (node, { user, key }): Reply<Done> => {
+    async (node, { user, key }) => {
       if (!key.startsWith(loginKeyPrefix)) return node.users.bind(user, key)
       const added = await addLoginKey(node, key, { user, isAdmin: false, addedBy: undefined })
       if (!added.ok) return added
@@ -208,8 +194,7 @@ export const usersEndpoints = [
       log: ({ user, cancel }) => ['people', 'forget', ...(cancel === 1 ? ['--cancel'] : []), user],
     },
     json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
-    async ({ users }, params): Reply<ForgetResponse> =>
-      users.remove(params.user, { cancels: params.cancel === 1 }),
+    async ({ users }, params) => users.remove(params.user, { cancels: params.cancel === 1 }),
   ),
 
   endpoint(
@@ -222,6 +207,6 @@ export const usersEndpoints = [
       log: () => ['people', 'erase'],
     },
     json(record({ user })),
-    async ({ users }, params): Reply<Done> => users.erase(params.user),
+    async ({ users }, params) => users.erase(params.user),
   ),
 ]

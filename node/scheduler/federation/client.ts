@@ -8,6 +8,7 @@ import type { Agent, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { callbackify } from 'node:util'
 import * as v from 'valibot'
+import type { JsonRoute, Provides, RouteRequest } from '../../../protocol/api/route-request.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { decodeToken, tokenBytesMax } from '../../../protocol/rules/jobs/users/token.ts'
@@ -23,14 +24,6 @@ import {
 } from '../../web/site-connection.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { errorSchema } from './responses.ts'
-
-export interface Call {
-  readonly method: 'GET' | 'POST' | 'PUT'
-  readonly path: string
-  readonly query?: Readonly<Record<string, string | number>>
-  /** Bytes are sent as they are, anything else as JSON. */
-  readonly body?: object
-}
 
 /** The site has rejected a request. `code` is the error code of its API. */
 export class Rejected extends Failure {
@@ -81,19 +74,26 @@ export class Client {
     return `${this.#credential.user}@${this.#credential.site}`
   }
 
-  /** @throws SchedulerFailure, Rejected */
-  async json<Schema extends v.GenericSchema>(
-    call: Call,
-    schema: Schema,
+  /**
+   * The other site is not trusted, so `schema` validates the response. It must fit the contract.
+   *
+   * @throws SchedulerFailure, Rejected
+   */
+  async json<R extends JsonRoute, Schema extends v.GenericSchema>(
+    call: RouteRequest<R>,
+    schema: Schema & NoInfer<Provides<R, v.InferInput<Schema>>>,
     signal: AbortSignal,
   ): Promise<v.InferOutput<Schema>> {
     const parsed = v.safeParse(schema, await readJson(this.bytes(call, signal)))
     if (parsed.success) return parsed.output
-    throw new SchedulerFailure('malformed', `unexpected response to ${call.method} ${call.path}`)
+    throw new SchedulerFailure(
+      'malformed',
+      `unexpected response to ${call.method} ${call.path.split('?')[0]}`,
+    )
   }
 
   /** @throws SchedulerFailure, Rejected */
-  async *bytes(call: Call, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  async *bytes(call: RouteRequest, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
     if (!this.#credential) await this.account()
     const credential = this.#credential!
     try {
@@ -134,7 +134,7 @@ async function readToken(path: string): Promise<string> {
 /** Tries each address in turn, and the first one twice, because its idle connection may be dead. */
 async function sendToAny(
   { text, routes }: Credential,
-  call: Call,
+  call: RouteRequest,
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
   let failure: unknown = new Error('the token has no address other than ssh; set api.remote there')
@@ -154,12 +154,9 @@ async function sendToAny(
 function send(
   { agent, host, prefix }: Route,
   token: string,
-  { method, path, query = {}, body }: Call,
+  { method, path, body }: RouteRequest,
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
-  const search = Object.entries(query)
-    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
-    .join('&')
   const isRaw = body instanceof Uint8Array
   const headers = {
     host,
@@ -167,8 +164,7 @@ function send(
     ...(body && { 'content-type': isRaw ? 'application/octet-stream' : 'application/json' }),
   }
   return new Promise((resolve, reject) => {
-    const target = `${prefix}${path}${search === '' ? '' : `?${search}`}`
-    const request = http.request({ agent, method, path: target, headers, signal }, resolve)
+    const request = http.request({ agent, method, path: prefix + path, headers, signal }, resolve)
     request.setTimeout(silenceMs, () => request.destroy(new Error('the site does not respond')))
     request.on('error', reject).end(isRaw ? body : body && JSON.stringify(body))
   })

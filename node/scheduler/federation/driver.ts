@@ -6,6 +6,7 @@
 
 import { join } from 'node:path'
 import * as v from 'valibot'
+import { routeRequest, type QueryOf } from '../../../protocol/api/route-request.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
@@ -181,8 +182,7 @@ export class FederationDriver implements Driver {
 
   async query(signal: AbortSignal): Promise<readonly Observation[]> {
     await this.#account()
-    const query = { state: 'open', like: '*@*', limit: openJobsMax }
-    const listed = await this.#get('/v1/jobs', query, responses.summariesSchema, signal)
+    const listed = await this.#list({ state: 'open', like: '*@*', limit: openJobsMax }, signal)
     const open = new Map(listed.map((summary) => [summary.job, summary]))
     let logCopies = logCopiesPerQuery
     for (const task of this.#open().toSorted((a, b) => a.logsCopiedMs - b.logsCopiedMs)) {
@@ -222,7 +222,7 @@ export class FederationDriver implements Driver {
     try {
       for (const { note, status } of this.#select(tag, taskIndexes)) {
         if (note.job === undefined || status.kind !== 'queued') continue
-        await this.#post(`/v1/jobs/${note.job}/${kind}`, signal)
+        await this.#control(note.job, kind, signal)
       }
     } catch (error) {
       if (error instanceof Rejected) return refuse({ reason: 'refused', words: error.message })
@@ -259,11 +259,11 @@ export class FederationDriver implements Driver {
   async #sites(signal: AbortSignal): Promise<Outcome<readonly responses.Offer[], string>> {
     const { federation, require, coreHourMax } = this.#config
     const name = await this.#account()
-    const where = require === '' ? {} : { where: require }
+    const query = require === '' ? {} : { where: require }
     const [info, { token }, offers] = await Promise.all([
-      this.#get('/v1/info', {}, responses.infoSchema, signal),
-      this.#get('/v1/account', {}, responses.accountSchema, signal),
-      this.#get('/v1/offers', where, responses.offersSchema, signal),
+      this.#client.json(routeRequest('GET /v1/info'), responses.infoSchema, signal),
+      this.#client.json(routeRequest('GET /v1/account'), responses.accountSchema, signal),
+      this.#client.json(routeRequest('GET /v1/offers', { query }), responses.offersSchema, signal),
     ])
     const sites = usableSites(offers, coreHourMax)
     const problem = whyUnusable(name, token, { isOwn: info.federation === federation, sites })
@@ -284,10 +284,10 @@ export class FederationDriver implements Driver {
       const body = jobRequest(submission, task.taskIndex, { ...this.#config, tree, sites })
       task.note.isSent = true
       this.#save(task)
-      const call = { method: 'POST', path: '/v1/jobs', body } as const
+      const call = routeRequest('POST /v1/jobs', { body })
       const { job, obstacle } = await this.#client.json(call, responses.submittedSchema, signal)
       if (obstacle) {
-        await this.#post(`/v1/jobs/${job}/cancel`, signal)
+        await this.#control(job, 'cancel', signal)
         return { reason: 'tooLarge', words: `in the other federation, the job ${obstacle.detail}` }
       }
       task.note.job = job
@@ -309,8 +309,7 @@ export class FederationDriver implements Driver {
     const { note, tranche, taskIndex } = task
     if (!note.isSent || note.job !== undefined) return
     const name = jobName(this.#config.site, tranche.submission.tag, taskIndex)
-    const query = { state: 'all', name }
-    const listed = await this.#get('/v1/jobs', query, responses.summariesSchema, signal)
+    const listed = await this.#list({ state: 'all', name }, signal)
     const found = listed.find((summary) => summary.name === name)
     if (!found) return
     note.job = found.job
@@ -339,8 +338,8 @@ export class FederationDriver implements Driver {
     await this.#lookUp(task, signal)
     const { job, isCancelled = false } = task.note
     if (job === undefined) return this.#end(task, unstarted('cancelled', '', clock.now()))
-    const path = `/v1/jobs/${job}`
-    const detail = await this.#get(path, {}, responses.detailSchema, signal).catch((error) => {
+    const call = routeRequest('GET /v1/jobs/:id', { id: job })
+    const detail = await this.#client.json(call, responses.detailSchema, signal).catch((error) => {
       if (error instanceof Rejected && error.code === 'not_found') return undefined
       throw error
     })
@@ -366,7 +365,7 @@ export class FederationDriver implements Driver {
       const brief = AbortSignal.any([signal, clock.deadline(logCopyMs)])
       await copyLogs({ ...copy, signal: brief }, task.logs).catch(() => undefined)
     }
-    if (task.note.isCancelled) await this.#post(`${path}/cancel`, signal)
+    if (task.note.isCancelled) await this.#control(job, 'cancel', signal)
   }
 
   async #exclusively(task: Task, operation: () => Promise<void>): Promise<void> {
@@ -377,17 +376,21 @@ export class FederationDriver implements Driver {
     return done
   }
 
-  #get<Schema extends v.GenericSchema>(
-    path: string,
-    query: Readonly<Record<string, string | number>>,
-    schema: Schema,
-    signal: AbortSignal,
-  ): Promise<v.InferOutput<Schema>> {
-    return this.#client.json({ method: 'GET', path, query }, schema, signal)
+  #list(query: QueryOf<'GET /v1/jobs'>, signal: AbortSignal): Promise<responses.Summary[]> {
+    return this.#client.json(
+      routeRequest('GET /v1/jobs', { query }),
+      responses.summariesSchema,
+      signal,
+    )
   }
 
-  async #post(path: string, signal: AbortSignal): Promise<void> {
-    await this.#client.json({ method: 'POST', path, body: {} }, v.unknown(), signal)
+  async #control(
+    id: string,
+    verb: 'cancel' | 'hold' | 'release',
+    signal: AbortSignal,
+  ): Promise<void> {
+    const request = routeRequest(`POST /v1/jobs/:id/${verb}`, { id, body: {} })
+    await this.#client.json(request, v.unknown(), signal)
   }
 
   #add(tranche: Tranche): void {

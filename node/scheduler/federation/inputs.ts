@@ -6,6 +6,7 @@ import { open, readdir, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as v from 'valibot'
 import { encodeBundle } from '../../../protocol/api/chunk-bundle.ts'
+import { routeRequest, type RouteRequest } from '../../../protocol/api/route-request.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { uploadChunks, type ChunkTarget } from '../../web/chunk-upload.ts'
@@ -61,23 +62,25 @@ export async function uploadInputs(
     },
     concurrency,
   })
-  const call = { method: 'POST', path: '/v1/trees', body: { files, directories } } as const
+  const call = routeRequest('POST /v1/trees', { body: { files, directories } })
   return (await client.json(call, treeSchema, signal)).treeHash
 }
 
 function chunkTarget(client: Client, signal: AbortSignal): ChunkTarget<Uint8Array> {
-  const put = async (path: string, body: Uint8Array): Promise<void> => {
-    await client.json({ method: 'PUT', path, body }, v.unknown(), signal)
+  const put = async (
+    request: RouteRequest<'PUT /v1/chunks' | 'PUT /v1/chunks/:hash'>,
+  ): Promise<void> => {
+    await client.json(request, v.unknown(), signal)
   }
   return {
     findMissing: (hashes) =>
       client.json(
-        { method: 'POST', path: '/v1/chunks/missing', body: { hashes } },
+        routeRequest('POST /v1/chunks/missing', { body: { hashes } }),
         missingSchema,
         signal,
       ),
-    put: (hash, content) => put(`/v1/chunks/${hash}`, content),
-    putBundle: (contents) => put('/v1/chunks', encodeBundle(contents)),
+    put: (hash, body) => put(routeRequest('PUT /v1/chunks/:hash', { hash, body })),
+    putBundle: (contents) => put(routeRequest('PUT /v1/chunks', { body: encodeBundle(contents) })),
   }
 }
 

@@ -4,6 +4,7 @@
 // The command and the variables are in the input file `run`, where the other site's script parser
 // does not look for directives.
 
+import type { SubmissionBody } from '../../../protocol/api/request-bodies.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { decimalCredits } from '../../../protocol/base/units.ts'
@@ -70,7 +71,7 @@ export function jobRequest(
   submission: Submission,
   taskIndex: number,
   { tree, sites, ...terms }: Terms & { readonly tree: string; readonly sites: readonly string[] },
-): object {
+): SubmissionBody {
   const { resources, outputs } = submission
   const name = jobName(terms.site, submission.tag, taskIndex)
   // [FED-1] `sites` excludes gateway sites too, but a site may change its scheduler.

@@ -7,6 +7,7 @@
 import { appendFile, lstat, mkdir, open, readdir, rm, stat, truncate } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import * as v from 'valibot'
+import { routeRequest } from '../../../protocol/api/route-request.ts'
 import { pathErrorOf, reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { SchedulerFailure } from '../driver.ts'
@@ -34,11 +35,14 @@ const lineBytesMax = 2 ** 20
 export async function copyLogs(copy: Copy, positions: LogPositions): Promise<void> {
   const { client, job, directory, bytesMax, signal } = copy
   await mkdir(join(directory, reservedName), { recursive: true })
-  for (const stream of streamNames) {
+  for (const stream of ['stdout', 'stderr'] as const) {
     const path = join(directory, reservedName, stream)
     await appendFile(path, '')
     const query = { stream, ...positions.get(stream) }
-    const body = client.bytes({ method: 'GET', path: `/v1/jobs/${job}/log/lines`, query }, signal)
+    const body = client.bytes(
+      routeRequest('GET /v1/jobs/:id/log/lines', { id: job, query }),
+      signal,
+    )
     for await (const { tranche, next, bytes } of logLines(body)) {
       const data = Buffer.from(bytes, 'base64')
       if (next > bytesMax || next < data.length) break
@@ -75,11 +79,7 @@ export async function copyResults(
   isComplete: boolean,
 ): Promise<boolean> {
   const { client, job, directory, bytesMax, signal } = copy
-  const call = {
-    method: 'GET',
-    path: `/v1/jobs/${job}/results`,
-    query: { directories: 1 },
-  } as const
+  const call = routeRequest('GET /v1/jobs/:id/results', { id: job, query: { directories: 1 } })
   const files = (await client.json(call, resultsSchema, signal)).flatMap((file) => {
     const path = localPath(file.path)
     return path === undefined ? [] : [{ file, path }]
@@ -122,7 +122,7 @@ async function download({ client, job, directory, signal }: Copy, file: ResultFi
   await rm(local, { recursive: true, force: true })
   await using handle = await open(local, 'wx', file.executable ? 0o755 : 0o644)
   const query = { path: file.path }
-  const call = { method: 'GET', path: `/v1/jobs/${job}/results/file`, query } as const
+  const call = routeRequest('GET /v1/jobs/:id/results/file', { id: job, query })
   let bytes = 0
   for await (const piece of file.sizeBytes === 0 ? [] : client.bytes(call, signal)) {
     bytes += piece.length

@@ -10,6 +10,7 @@ import { CommandFailure } from '../../../cli/base/failure.ts'
 import { processTerminal } from '../../../cli/base/terminal.ts'
 import { machineLabel } from '../../../node/site/failover/token-name.ts'
 import { assert, suite, type Context } from '../../harness.ts'
+import { rawClient } from '../../raw-client.ts'
 
 const t = suite('commands find the leader')
 
@@ -46,7 +47,7 @@ async function outcome(ctx: Context, situation: Situation): Promise<string> {
       await once(server.listen(join(directory, 'node.sock')), 'listening')
     },
   }
-  const result = await siteClient({ directory, terminal, isLocal: true }, { retries })
+  const result = await rawClient(siteClient({ directory, terminal, isLocal: true }, { retries }))
     .get<string>('/v1/info')
     .catch((error: unknown) => {
       assert.ok(error instanceof CommandFailure)

@@ -44,10 +44,10 @@ function openSite(ctx: Context, onSleep: () => unknown = () => {}) {
 
 t('only a command that waits for a job waits for a local daemon, for 30 minutes', async (ctx) => {
   const { client, seen } = openSite(ctx)
-  await assert.rejects(client.get('/v1/info'), /no site found/)
+  await assert.rejects(client.call('GET /v1/info'), /no site found/)
   assert.equal(seen, { nowMs: 0, printed: '' })
   client.awaitJob()
-  await assert.rejects(client.get('/v1/info'), /The job is not affected/)
+  await assert.rejects(client.call('GET /v1/info'), /The job is not affected/)
   assert.ok(seen.nowMs >= limitMs && seen.nowMs <= limitMs + 2_000)
   assert.match(seen.printed, /^waiting up to 30 minutes for the daemon \(.*\)\n$/)
 })
@@ -56,10 +56,13 @@ t('temporary failures are retried, unless the request may have taken effect', as
   const { client, seen, serve } = openSite(ctx)
   await serve('cut', 'stopping', 'peer_down', 'busy', 'timeout', 'ok', 'not_found', 'cut')
   client.awaitJob()
-  assert.equal(await client.post('/v1/ask', {}), 'ok')
+  assert.equal(await client.call('POST /v1/ask', { body: { site: '', note: '', args: {} } }), 'ok')
   assert.match(seen.printed, /connected to the daemon\n$/)
-  await assert.rejects(client.get('/v1/jobs/1'), /not_found/)
-  await assert.rejects(client.post('/v1/trees', {}), /may have taken effect/)
+  await assert.rejects(client.call('GET /v1/jobs/:id', { id: '1' }), /not_found/)
+  await assert.rejects(
+    client.call('POST /v1/trees', { body: { files: [] } }),
+    /may have taken effect/,
+  )
 })
 
 t('an interrupt or the deletion of the site ends the wait', async (ctx) => {
@@ -69,7 +72,7 @@ t('an interrupt or the deletion of the site ends the wait', async (ctx) => {
   interrupted.client.awaitJob(stop.signal)
   deleted.client.awaitJob()
   for (const { client, seen } of [interrupted, deleted]) {
-    await assert.rejects(client.get('/v1/info'), /no site found/)
+    await assert.rejects(client.call('GET /v1/info'), /no site found/)
     assert.equal(seen.nowMs, 250)
   }
 })
@@ -81,6 +84,6 @@ t('a caller that polls has the same limit, which a response starts again', async
   seen.nowMs += limitMs
   assert.equal(await client.tolerates(down), false)
   await serve('not_found')
-  await assert.rejects(client.get('/v1/jobs/1'), /not_found/)
+  await assert.rejects(client.call('GET /v1/jobs/:id', { id: '1' }), /not_found/)
   assert.equal(await client.tolerates(down), true)
 })

@@ -134,13 +134,16 @@ t("alter says what is altered; filters choose one's own open jobs", async (ctx) 
 t('all matching jobs are listed in pages, also by a daemon of an earlier version', async () => {
   const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
   for (const knowsCursor of [true, false]) {
-    const get = async (_: string, query: { skip?: number; before?: string; limit: number }) => {
+    const call = async (
+      _: string,
+      { query }: { query: { skip?: number; before?: string; limit: number } },
+    ) => {
       const { skip = 0, before, limit } = query
       if (before && !knowsCursor) throw failure('malformed', 'unknown parameter before')
       const first = before ? Number(before.split('-')[1]) + 1 : skip
       return all.slice(first, first + limit)
     }
-    const found = await allJobs({ client: () => ({ get }) } as unknown as Command, { name: 'x' })
+    const found = await allJobs({ client: () => ({ call }) } as unknown as Command, { name: 'x' })
     assert.equal(
       found.map(({ job }) => job),
       all.map(({ job }) => job),

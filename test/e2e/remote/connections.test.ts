@@ -25,6 +25,7 @@ import { decodeToken, encodeToken, type Token } from '../../../protocol/rules/jo
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { openAccount, openSshServer, type Account } from '../../node/console/rig/ssh-server.ts'
 import { documentedLocation } from '../../node/console/rig/web-server.ts'
+import { rawClient } from '../../raw-client.ts'
 import { startFileServer } from '../../real/data/file-server.ts'
 import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
@@ -288,19 +289,19 @@ t('only harmless requests are repeated, and retries end after two minutes', asyn
   const isUnreachable = (error: unknown): boolean => hasCode(error, 'unreachable')
   const hashes = Array.from({ length: 1_000 }, () => 'ab'.repeat(32))
   Object.assign(line, { bytesMax: 20_000, cutsLeft: 2 })
-  await assert.rejects(client.post('/v1/keys', { hashes }), /may have taken effect/)
+  await assert.rejects(rawClient(client).post('/v1/keys', { hashes }), /may have taken effect/)
   assert.equal(line.cutsLeft, 1)
-  await client.post('/v1/chunks/missing', { hashes })
+  await client.call('POST /v1/chunks/missing', { body: { hashes } })
   assert.equal(line.cutsLeft, 0)
 
   Object.assign(line, { bytesMax: 0, cutsLeft: Infinity })
-  assert.ok(await client.get('/v1/info').catch(isUnreachable))
+  assert.ok(await client.call('GET /v1/info').catch(isUnreachable))
   const firstMs = sleptMs
   assert.ok(firstMs > 60_000 && firstMs <= 122_000, `slept for ${firstMs} ms of simulated time`)
-  assert.ok(await client.get('/v1/info').catch(isUnreachable))
+  assert.ok(await client.call('GET /v1/info').catch(isUnreachable))
   assert.equal(sleptMs, firstMs, 'a second request does not wait again')
   client.awaitJob()
-  await assert.rejects(client.get('/v1/info'), /The job is not affected/)
+  await assert.rejects(client.call('GET /v1/info'), /The job is not affected/)
   assert.ok(sleptMs > 25 * 60_000 && sleptMs <= 1_802_000, `a job is awaited for ${sleptMs} ms`)
 })
 
@@ -310,9 +311,9 @@ t.slow('a command leaves a daemon that freezes for one that responds', async (ct
   const env = { HOME: ctx.tmp(), ...tokenFor(first.address, second.address) }
   const client = siteClient(await selectSite(undefined, { ...real, env }))
   second.isFrozen = true
-  await client.get('/v1/info')
+  await client.call('GET /v1/info')
   ;[first.isFrozen, second.isFrozen] = [true, false]
-  assert.equal((await client.get<{ site: string }>('/v1/info')).site, 'a.example')
+  assert.equal((await client.call('GET /v1/info')).site, 'a.example')
 })
 
 t('https follows HTTPS_PROXY, NO_PROXY and NODE_EXTRA_CA_CERTS', async (ctx) => {

@@ -159,9 +159,11 @@ t('record each change by the administrator as the equivalent command', () => {
 t('are there for every path that the command line names', () => {
   const known = new Set(endpoints.map(({ path }) => path.replace(/:\w+/, '*')))
   const named = filesBelow('cli', '.ts').flatMap((file) =>
-    [...readFile(file).matchAll(/['`](\/v1\/[^'`]*)['`]/g)].map(([, path = '']) => path),
+    [...readFile(file).matchAll(/['`](?:[A-Z]+ )?(\/v1\/[^'`]*)['`]/g)].map(
+      ([, path = '']) => path,
+    ),
   )
   assert.ok(named.length > 50)
-  const unknown = named.filter((path) => !known.has(path.replace(/\$\{[^}]*\}/, '*')))
+  const unknown = named.filter((path) => !known.has(path.replace(/:\w+/, '*')))
   assert.equal(unknown, [])
 })

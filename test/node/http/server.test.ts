@@ -5,13 +5,13 @@ import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { Agent, request as open, type ClientRequest, type IncomingMessage } from 'node:http'
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
-import { openClient } from '../../../cli/base/client.ts'
 import { socketGate } from '../../../node/http/authentication.ts'
 import { startServer, type ApiBounds, type ApiServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { openRawClient } from '../../raw-client.ts'
 import { endpoints, fakeNode, type FakeNode } from './fake-endpoints.ts'
 
 interface Running {
@@ -122,7 +122,7 @@ t("accepts administrative requests only on the administrator's socket", async (c
   assert.match(got.error, /^not_admin: only the site's administrator/)
   assert.equal((await ask('GET', '/v1/info')).status, 200)
   // The client switches to the administrator's socket automatically if it has permission.
-  const client = openClient(dirname(path))
+  const client = openRawClient(dirname(path))
   await assert.rejects(client.post('/v1/credit', limit), /administrator/)
   assert.equal(node.asked, [])
   const logger = createLogger({

@@ -3,7 +3,6 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openClient } from '../../../cli/base/client.ts'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { get } from '../../../node/loop/tables.ts'
@@ -18,6 +17,7 @@ import { monthOf } from '../../../protocol/base/months.ts'
 import { loadLedger } from '../../../protocol/rules/ledger/snapshot.ts'
 import { prepare } from '../../e2e/jobs.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { openRawClient } from '../../raw-client.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { servicesOf } from '../../scale/fill-site.ts'
 
@@ -48,7 +48,7 @@ async function openDaemon(ctx: Context, site: string, token?: string) {
   node.loop.configure({ ...node.self, ledgerResident: 1 })
   const archived = (table: string): number =>
     get(node.tables, 'archivedTables', table)?.records ?? 0
-  return { client: openClient(directory), archived }
+  return { client: openRawClient(directory), archived }
 }
 
 t('snapshots, exports and the report by job include archived records', async (ctx) => {

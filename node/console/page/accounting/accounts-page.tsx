@@ -2,12 +2,7 @@
 // side.
 
 import { useState } from 'preact/hooks'
-import type {
-  EntriesPage,
-  LedgerEntryRow,
-  LedgerSummary,
-  OpenRow,
-} from '../../../../protocol/api/ledger.ts'
+import type { LedgerEntryRow, LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
 import { Ago, Command, Money, Table, type Column } from '../shared/components.tsx'
 import { age, capitalized, grouped, plain, plural, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -15,7 +10,7 @@ import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import {
   labeled,
   numberColumn,
@@ -40,15 +35,14 @@ export function Accounts(props: PageProps): Rendered {
 }
 
 function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
-  const { value, error } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
-  const { value: open, error: openError } = useResponse<readonly OpenRow[]>(
-    'v1/ledger/open',
-    pollIntervalMs,
-  )
-  const { value: settled } = useResponse<EntriesPage>(
-    withQuery('v1/view/ledger', { kind: 'settle', limit: 100 }),
-    settledPollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/ledger', { everyMs: pollIntervalMs })
+  const { value: open, error: openError } = useResponse('GET /v1/ledger/open', {
+    everyMs: pollIntervalMs,
+  })
+  const { value: settled } = useResponse('GET /v1/view/ledger', {
+    query: { kind: 'settle', limit: 100 },
+    everyMs: settledPollIntervalMs,
+  })
   const [message, setMessage] = useState('')
   if (!value || !open) return <Pending title="Accounts" error={error ?? openError} />
   const pairs = value.pairs.toSorted((a, b) => (a.site < b.site ? -1 : 1))

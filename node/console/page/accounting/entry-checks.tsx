@@ -1,11 +1,10 @@
 // Shows the results of verifying one ledger entry in the browser.
 
 import { useMemo } from 'preact/hooks'
-import type { EntryProof } from '../../../../protocol/api/ledger.ts'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { CheckMark } from './check-mark.tsx'
 import { checkEntry } from './entry-check.ts'
 
@@ -13,10 +12,10 @@ import { checkEntry } from './entry-check.ts'
 const pollIntervalMs = 60_000
 
 export function EntryChecks({ index, note }: { index: number; note: string }): Rendered {
-  const { value, error } = useResponse<EntryProof>(
-    withQuery('v1/view/ledger/proof', { entry: index }),
-    pollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/view/ledger/proof', {
+    query: { entry: index },
+    everyMs: pollIntervalMs,
+  })
   const lines = useMemo(() => value && checkEntry(value, note), [value, note])
   if (error) return <p class="note more">Not verified: {plain(error.message)}.</p>
   return (

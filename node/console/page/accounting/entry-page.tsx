@@ -9,7 +9,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { EntryDocuments, hashesIn } from './entry-documents.tsx'
 import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
@@ -24,18 +24,18 @@ const pollIntervalMs = 60_000
 
 export function Entry({ index }: { index: number }): Rendered {
   const from = Math.max(0, index - around.before)
-  const { value: rows, error } = useResponse<readonly LedgerEntryRow[]>(
-    withQuery('v1/ledger/entries', { from, limit: index - from + around.after }),
-    pollIntervalMs,
-  )
-  const { value: notes } = useResponse<Uint8Array>(
-    withQuery('v1/ledger/notes', { from: index, limit: 1 }),
-    pollIntervalMs,
-  )
-  const { value: walk, error: walkError } = useResponse<readonly LedgerEntryRow[]>(
-    withQuery('v1/view/ledger/hold', { entry: index }),
-    pollIntervalMs,
-  )
+  const { value: rows, error } = useResponse('GET /v1/ledger/entries', {
+    query: { from, limit: index - from + around.after },
+    everyMs: pollIntervalMs,
+  })
+  const { value: notes } = useResponse('GET /v1/ledger/notes', {
+    query: { from: index, limit: 1 },
+    everyMs: pollIntervalMs,
+  })
+  const { value: walk, error: walkError } = useResponse('GET /v1/view/ledger/hold', {
+    query: { entry: index },
+    everyMs: pollIntervalMs,
+  })
   if (!rows || !walk) return <Pending title={`Entry ${index}`} error={error ?? walkError} />
   const row = rows.find((one) => one.index === index)
   const back = { href: linkTo('ledger'), label: 'All entries' }
@@ -46,7 +46,7 @@ export function Entry({ index }: { index: number }): Rendered {
         <Empty title="Entry not found">The ledger has no entry with this number.</Empty>
       </>
     )
-  const note = notes && (JSON.parse(new TextDecoder().decode(notes)) as { note: string }).note
+  const note = notes?.[0]?.note
   const hold = walk.find(({ kind }) => kind === 'hold')
   return (
     <>

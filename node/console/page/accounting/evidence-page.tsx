@@ -1,7 +1,7 @@
 // The Evidence page: proofs of misbehavior by a site, with the conflicting signed notes side by
 // side.
 
-import type { EvidenceDocument, EvidenceRow } from '../../../../protocol/api/evidence.ts'
+import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, message, plain, sentence } from '../shared/format.ts'
@@ -17,7 +17,7 @@ import { differences, signedTexts, type Difference } from './evidence-notes.ts'
 const pollIntervalMs = 30_000
 
 export function Evidence({ id }: { id: string | undefined }): Rendered {
-  const { value: rows, error } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
+  const { value: rows, error } = useResponse('GET /v1/evidence', { everyMs: pollIntervalMs })
   if (!rows) return <Pending title="Evidence" error={error} />
   const row = id === undefined ? undefined : rows.find((one) => one.id === id)
   if (row) return <Proof row={row} />
@@ -65,7 +65,7 @@ function Proof({
 }: {
   row: EvidenceRow
 }): Rendered {
-  const { value, error } = useResponse<EvidenceDocument>(`v1/evidence/${id}`)
+  const { value, error } = useResponse('GET /v1/evidence/:hash', { hash: id })
   const texts = value ? signedTexts(value.document) : []
   const [first, second] = texts
   const file = `${accused}-${id.slice(0, 12)}.json`

@@ -1,7 +1,6 @@
 // Warns auditors that there is evidence against a site. The ledgers may still pass verification,
 // because each contains only one of the conflicting statements.
 
-import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
 import { LinkButton } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -16,7 +15,7 @@ const equivocations: ReadonlySet<string> = new Set(['fork_head', 'fork_leaf', 'd
 
 /** @param hold whether all ledgers passed verification */
 export function EvidenceWarning({ hold = false }: { hold?: boolean }): Rendered {
-  const { value: rows = [] } = useResponse<readonly EvidenceRow[]>('v1/evidence', pollIntervalMs)
+  const { value: rows = [] } = useResponse('GET /v1/evidence', { everyMs: pollIntervalMs })
   return (
     <>
       {rows.map(({ id, accused, kind, what }) => (

@@ -14,10 +14,8 @@ import {
   type Invoice,
   type InvoiceLine,
 } from '../../../../protocol/accounting/invoice.ts'
-import type { LedgerNote, LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
-import type { InvoiceTerms } from '../../../../protocol/rules/jobs/users/billing-rules.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton } from '../shared/controls.tsx'
@@ -35,7 +33,7 @@ import { Card, Details, Stat, Stats, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { apiRequest } from '../shared/session.ts'
+import { call } from '../shared/session.ts'
 import { Banner, ErrorState, Loading } from '../shared/status.tsx'
 import { pendingItemText, waitsForUs } from './account-text.ts'
 import { invoiceCommand } from './commands.ts'
@@ -53,7 +51,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
   const [found, setFound] = useState<Invoice | string | Error>()
   const [attempt, setAttempt] = useState(0)
   const [message, setMessage] = useState('')
-  const { value: terms } = useResponse<InvoiceTerms>('v1/billing', pollIntervalMs)
+  const { value: terms } = useResponse('GET /v1/billing', { everyMs: pollIntervalMs })
   useEffect(() => {
     const stop = new AbortController()
     const show = (now: Invoice | string | Error): void => {
@@ -141,7 +139,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
 
 /** Lists the other site's pending requests, regardless of the selected period. */
 function PendingItems({ them }: { them: string }): Rendered {
-  const { value = [] } = useResponse<readonly OpenRow[]>('v1/ledger/open', pollIntervalMs)
+  const { value = [] } = useResponse('GET /v1/ledger/open', { everyMs: pollIntervalMs })
   const rows = value.filter((row) => row.site === them && waitsForUs(row))
   if (rows.length === 0) return <></>
   return (
@@ -164,7 +162,7 @@ function AccountActions({
   them: string
   onRecorded: (detail: string) => void
 }): Rendered {
-  const { value } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
+  const { value } = useResponse('GET /v1/ledger', { everyMs: pollIntervalMs })
   const [chosen, setChosen] = useState<LedgerAction>()
   const pair = value?.pairs.find(({ site }) => site === them)
   const items = (pair ? accountActions(pair) : []).map((order) => ({
@@ -193,7 +191,7 @@ async function invoiceOf(
     onProgress,
   }: { readonly signal: AbortSignal; readonly onProgress: (text: string) => void },
 ): Promise<Invoice> {
-  const { site, entries, pairs } = await apiRequest<LedgerSummary>('v1/ledger', { signal })
+  const { site, entries, pairs } = await call('GET /v1/ledger', { signal })
   if (!pairs.some((pair) => pair.site === them))
     throw new Error(`There is no account with ${them}.`)
   const us = site as SiteName
@@ -203,15 +201,11 @@ async function invoiceOf(
       : { fromEpochMs: monthStart(month), untilEpochMs: monthStart(monthAfter(month)) }
   const [history, writer] = [openHistory(us), openInvoice({ us, them, period })]
   for (let from = 0; from < entries; from += notesPerRequest) {
-    const lines = await apiRequest<Uint8Array>(
-      `v1/ledger/notes?from=${from}&limit=${notesPerRequest}`,
-      {
-        signal,
-      },
-    )
-    for (const line of new TextDecoder().decode(lines).split('\n')) {
-      if (line === '') continue
-      const { index, note } = JSON.parse(line) as LedgerNote
+    const lines = await call('GET /v1/ledger/notes', {
+      query: { from, limit: notesPerRequest },
+      signal,
+    })
+    for (const { index, note } of lines) {
       const parsed = parseStatement(note)
       if (!parsed.ok)
         throw new Error(`Entry ${index} is not a statement that this version supports.`)

@@ -2,6 +2,7 @@
 // suggests for an open item, and actions on an entire account.
 
 import type { LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
+import type { StatementDraftBody } from '../../../../protocol/api/request-bodies.ts'
 import { parseCredits } from '../../../../protocol/base/units.ts'
 import { credits, hundredths } from '../shared/format.ts'
 
@@ -23,8 +24,8 @@ export interface LedgerAction {
   readonly heading?: string
   /** Summary of the effect, shown before confirmation. */
   readonly short?: string
-  /** Builds the request body for `POST v1/ledger/word` or `v1/credit`. */
-  body(given: FormValues): { readonly verb: string } & FormValues
+  /** Builds the request body for `POST /v1/ledger/word` or `POST /v1/credit`. */
+  body(given: FormValues): StatementDraftBody
 }
 
 const amountField = (name: string, label: string, amount: bigint | string): Field => ({
@@ -70,14 +71,20 @@ export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | unde
           ),
           { name: 'reason', label: 'reason, recorded in both ledgers', kind: 'text' },
         ],
-        body: (given) => ({ verb: 'dispute', hold, doc: '', ...given }),
+        body: ({ contested = '', reason = '' }) => ({
+          verb: 'dispute',
+          hold,
+          doc: '',
+          contested,
+          reason,
+        }),
       }
     }
     case 'resolve --offer':
       return {
         title: 'Offer an amount…',
         fields: [amountField('amount', 'offered amount in credits', reported)],
-        body: (given) => ({ verb: 'offer', hold, ...given }),
+        body: ({ amount = '' }) => ({ verb: 'offer', hold, amount }),
       }
     case 'resolve --agree':
       return {
@@ -96,7 +103,7 @@ export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | unde
       return {
         title: 'Submit a ruling…',
         fields: [{ name: 'note', label: 'ruling signed by the arbiter', kind: 'lines' }],
-        body: (given) => ({ verb: 'ruling', hold, ...given }),
+        body: ({ note = '' }) => ({ verb: 'ruling', hold, note }),
       }
     case 'settle --agree':
       return {
@@ -110,7 +117,7 @@ export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | unde
         : {
             title: 'Reduce the claim…',
             fields: [amountField('amount', 'credits to forgive', remaining)],
-            body: (given) => ({ verb: 'forgive_claim', hold, ...given }),
+            body: ({ amount = '' }) => ({ verb: 'forgive_claim', hold, amount }),
           }
   }
 }
@@ -147,12 +154,18 @@ export function accountActions({ site, balance, theyOweLimit }: Pair): readonly 
         amountField('amount', 'credits', owedText),
         reference,
       ],
-      body: (given) => ({ verb: 'settle', site, ...given }),
+      body: ({ payer, amount = '', reference = '' }) => ({
+        verb: 'settle',
+        site,
+        payer: payer === 'us' ? payer : 'them',
+        amount,
+        reference,
+      }),
     },
     {
       title: 'Change credit limit…',
       fields: [amountField('limit', `credits that ${site} may owe this site`, theyOweLimit)],
-      body: (given) => ({ verb: 'credit', site, ...given }),
+      body: ({ limit = '' }) => ({ verb: 'credit', site, limit }),
     },
     ...(owed > 0n
       ? [
@@ -166,7 +179,12 @@ export function accountActions({ site, balance, theyOweLimit }: Pair): readonly 
               ),
               reference,
             ],
-            body: (given: FormValues) => ({ verb: 'forgive_balance', site, ...given }),
+            body: ({ amount = '', reference = '' }: FormValues): StatementDraftBody => ({
+              verb: 'forgive_balance',
+              site,
+              amount,
+              reference,
+            }),
           },
         ]
       : []),

@@ -3,18 +3,19 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 
 /** Returns a site's ledger files, read live through the local daemon. */
 export function siteFiles(site: string): LogFiles {
   return {
     name: `${site} (live)`,
     async read(path, bytesMax) {
-      const url = `v1/sites/${site}/log?path=${encodeURIComponent(path)}`
-      const bytes = await apiRequest<Uint8Array>(url).catch((error: unknown) => {
-        if (error instanceof Refused && error.code === 'not_found') return undefined
-        throw error
-      })
+      const bytes = await call('GET /v1/sites/:site/log', { site, query: { path } }).catch(
+        (error: unknown) => {
+          if (error instanceof Refused && error.code === 'not_found') return undefined
+          throw error
+        },
+      )
       return bytes?.subarray(0, bytesMax + 1)
     },
   }

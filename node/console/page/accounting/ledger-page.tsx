@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { FederationResponse } from '../../../../protocol/api/jobs.ts'
-import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../../protocol/api/ledger.ts'
+import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
 import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
@@ -11,8 +11,8 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
-import { download } from '../shared/session.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
+import { download, downloadOf } from '../shared/session.ts'
 import { Badge, Banner, Empty, ErrorState, Loading, Pending } from '../shared/status.tsx'
 import { Entry } from './entry-page.tsx'
 import { entryColumns } from './entry-text.tsx'
@@ -61,17 +61,19 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Rendered {
   const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
   const hold = query.get('hold') ?? ''
   const which = { kind, site, hold }
-  const { value: summary, error } = useResponse<LedgerSummary>('v1/ledger', pollIntervalMs)
-  const { value: federation } = useResponse<FederationResponse>('v1/federation', pollIntervalMs)
-  const { value: page, error: unread } = useResponse<EntriesPage>(
-    withQuery('v1/view/ledger', { ...which, until }),
-    pollIntervalMs,
-  )
+  const { value: summary, error } = useResponse('GET /v1/ledger', { everyMs: pollIntervalMs })
+  const { value: federation } = useResponse('GET /v1/federation', { everyMs: pollIntervalMs })
+  const { value: page, error: unread } = useResponse('GET /v1/view/ledger', {
+    query: { ...which, until },
+    everyMs: pollIntervalMs,
+  })
   const [downloadError, setDownloadError] = useState<Error>()
   if (!summary) return <Pending title="Ledger" error={error} />
   const save = (): void => {
     setDownloadError(undefined)
-    download('/v1/view/ledger/export', `${summary.site}.tar`).catch(setDownloadError)
+    download(downloadOf('GET /v1/view/ledger/export'), `${summary.site}.tar`).catch(
+      setDownloadError,
+    )
   }
   const choose =
     (name: keyof typeof which) =>

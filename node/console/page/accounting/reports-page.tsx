@@ -12,7 +12,7 @@ import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, replaceRoute, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, replaceRoute, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { AmountBar } from './amount-bar.tsx'
@@ -36,14 +36,9 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
   const only = Object.fromEntries(
     filters.flatMap((name) => (query.has(name) ? [[name, query.get(name)!]] : [])),
   )
-  const { value, error } = useResponse<ReportResponse>(
-    withQuery('v1/report', {
-      ...months,
-      by: by.join(),
-      scope,
-      ...only,
-    }),
-  )
+  const { value, error } = useResponse('GET /v1/report', {
+    query: { from: months?.from ?? '', until: months?.until ?? '', by: by.join(), scope, ...only },
+  })
   const at = (change: object): string =>
     linkTo('reports', {
       period,

@@ -2,17 +2,13 @@
 // statement cannot be revoked.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type {
-  DraftedResponse,
-  IssuedResponse,
-  LedgerEntryRow,
-} from '../../../../protocol/api/ledger.ts'
+import type { DraftedResponse, LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button, Dialog, Field as Labeled, FieldGroup } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
 import { toText } from './entry-text.tsx'
 import { readFields, type Field, type LedgerAction } from './ledger-actions.ts'
@@ -70,7 +66,7 @@ export function StatementDialog({
     const body = order.body(given)
     setPreview({
       body,
-      drafted: await apiRequest<DraftedResponse>('v1/view/ledger/draft', { body }),
+      drafted: await call('POST /v1/view/ledger/draft', { body }),
     })
   }
   useEffect(() => {
@@ -85,12 +81,11 @@ export function StatementDialog({
     else setError(new Refused('malformed', error))
   }
   const issue = async ({ body }: Preview): Promise<void> => {
-    const { verb, ...rest } = body
     const detail =
-      verb === 'credit'
-        ? (await apiRequest('v1/credit', { body: rest }),
-          `the credit limit of ${rest['site']} was changed`)
-        : (await apiRequest<IssuedResponse>('v1/ledger/word', { body })).detail
+      body.verb === 'credit'
+        ? (await call('POST /v1/credit', { body: { site: body.site, limit: body.limit } }),
+          `the credit limit of ${body.site} was changed`)
+        : (await call('POST /v1/ledger/word', { body })).detail
     onClose()
     onRecorded(detail)
     refreshNow()

@@ -13,7 +13,7 @@ import { grouped, hundredths, lastDay, message, plain } from '../shared/format.t
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending, StateBadge } from '../shared/status.tsx'
 import { AmountBar } from './amount-bar.tsx'
@@ -24,15 +24,15 @@ const allowancesShown = 2
 
 export function Money({ who }: PageProps): Rendered {
   const month = monthOf(Date.now())
-  const { value, error } = useResponse<MoneyResponse>('v1/view/money')
-  const { value: spent, error: reportError } = useResponse<ReportResponse>(
-    withQuery('v1/report', {
+  const { value, error } = useResponse('GET /v1/view/money')
+  const { value: spent, error: reportError } = useResponse('GET /v1/report', {
+    query: {
       from: monthAfter(month, 1 - monthsShown),
       until: month,
       by: 'month,project',
       user: who.user,
-    }),
-  )
+    },
+  })
   if (!value || !spent) return <Pending title="Usage" error={error ?? reportError} />
   const { allowances, held, dearest, days, lost, lostBy } = value
   const projects = projectsOf(spent, held, month)

@@ -15,7 +15,6 @@ import type {
   Progress,
   VerifyReport,
 } from '../../../../protocol/accounting/verify/verify.ts'
-import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
@@ -23,7 +22,7 @@ import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { saveText } from '../shared/save.ts'
-import { apiRequest, currentSiteInfo } from '../shared/session.ts'
+import { call, currentSiteInfo } from '../shared/session.ts'
 import { Badge, Banner, Progress as ProgressBar } from '../shared/status.tsx'
 import { openChecker, type Checker } from './checker.ts'
 import { Debts } from './debts.tsx'
@@ -87,7 +86,7 @@ export function Verify(): Rendered {
   }
   const checkSites = (): void =>
     run(async (verify) => {
-      const { site, pairs } = await apiRequest<LedgerSummary>('v1/ledger')
+      const { site, pairs } = await call('GET /v1/ledger')
       setMembers(pairs.map((pair) => pair.site))
       const reachable = await Promise.all(
         pairs.map(async ({ site: other }) => ((await isReachable(other)) ? [other] : [])),

@@ -2,13 +2,15 @@
 // result appears in a banner or, if it is a secret, in a second dialog.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import type { RouteTo } from '../../../../protocol/api/route-request.ts'
+import type { Done } from '../../../../protocol/api/routes.ts'
 import { parseCredits } from '../../../../protocol/base/units.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button, Dialog } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused, type CallArgs } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 
 /** A sentence for the banner, or the title and content of a dialog. */
@@ -111,8 +113,11 @@ function Confirmation({
 }
 
 /** Sends a change, and returns the daemon's description of it. */
-export async function post(path: string, body: object): Promise<string> {
-  return (await apiRequest<{ readonly detail: string }>(path, { body })).detail
+export async function post<R extends RouteTo<Done>>(
+  route: R,
+  ...args: CallArgs<R>
+): Promise<string> {
+  return (await call(route, ...args)).detail
 }
 
 /** Converts typed credits to microcredits. @throws Refused */

@@ -89,11 +89,13 @@ export function topUp(payer: 'user' | 'project', name: string, { period }: Allow
       </>
     ),
     run: (field) =>
-      post('v1/topups', {
-        payer,
-        name,
-        amount: amountOf(field('amount')),
-        reason: field('reason'),
+      post('POST /v1/topups', {
+        body: {
+          payer,
+          name,
+          amount: amountOf(field('amount')),
+          reason: field('reason'),
+        },
       }),
   }
 }

@@ -1,6 +1,6 @@
 // Lists this site's open bids and its most recent decided ones, as `gridnode bids` does.
 
-import type { BidsResponse, CallRow } from '../../../../protocol/api/bids.ts'
+import type { CallRow } from '../../../../protocol/api/bids.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, plural, sentence } from '../shared/format.ts'
@@ -15,7 +15,10 @@ const openMax = 20
 const decidedMax = 10
 
 export function Bids(): Rendered {
-  const { value, error } = useResponse<BidsResponse>('v1/bids?limit=200', pollIntervalMs)
+  const { value, error } = useResponse('GET /v1/bids', {
+    query: { limit: 200 },
+    everyMs: pollIntervalMs,
+  })
   if (!value)
     return (
       <Card title="Bids">

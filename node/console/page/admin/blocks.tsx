@@ -14,7 +14,7 @@ const nameOf = ({ site, user }: BlockRow): string => plain(user ? `${user}@${sit
 
 /** Renders nothing while there are no blocks. */
 export function Blocks({ ask }: { ask: Ask }): Rendered | null {
-  const { value: rows = [], error } = useResponse<readonly BlockRow[]>('v1/guests/blocked')
+  const { value: rows = [], error } = useResponse('GET /v1/guests/blocked')
   if (error) return <ErrorState title="Could not load the blocks" error={error} />
   if (rows.length === 0) return null
   const columns: readonly Column<BlockRow>[] = [
@@ -57,10 +57,12 @@ export const block: Action = {
     </>
   ),
   run: (field) =>
-    post('v1/guests/block', {
-      site: field('site'),
-      reason: field('reason'),
-      ...(field('user') && { user: field('user') }),
+    post('POST /v1/guests/block', {
+      body: {
+        site: field('site'),
+        reason: field('reason'),
+        ...(field('user') && { user: field('user') }),
+      },
     }),
 }
 
@@ -69,6 +71,6 @@ function unblock(row: BlockRow): Action {
     title: `Unblock ${nameOf(row)}?`,
     label: 'Unblock',
     content: <p>This site will accept their jobs again.</p>,
-    run: () => post('v1/guests/unblock', { site: row.site, user: row.user }),
+    run: () => post('POST /v1/guests/unblock', { body: { site: row.site, user: row.user } }),
   }
 }

@@ -1,11 +1,7 @@
 // The Guest jobs page: everything that runs or is queued at this site, its bids and its blocks.
 // An administrator can end a job, or block its owner or site.
 
-import type {
-  GuestsEnded,
-  HostedJobRow,
-  HostedJobsResponse,
-} from '../../../../protocol/api/guests.ts'
+import type { HostedJobRow } from '../../../../protocol/api/guests.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Ago, Command } from '../shared/components.tsx'
@@ -15,7 +11,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
-import { apiRequest, currentSiteInfo } from '../shared/session.ts'
+import { call, currentSiteInfo } from '../shared/session.ts'
 import {
   labeled,
   numberColumn,
@@ -31,7 +27,7 @@ import { block, Blocks } from './blocks.tsx'
 const pollIntervalMs = 5_000
 
 export function Guests(): Rendered {
-  const { value, error } = useResponse<HostedJobsResponse>('v1/view/guests', pollIntervalMs)
+  const { value, error } = useResponse('GET /v1/view/guests', { everyMs: pollIntervalMs })
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Guest jobs" error={error} />
   const { jobs, total, running, waiting, cores, guestCores } = value
@@ -237,7 +233,7 @@ function endGuest({ job, name, owner, home, running, waiting }: HostedJobRow): A
     ),
     async run(field) {
       const body = { id: job, reason: field('reason') }
-      const { tasks } = await apiRequest<GuestsEnded>('v1/guests/end', { body })
+      const { tasks } = await call('POST /v1/guests/end', { body })
       return `Ending ${plural(tasks, 'task')} of ${name}. ${owner} at ${home} sees your reason.`
     },
   }

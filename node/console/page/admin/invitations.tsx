@@ -1,13 +1,13 @@
 // Creates, lists and revokes the invitations with which other sites join the federation.
 
-import type { InviteResponse, InviteRow, InvitesResponse } from '../../../../protocol/api/site.ts'
+import type { InviteRow } from '../../../../protocol/api/site.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { clockText, fullDate, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { apiRequest } from '../shared/session.ts'
+import { call } from '../shared/session.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { PeriodSelect, post, Secret, type Action, type Ask } from './actions.tsx'
 import { revokeColumn } from './revoke-column.tsx'
@@ -15,7 +15,7 @@ import { revokeColumn } from './revoke-column.tsx'
 const pollIntervalMs = 30_000
 
 export function Invitations({ ask }: { ask: Ask }): Rendered {
-  const { value, error } = useResponse<InvitesResponse>('v1/invites', pollIntervalMs)
+  const { value, error } = useResponse('GET /v1/invites', { everyMs: pollIntervalMs })
   const columns: readonly Column<InviteRow>[] = [
     { title: 'ID', cell: ({ id }) => <code>{id}</code> },
     { title: 'Note', wide: true, cell: ({ note = '' }) => plain(note) },
@@ -65,7 +65,7 @@ export const invite: Action = {
   ),
   async run(field) {
     const body = { valid_seconds: Number(field('seconds')), note: field('note') || undefined }
-    const { token, expiresEpochMs, url } = await apiRequest<InviteResponse>('v1/invites', { body })
+    const { token, expiresEpochMs, url } = await call('POST /v1/invites', { body })
     return {
       title: 'Invitation created',
       content: (
@@ -93,6 +93,6 @@ function revoke({ id, note }: InviteRow): Action {
     label: 'Revoke invitation',
     isDanger: true,
     content: <p>No site will be able to join with it.{note && ` Its note is “${plain(note)}”.`}</p>,
-    run: () => post('v1/invites/revoke', { id }),
+    run: () => post('POST /v1/invites/revoke', { body: { id } }),
   }
 }

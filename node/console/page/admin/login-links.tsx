@@ -1,6 +1,6 @@
 // Creates, lists and revokes the links with which a named user or an auditor logs in.
 
-import type { LinkRow, NewLink } from '../../../../protocol/api/sign-on.ts'
+import type { LinkRow } from '../../../../protocol/api/sign-on.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
@@ -8,7 +8,7 @@ import { clockText, fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { apiRequest } from '../shared/session.ts'
+import { call } from '../shared/session.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { PeriodSelect, post, Secret, type Action, type Ask } from './actions.tsx'
 import { revokeColumn } from './revoke-column.tsx'
@@ -16,7 +16,7 @@ import { revokeColumn } from './revoke-column.tsx'
 const pollIntervalMs = 30_000
 
 export function LoginLinks({ ask }: { ask: Ask }): Rendered {
-  const { value: rows, error } = useResponse<readonly LinkRow[]>('v1/links', pollIntervalMs)
+  const { value: rows, error } = useResponse('GET /v1/links', { everyMs: pollIntervalMs })
   const columns: readonly Column<LinkRow>[] = [
     { title: 'For', cell: ({ user }) => <b>{plain(user)}</b> },
     {
@@ -74,8 +74,9 @@ export function createLink(user: string): Action {
       </>
     ),
     async run(field) {
-      const body = { user: field('user'), role: field('role'), valid_s: Number(field('seconds')) }
-      const { link, untilEpochMs } = await apiRequest<NewLink>('v1/links', { body })
+      const role = field('role') === 'auditor' ? 'auditor' : 'user'
+      const body = { user: field('user'), role, valid_s: Number(field('seconds')) } as const
+      const { link, untilEpochMs } = await call('POST /v1/links', { body })
       return {
         title: `Login link for ${plain(body.user)}`,
         content: (
@@ -104,6 +105,6 @@ function revoke({ id, user }: LinkRow): Action {
     label: 'Revoke link',
     isDanger: true,
     content: <p>The link will no longer work.</p>,
-    run: () => post('v1/links/revoke', { id }),
+    run: () => post('POST /v1/links/revoke', { body: { id } }),
   }
 }

@@ -1,8 +1,8 @@
 // The Members page: each site's addresses, the site that admitted it, and when. Administrators can
 // manage invitations.
 
-import type { SessionResponse, TradeResponse } from '../../../../protocol/api/console.ts'
-import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
+import type { SessionResponse } from '../../../../protocol/api/console.ts'
+import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
@@ -24,9 +24,9 @@ interface MemberRow extends PeerRow {
 }
 
 export function Members({ who }: { who: SessionResponse }): Rendered {
-  const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
-  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: trade } = useResponse<TradeResponse>('v1/view/trade', tradePollIntervalMs)
+  const { value: peers, error } = useResponse('GET /v1/peers', { everyMs: pollIntervalMs })
+  const { value: offers } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
+  const { value: trade } = useResponse('GET /v1/view/trade', { everyMs: tradePollIntervalMs })
   const [ask, outcome] = useActions()
   const title = who.isAdmin ? 'Members and invitations' : 'Members'
   if (!peers) return <Pending title={title} error={error} />

@@ -2,14 +2,14 @@
 // top them up. Other users see the allowances of their own projects.
 
 import type { ProjectHomeRow, ProjectHomesResponse } from '../../../../protocol/api/relations.ts'
-import type { AccountResponse, ProjectRow } from '../../../../protocol/api/users.ts'
+import type { ProjectRow } from '../../../../protocol/api/users.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { hundredths, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { useActions, type Ask } from './actions.tsx'
 import { AllowanceBar, AllowanceStats, topUp } from './allowance.tsx'
@@ -41,7 +41,7 @@ const allowanceColumns: readonly Column<Funded>[] = [
 const keyOf = ({ project }: Funded): string => project
 
 function OwnProjects(): Rendered {
-  const { value, error } = useResponse<AccountResponse>('v1/view/account')
+  const { value, error } = useResponse('GET /v1/view/account')
   if (!value) return <Pending title="Projects" error={error} />
   const rows = (value.projects ?? []).map((project): Funded => {
     const allowance = value.allowances.find((one) => one.project === project)
@@ -102,7 +102,7 @@ function ConfigNote(): Rendered {
 }
 
 function AllProjects(): Rendered {
-  const { value: rows, error } = useResponse<readonly ProjectRow[]>('v1/projects')
+  const { value: rows, error } = useResponse('GET /v1/projects')
   const [ask, outcome] = useActions()
   if (!rows) return <Pending title="Projects" error={error} />
   const columns: readonly Column<ProjectRow>[] = [
@@ -149,8 +149,8 @@ function AllProjects(): Rendered {
 }
 
 function Project({ name }: { name: string }): Rendered {
-  const { value, error } = useResponse<readonly ProjectRow[]>(withQuery('v1/projects', { name }))
-  const spending = useResponse<ProjectHomesResponse>(withQuery('v1/projects/homes', { name }))
+  const { value, error } = useResponse('GET /v1/projects', { query: { name } })
+  const spending = useResponse('GET /v1/projects/homes', { query: { name } })
   const [ask, outcome] = useActions()
   const [row] = value ?? []
   if (!row || !spending.value)

@@ -1,9 +1,8 @@
 // The changes that an administrator can make to users: refunds, removal and erasure.
 
-import type { ForgetResponse } from '../../../../protocol/api/users.ts'
 import { Field } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
-import { apiRequest, currentSession, Refused } from '../shared/session.ts'
+import { call, currentSession, Refused } from '../shared/session.ts'
 import { amountOf, post, ReasonInput, type Action } from './actions.tsx'
 
 export const refund: Action = {
@@ -26,10 +25,12 @@ export const refund: Action = {
     </>
   ),
   run: (field) =>
-    post('v1/refunds', {
-      job: field('job'),
-      reason: field('reason'),
-      ...(field('amount') && { amount: amountOf(field('amount')) }),
+    post('POST /v1/refunds', {
+      body: {
+        job: field('job'),
+        reason: field('reason'),
+        ...(field('amount') && { amount: amountOf(field('amount')) }),
+      },
     }),
 }
 
@@ -59,7 +60,7 @@ export function removeUser(user: string): Action {
     ),
     async run(field) {
       const body = { user, ...(field('cancel') && { cancel: 1 }) }
-      const done = await apiRequest<ForgetResponse>('v1/people/forget', { body })
+      const done = await call('POST /v1/people/forget', { body })
       if (done.openJobsTotal === 0) return done.detail
       const jobs = plural(done.openJobsTotal, 'unfinished job')
       return `${done.detail}; ${done.cancelled ? `cancelled ${jobs}` : `${jobs} not cancelled`}`
@@ -86,7 +87,7 @@ export function eraseUser(user: string): Action {
     ),
     run(field) {
       if (field('name') !== user) throw new Refused('malformed', 'The name does not match.')
-      return post('v1/people/erase', { user })
+      return post('POST /v1/people/erase', { body: { user } })
     },
   }
 }

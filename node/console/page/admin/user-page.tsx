@@ -1,6 +1,6 @@
 // Shows one user to an administrator: allowance, projects, keys and API tokens.
 
-import type { KeyRow, UserDetails } from '../../../../protocol/api/users.ts'
+import type { KeyRow } from '../../../../protocol/api/users.ts'
 import { keyColumns } from '../profile/key-columns.tsx'
 import { TokenTable } from '../profile/token-table.tsx'
 import { Command, Table } from '../shared/components.tsx'
@@ -9,7 +9,7 @@ import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { useActions } from './actions.tsx'
 import { AllowanceStats, topUp } from './allowance.tsx'
@@ -17,7 +17,7 @@ import { createLink } from './login-links.tsx'
 import { eraseUser, removeUser } from './user-actions.tsx'
 
 export function User({ name }: { name: string }): Rendered {
-  const { value, error } = useResponse<UserDetails>(withQuery('v1/view/user', { name }))
+  const { value, error } = useResponse('GET /v1/view/user', { query: { name } })
   const [ask, outcome] = useActions()
   if (!value) return <Pending title={plain(name)} error={error} />
   const { user, projects = [], tokens } = value

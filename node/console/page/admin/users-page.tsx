@@ -1,7 +1,7 @@
 // The Users page: each user's usage and allowance, and the open login links.
 
-import type { ReportResponse, ReportSumsResponse } from '../../../../protocol/api/report.ts'
-import type { UsersResponse, UserSummary } from '../../../../protocol/api/users.ts'
+import type { ReportSumsResponse } from '../../../../protocol/api/report.ts'
+import type { UserSummary } from '../../../../protocol/api/users.ts'
 import { monthOf } from '../../../../protocol/base/months.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
@@ -33,8 +33,8 @@ const hoursText = (hours: number): string =>
 
 function UserList({ search }: { search: string }): Rendered {
   const month = monthOf(Date.now())
-  const { value, error } = useResponse<UsersResponse>('v1/view/users')
-  const report = useResponse<ReportResponse>(`v1/report?from=${month}&until=${month}&by=user`)
+  const { value, error } = useResponse('GET /v1/view/users')
+  const report = useResponse('GET /v1/report', { query: { from: month, until: month, by: 'user' } })
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Users" error={error} />
   const usages = new Map(report.value?.rows.map((row) => [row.of[0], row]))

@@ -4,10 +4,10 @@
 // is shown, so no notification appears twice.
 
 import type { ChangedJobs } from '../../../../protocol/api/console.ts'
-import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { onJobChanges } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import { isConcerned } from '../shared/while-visible.ts'
 import { endNotification } from './task-text.ts'
 import { setJobWatched, watchedJobs } from './watched-jobs.ts'
@@ -39,7 +39,7 @@ export async function notifyEndedJobs(): Promise<void> {
 
 async function checkJob(id: string): Promise<void> {
   try {
-    const job = await apiRequest<JobDetail>(`v1/jobs/${id}?tasks=0`)
+    const job = await call('GET /v1/jobs/:id', { id, query: { tasks: 0 } })
     if (job.endedEpochMs === undefined) return
     setJobWatched(id, false)
     show(job)

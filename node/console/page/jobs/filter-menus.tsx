@@ -4,7 +4,6 @@ import type { JobValues } from '../../../../protocol/api/console.ts'
 import { capitalized, grouped } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
-import { withQuery } from '../shared/route.ts'
 import { filterValue, states, withFilterValue, type Field } from './filter-syntax.ts'
 
 const pollIntervalMs = 60_000
@@ -18,10 +17,10 @@ export function FilterMenus({
   whose: string
   write: (text: string) => void
 }): Rendered {
-  const { value } = useResponse<JobValues>(
-    withQuery('v1/view/jobs/values', { whose }),
-    pollIntervalMs,
-  )
+  const { value } = useResponse('GET /v1/view/jobs/values', {
+    query: { whose },
+    everyMs: pollIntervalMs,
+  })
   const menu = (field: Field, choices: readonly (readonly [string, string])[]): Rendered => {
     const now = filterValue(text, field)
     const isOther = now !== '' && !choices.some(([choice]) => choice === now)

@@ -10,7 +10,7 @@ import { Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details } from '../shared/layout.tsx'
-import { apiRequest } from '../shared/session.ts'
+import { call } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
 
 export function JobInputs({ job }: { job: JobDetail }): Rendered | null {
@@ -41,7 +41,7 @@ function useRemoteInputs({ job, data, isOthers }: JobDetail): RemoteInputs | und
   const [loaded, setLoaded] = useState<{ job: string; inputs: RemoteInputs }>()
   useEffect(() => {
     if (!data || isOthers) return
-    apiRequest<RemoteInputs>(`v1/view/jobs/${job}/inputs`).then(
+    call('GET /v1/view/jobs/:id/inputs', { id: job }).then(
       (inputs) => setLoaded({ job, inputs }),
       () => {},
     )

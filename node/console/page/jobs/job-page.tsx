@@ -72,7 +72,7 @@ export function JobView({
 }: {
   place: PageRoute
 }): Rendered {
-  const { value: job, error } = useResponse<JobDetail>(`v1/jobs/${id}`)
+  const { value: job, error } = useResponse('GET /v1/jobs/:id', { id })
   if (error?.code === 'not_found') {
     return (
       <>

@@ -4,7 +4,7 @@ import type { Value } from '../../../../protocol/api/drafts.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { VerbResponse } from '../../../../protocol/api/requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { apiRequest, currentSigner } from '../shared/session.ts'
+import { call, currentSigner } from '../shared/session.ts'
 import type { JobAction } from './available-actions.ts'
 
 export interface RequestOptions {
@@ -44,5 +44,5 @@ export async function sendJobRequest(
     },
     { user, key },
   )
-  return apiRequest<VerbResponse>(`v1/view/jobs/${job.job}/order`, { text: note })
+  return call('POST /v1/view/jobs/:id/order', { id: job.job, body: note })
 }

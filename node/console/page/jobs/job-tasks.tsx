@@ -1,14 +1,13 @@
 // The tasks tab of a job: its problems, key metrics, a map of all tasks, and a list of some of them.
 
-import type { TaskMap } from '../../../../protocol/api/console.ts'
-import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
+import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { Ago, Table, Typed, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageRoute } from '../shared/route.ts'
+import { linkTo, type PageRoute } from '../shared/route.ts'
 import { Empty, Pending, StateBadge, stateBadges } from '../shared/status.tsx'
 import { TaskActions } from './job-actions.tsx'
 import { JobFacts, JobStats, QueuePosition, RentalBooking } from './job-facts.tsx'
@@ -128,7 +127,10 @@ function MapOf({
   chosen: string
   choose: (numbers: string) => void
 }): Rendered {
-  const { value } = useResponse<TaskMap>(`v1/view/jobs/${job.job}/map?fields=${fieldsMax}`)
+  const { value } = useResponse('GET /v1/view/jobs/:id/map', {
+    id: job.job,
+    query: { fields: fieldsMax },
+  })
   return value ? <TaskFields map={value} chosen={chosen} choose={choose} /> : <div class="fields" />
 }
 
@@ -153,9 +155,10 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Rendered {
 
 /** Loads the failed tasks that exceed the number included in the job response. */
 function FailedBeyond({ job, from }: { job: JobDetail; from: number }): Rendered {
-  const { value, error } = useResponse<TasksPage>(
-    withQuery(`v1/view/jobs/${job.job}/tasks`, { state: 'failed', from, limit: rowsMax + 1 }),
-  )
+  const { value, error } = useResponse('GET /v1/view/jobs/:id/tasks', {
+    id: job.job,
+    query: { state: 'failed', from, limit: rowsMax + 1 },
+  })
   return value ? <FailedRows job={job} rows={value.rows} /> : <Pending error={error} />
 }
 
@@ -177,7 +180,10 @@ function FailedRows({ job, rows }: { job: JobDetail; rows: readonly TaskRow[] })
 }
 
 function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Rendered {
-  const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${numbers}`)
+  const { value, error } = useResponse('GET /v1/jobs/:id', {
+    id: job.job,
+    query: { tasks: numbers.split(',') },
+  })
   const title = `${/^\d+$/.test(numbers) ? 'Task' : 'Tasks'} ${numbers}`
   const actions = <TaskActions key={numbers} job={job} tasks={numbers} />
   return (

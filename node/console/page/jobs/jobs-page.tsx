@@ -3,6 +3,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { QueryOf } from '../../../../protocol/api/route-request.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
@@ -10,8 +11,8 @@ import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
-import { currentSigner, download, type Refused } from '../shared/session.ts'
+import { linkTo, replaceRoute, type PageRoute } from '../shared/route.ts'
+import { currentSigner, download, downloadOf, type Refused } from '../shared/session.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { listCommand, parseFilter } from './filter-syntax.ts'
 import { useColumns } from './job-columns.tsx'
@@ -35,9 +36,7 @@ export function Jobs({
   const sort = query.get('sort') ?? ''
   const { params, error: wrong } = parseFilter(text)
   const which = { kind, ...params, whose, sort }
-  const { page, error, renew } = useRows(
-    withQuery('v1/view/jobs', { ...which, skip: skip || '', limit: pageSize }),
-  )
+  const { page, error, renew } = useRows({ ...which, skip: skip || undefined, limit: pageSize })
   const { rows, newer = 0, counts } = page ?? {}
   const [columns, chooser] = useColumns(whose === 'all')
   const [hasMenus, showMenus] = useState(false)
@@ -143,7 +142,9 @@ export function Jobs({
             <Button
               small
               icon="download"
-              onClick={() => void download(`/${withQuery('v1/view/jobs/csv', which)}`, 'jobs.csv')}
+              onClick={() =>
+                void download(downloadOf('GET /v1/view/jobs/csv', { query: which }), 'jobs.csv')
+              }
             >
               Download CSV
             </Button>
@@ -268,7 +269,8 @@ function selectionColumn(
 }
 
 interface Listed {
-  readonly url: string
+  /** Identifies the query. */
+  readonly key: string
   /** Jobs submitted after this time are not listed. */
   readonly until: number
   page: JobsPage | undefined
@@ -287,26 +289,30 @@ function keepFocus({ target }: FocusEvent): void {
  * Loads the rows and updates them in place. New jobs and changes in sort order appear only when the
  * user refreshes.
  */
-function useRows(url: string): {
+function useRows(query: QueryOf<'GET /v1/view/jobs'>): {
   readonly page: JobsPage | undefined
   readonly error: Refused | undefined
   renew(): void
 } {
   const [, again] = useState(0)
+  const key = JSON.stringify(query)
   const begin = (): Listed => ({
-    url,
+    key,
     until: currentSigner().at + clockGapMs,
     page: undefined,
   })
   const now = useRef<Listed | undefined>(undefined)
-  const isBack = !now.current && lastListed?.url === url && history.state === lastListed.until
+  const isBack = !now.current && lastListed?.key === key && history.state === lastListed.until
   now.current ??= (isBack ? lastListed : undefined) ?? begin()
   const last = useRef(now.current.page)
-  if (now.current.url !== url) now.current = begin()
+  if (now.current.key !== key) now.current = begin()
   const { current } = now
-  const { value, error } = useResponse<JobsPage>(`${url}&until=${current.until}`, 0, () => {
-    const ids = current.page?.rows.map(({ job }) => job) ?? []
-    return ids.length === 0 ? '' : `&shown=${ids.join()}`
+  const { value, error } = useResponse('GET /v1/view/jobs', {
+    query: { ...query, until: current.until },
+    moreQuery() {
+      const shown = current.page?.rows.map(({ job }) => job) ?? []
+      return shown.length === 0 ? {} : { shown }
+    },
   })
   if (value) last.current = current.page = value
   useLayoutEffect(() => {

@@ -1,8 +1,8 @@
 // Opens the submit form for a resubmission, after loading the failed tasks that it needs.
 
 import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { linkTo } from '../shared/route.ts'
+import { call, Refused } from '../shared/session.ts'
 import type { ResubmitOffer } from './resubmit-offers.ts'
 
 /** The daemon's page size limit, and the maximum number of pages requested. */
@@ -27,9 +27,10 @@ async function allFailed(job: string): Promise<readonly TaskRow[]> {
   const rows: TaskRow[] = []
   let from: number | undefined = 0
   for (let page = 0; page < pagesMax && from !== undefined; page++) {
-    const response: TasksPage = await apiRequest<TasksPage>(
-      withQuery(`v1/view/jobs/${job}/tasks`, { state: 'failed', from, limit: rowsMax }),
-    )
+    const response: TasksPage = await call('GET /v1/view/jobs/:id/tasks', {
+      id: job,
+      query: { state: 'failed', from, limit: rowsMax },
+    })
     rows.push(...response.rows)
     from = response.next
   }

@@ -15,7 +15,7 @@ export function Login({ why, place }: { why: Refused; place: PageRoute }): Rende
   const [failure, setFailure] = useState('')
   const [isBusy, setBusy] = useState(false)
   const [info, setInfo] = useState<SignOnInfo | 'unknown'>()
-  useEffect(() => void send<SignOnInfo>('v1/sign-on').then(setInfo, () => setInfo('unknown')), [])
+  useEffect(() => void send('GET /v1/sign-on').then(setInfo, () => setInfo('unknown')), [])
   const signOn = info === 'unknown' || info?.method === 'off' ? undefined : info
   const { site, federationName } = currentSiteInfo() ?? {}
   useEffect(() => void (document.title = `Sign in · ${site ?? 'gridnode'}`), [site])

@@ -4,7 +4,6 @@
 // address bar first. Sign-on starts only when the user asks for it.
 
 import type { SessionResponse } from '../../../../protocol/api/console.ts'
-import type { SignOnFinish, SignOnStart } from '../../../../protocol/api/sign-on.ts'
 import { loadSiteInfo, logIn, Refused, send } from '../shared/session.ts'
 
 const pendingName = 'gridnode sign-on'
@@ -18,7 +17,7 @@ interface Pending {
 /** `reauthenticates` lets the user choose another account at the provider. */
 export async function startSignOn(reauthenticates: boolean): Promise<void> {
   const body = reauthenticates ? { again: 1 } : {}
-  const { url, attempt } = await send<SignOnStart>('v1/sign-on/start', { body })
+  const { url, attempt } = await send('POST /v1/sign-on/start', { body })
   const pending: Pending = { attempt, to: location.hash }
   sessionStorage.setItem(pendingName, JSON.stringify(pending))
   location.assign(url)
@@ -48,6 +47,6 @@ function notStartedHere(error: unknown): never {
 async function redeem(attempt: string, response: string): Promise<SessionResponse> {
   // The login page needs the site's information if the attempt is refused.
   await loadSiteInfo()
-  const { code } = await send<SignOnFinish>('v1/sign-on/finish', { body: { attempt, response } })
+  const { code } = await send('POST /v1/sign-on/finish', { body: { attempt, response } })
   return logIn(code)
 }

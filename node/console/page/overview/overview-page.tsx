@@ -1,7 +1,7 @@
 // The landing page: the user's jobs and credit, and the free capacity of the sites.
 // Administrators also see the state of the site.
 
-import type { JobsPage, MoneyResponse } from '../../../../protocol/api/console.ts'
+import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { reasonText } from '../jobs/job-state.ts'
@@ -26,7 +26,7 @@ const pollIntervalMs = 30_000
 const sitesShown = 6
 
 export function Overview({ who }: PageProps): Rendered {
-  const { value: recent, error } = useResponse<JobsPage>('v1/view/jobs?limit=8')
+  const { value: recent, error } = useResponse('GET /v1/view/jobs', { query: { limit: 8 } })
   const hasJobs = recent && recent.rows.length > 0
   return (
     <>
@@ -80,7 +80,7 @@ export function Overview({ who }: PageProps): Rendered {
 }
 
 function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
-  const { value: money } = useResponse<MoneyResponse>('v1/view/money')
+  const { value: money } = useResponse('GET /v1/view/money')
   const total = (rows: readonly { readonly amount: string }[]): string =>
     hundredths(String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n)))
   const allowance = money?.allowances.find(({ left }) => left !== undefined)
@@ -134,7 +134,7 @@ const columns: readonly Column<JobSummary>[] = [
 ]
 
 function FailedJobs(): Rendered {
-  const { value, error } = useResponse<JobsPage>('v1/view/jobs?kind=failed&limit=3')
+  const { value, error } = useResponse('GET /v1/view/jobs', { query: { kind: 'failed', limit: 3 } })
   return (
     <Card
       flush
@@ -164,7 +164,7 @@ const freeCores = (offer: OfferRow): number => (unavailableReason(offer) ? 0 : o
 
 /** Lists the user's own site and the sites with the most free cores. */
 function Capacity(): Rendered {
-  const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
+  const { value: offers, error } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
   const free = offers?.reduce((sum, offer) => sum + freeCores(offer), 0) ?? 0
   const available = offers?.filter((offer) => !unavailableReason(offer)).length ?? 0
   const shown = offers

@@ -1,10 +1,7 @@
 // The administrator's part of the Overview page: health, load, guests and peers.
 
 import { useState } from 'preact/hooks'
-import type { HistoryResponse, TodayResponse } from '../../../../protocol/api/console.ts'
-import type { HostedJobsResponse } from '../../../../protocol/api/guests.ts'
 import type { HealthResponse } from '../../../../protocol/api/health.ts'
-import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { Ago } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, message, plural } from '../shared/format.ts'
@@ -20,15 +17,15 @@ const trend = { spanMs: 43_200_000, stepMs: 300_000 }
 const problemsShown = 3
 
 export function SiteSummary(): Rendered {
-  const { value: health, error } = useResponse<HealthResponse>('v1/health', pollIntervalMs)
-  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: today } = useResponse<TodayResponse>('v1/view/today', pollIntervalMs)
-  const { value: hosted } = useResponse<HostedJobsResponse>('v1/view/guests', pollIntervalMs)
+  const { value: health, error } = useResponse('GET /v1/health', { everyMs: pollIntervalMs })
+  const { value: offers } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
+  const { value: today } = useResponse('GET /v1/view/today', { everyMs: pollIntervalMs })
+  const { value: hosted } = useResponse('GET /v1/view/guests', { everyMs: pollIntervalMs })
   const [fromMs] = useState(Date.now() - trend.spanMs)
-  const { value: history } = useResponse<HistoryResponse>(
-    `v1/view/history?from=${fromMs}`,
-    trend.stepMs,
-  )
+  const { value: history } = useResponse('GET /v1/view/history', {
+    query: { from: fromMs },
+    everyMs: trend.stepMs,
+  })
   if (!health) return <Pending error={error} />
   const own = offers?.find((offer) => offer.own)
   const busy = own ? own.coresTotal - own.coresFree : 0

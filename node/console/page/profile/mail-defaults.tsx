@@ -1,14 +1,13 @@
 // The form for a user's default mail notifications and address.
 
 import { useState } from 'preact/hooks'
-import type { NoticesResponse } from '../../../../protocol/api/users.ts'
 import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import { Pending } from '../shared/status.tsx'
 
 const eventLabels: Readonly<Record<Exclude<NoticeKind, 'ending'>, string>> = {
@@ -20,7 +19,7 @@ const eventLabels: Readonly<Record<Exclude<NoticeKind, 'ending'>, string>> = {
 }
 
 export function MailDefaults({ user }: { user: string }): Rendered {
-  const { value, error } = useResponse<NoticesResponse>('v1/view/notices')
+  const { value, error } = useResponse('GET /v1/view/notices')
   const [outcome, setOutcome] = useState<string | Refused>('')
   if (!value) return <Pending error={error} />
   if (!value.isSent) {
@@ -35,7 +34,7 @@ export function MailDefaults({ user }: { user: string }): Rendered {
     event.preventDefault()
     const form = new FormData(event.target as HTMLFormElement)
     const [notify, to] = [form.getAll('notify'), (form.get('to') as string | null)?.trim()]
-    apiRequest('v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
+    call('POST /v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
       () => setOutcome('Saved. This applies to jobs that you submit from now on.'),
       (cause: unknown) =>
         setOutcome(

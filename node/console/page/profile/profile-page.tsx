@@ -12,14 +12,14 @@ import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { applyTheme, preferenceOf, setPreference } from '../shared/preferences.ts'
-import { apiRequest, currentSigner } from '../shared/session.ts'
+import { call, currentSigner } from '../shared/session.ts'
 import { hasShortcuts, setShortcuts } from '../shared/shortcuts.tsx'
 import { Pending } from '../shared/status.tsx'
 import { keyColumns } from './key-columns.tsx'
 import { MailDefaults } from './mail-defaults.tsx'
 
 export function Me(): Rendered {
-  const { value, error } = useResponse<AccountResponse>('v1/view/account')
+  const { value, error } = useResponse('GET /v1/view/account')
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Profile" error={error} />
   const own = currentSigner().key.publicKey
@@ -174,5 +174,5 @@ async function removeKey(key: string): Promise<AccountResponse> {
     },
     { user, key: own },
   )
-  return apiRequest<AccountResponse>('v1/view/account', { text: note })
+  return call('POST /v1/view/account', { body: note })
 }

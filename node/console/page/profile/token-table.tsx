@@ -9,7 +9,7 @@ import { Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, hundredths, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { signedNote } from '../shared/notes.ts'
-import { apiRequest, currentSigner } from '../shared/session.ts'
+import { call, currentSigner } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
 
 export const scopeLabels: Readonly<Record<TokenScope, string>> = {
@@ -102,5 +102,6 @@ export async function requestToken<Kind extends keyof KeyResponses & `${string}_
   const { site, user, key, at } = currentSigner()
   const request = { user, key: key.publicKey, site, at, action: { kind, ...fields } }
   const { note } = await signedNote('keys', request, { user, key })
-  return apiRequest('v1/view/tokens', { text: note })
+  // The action is inside the signed note, where the type of the route cannot see it.
+  return (await call('POST /v1/view/tokens', { body: note })) as KeyResponses[Kind]
 }

@@ -17,7 +17,7 @@ import { curlExample, newToken } from './new-token.ts'
 import { requestToken, scopeLabels, TokenTable } from './token-table.tsx'
 
 export function Tokens({ who }: PageProps): Rendered {
-  const { value, error } = useResponse<TokensResponse>('v1/view/tokens')
+  const { value, error } = useResponse('GET /v1/view/tokens')
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="API tokens" error={error} />
   const ownActions = (row: TokenRow): Rendered => (

@@ -1,7 +1,6 @@
 // The form that requests machines, like `gridnode rent`, followed by the offers for it.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../../../protocol/rules/jobs/constraints.ts'
 import { Button, Field, FieldGroup } from '../shared/controls.tsx'
 import { plural, sentence } from '../shared/format.ts'
@@ -198,7 +197,7 @@ function SiteCounts({
   change: (form: RentalForm) => void
 }): Rendered {
   const [wasUsed] = useState(form.at.length > 0)
-  const { value = [], error } = useResponse<readonly OfferRow[]>('v1/offers', 60_000)
+  const { value = [], error } = useResponse('GET /v1/offers', { everyMs: 60_000 })
   const sites = value.flatMap(({ site, rentals }) =>
     rentals ? [{ site, cores: rentals.cores }] : [],
   )

@@ -2,7 +2,7 @@
 
 import type { DraftJob, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import type { RentalPlan, RentalQuoteResponse } from '../../../../protocol/api/quotes.ts'
-import { apiRequest, currentSigner } from '../shared/session.ts'
+import { call, currentSigner } from '../shared/session.ts'
 import type { Dropped } from '../submit/dropped.ts'
 import { draftBody, withShell, type DraftText } from '../submit/parsed-draft.ts'
 import { submitJob } from '../submit/submit-job.ts'
@@ -34,7 +34,7 @@ export async function searchOffers(
   const { request } = checked
   const { options, machines } = request
   const text = { script: withShell(request.script), fileName: 'rental', args: '', options }
-  const draft = await apiRequest<DraftResponse>('v1/view/draft', { body: draftBody(text) })
+  const draft = await call('POST /v1/view/draft', { body: draftBody(text) })
   const fault = draft.faults.map(({ words }) => words).join('; ') || scriptFault(draft, dropped)
   if (fault || !draft.job) return { errors: { ...draft.wrong, ...(fault && { script: fault }) } }
   const job = {
@@ -44,7 +44,7 @@ export async function searchOffers(
   }
   const { notify: _, notify_to: __, ...wishes } = draft.job.wishes
   const sizeBytes = dropped.files.reduce((sum, { bytes }) => sum + bytes, 0)
-  const quote = await apiRequest<RentalQuoteResponse>('v1/quotes/rental', {
+  const quote = await call('POST /v1/quotes/rental', {
     body: {
       job: { ...job.document, inputs_bytes: sizeBytes },
       wishes,

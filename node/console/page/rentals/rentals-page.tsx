@@ -2,9 +2,7 @@
 // administrator also sees the bookings on this site.
 
 import { useState } from 'preact/hooks'
-import type { JobsPage } from '../../../../protocol/api/console.ts'
-import type { HostedJobsResponse } from '../../../../protocol/api/guests.ts'
-import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { sendJobRequest } from '../jobs/job-requests.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
@@ -20,14 +18,13 @@ import { cancelCostText } from './rental-text.ts'
 import { periodText, Timeline, type Period } from './timeline.tsx'
 
 const openMax = 100
-const listPath = 'v1/view/jobs?type=rental'
-const openPath = `${listPath}&kind=open&limit=${openMax}`
-const endedPath = `${listPath}&state=done,failed,cancelled,expired&limit=50`
+const openQuery = { type: 'rental', kind: 'open', limit: openMax }
+const endedQuery = { type: 'rental', state: ['done', 'failed', 'cancelled', 'expired'], limit: 50 }
 const byStart = (one: Period, other: Period): number => one.startEpochMs - other.startEpochMs
 
 export function Rentals({ place, who }: PageProps): Rendered {
-  const open = useResponse<JobsPage>(openPath, 30_000)
-  const ended = useResponse<JobsPage>(endedPath)
+  const open = useResponse('GET /v1/view/jobs', { query: openQuery, everyMs: 30_000 })
+  const ended = useResponse('GET /v1/view/jobs', { query: endedQuery })
   const [cancelling, setCancelling] = useState('')
   if (!open.value || !ended.value)
     return <Pending title="Rentals" error={open.error ?? ended.error} />
@@ -126,7 +123,7 @@ const endedColumns: readonly Column<JobSummary>[] = [
 
 /** Reports whether the sites have confirmed the rental that was just booked [RENT-8]. */
 function Confirmation({ job }: { job: string }): Rendered | null {
-  const { value } = useResponse<JobDetail>(`v1/jobs/${job}`)
+  const { value } = useResponse('GET /v1/jobs/:id', { id: job })
   if (!value?.rental) return null
   const { rental, endedEpochMs } = value
   if (rental.failure) {
@@ -186,8 +183,8 @@ function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): R
 /** The rentals of other sites, and those of this site's own users, on this site's cores. */
 function SiteBookings(): Rendered {
   const site = currentSiteInfo()?.site ?? ''
-  const hosted = useResponse<HostedJobsResponse>('v1/view/guests', 10_000)
-  const local = useResponse<JobsPage>(`${openPath}&whose=all&site=${site}`)
+  const hosted = useResponse('GET /v1/view/guests', { everyMs: 10_000 })
+  const local = useResponse('GET /v1/view/jobs', { query: { ...openQuery, whose: 'all', site } })
   const guests = (hosted.value?.jobs ?? []).flatMap(
     ({ rental, home, job, name, owner }): Period[] =>
       rental && home !== site

@@ -6,13 +6,9 @@
 // so the page does not flicker. After an error, the retry delay grows to 30 seconds.
 
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type {
-  ChangedJobs,
-  ChangesResponse,
-  SessionResponse,
-} from '../../../../protocol/api/console.ts'
-import { withQuery } from './route.ts'
-import { apiRequest, Refused } from './session.ts'
+import type { ChangedJobs, SessionResponse } from '../../../../protocol/api/console.ts'
+import type { AnyArgs, ArgsList, QueryOf } from '../../../../protocol/api/route-request.ts'
+import { call, callAny, Refused, withoutEmpty, type ApiRoute, type Received } from './session.ts'
 import { ageMaxMs, restMs, whileVisible } from './while-visible.ts'
 
 export interface ResponseState<Body> {
@@ -67,12 +63,10 @@ async function pollChanges(signal: AbortSignal): Promise<never> {
   let failures = 0
   for (;;) {
     try {
-      const wait = latest.at === '' ? '' : waitSeconds
+      const wait = latest.at === '' ? undefined : waitSeconds
       const params = { wait, since: latest.at, pages: await visiblePageCount() }
       const requestedMs = performance.now()
-      const { at, jobs } = await apiRequest<ChangesResponse>(withQuery('v1/view/changes', params), {
-        signal,
-      })
+      const { at, jobs } = await call('GET /v1/view/changes', { query: params, signal })
       notify({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
       failures = 0
       await sleep(restMs(performance.now() - requestedMs), signal)
@@ -147,19 +141,33 @@ export function useDisconnectedSince(): number {
   return since
 }
 
-/**
- * Requests `path` and keeps the response current.
- *
- * @param everyMs polling interval for data that does not depend on jobs; from one minute up, it is
- * also the minimum interval
- * @param more returns extra query parameters to append at request time
- */
-export function useResponse<Body>(
-  path: string,
-  everyMs = 0,
-  more = (): string => '',
-): ResponseState<Body> {
-  const [state, setState] = useState<ResponseState<Body> & { readonly path: string }>({ path })
+interface Polling<R extends GetRoute> {
+  /**
+   * The polling interval for data that does not depend on jobs. From one minute up, it is also the
+   * minimum interval.
+   */
+  readonly everyMs?: number
+  /** Returns query parameters that are added at request time. A change does not cause a request. */
+  readonly moreQuery?: () => Partial<QueryOf<R>>
+}
+
+type GetRoute = Extract<ApiRoute, `GET ${string}`>
+
+/** Sends a request and keeps the response current. */
+export function useResponse<R extends GetRoute>(
+  route: R,
+  ...args: ArgsList<R, Polling<R>>
+): ResponseState<Received<R>>
+export function useResponse(
+  route: GetRoute,
+  {
+    everyMs = 0,
+    moreQuery,
+    ...args
+  }: AnyArgs & { everyMs?: number; moreQuery?: () => AnyArgs['query'] } = {},
+): ResponseState<unknown> {
+  const path = withoutEmpty(route, args).path.slice(1)
+  const [state, setState] = useState<ResponseState<unknown> & { readonly path: string }>({ path })
   // Sends the request before the page is painted, so that both overlap.
   useLayoutEffect(() => {
     const stop = new AbortController()
@@ -171,7 +179,8 @@ export function useResponse<Body>(
       while (isStale && !stop.signal.aborted) {
         isStale = false
         try {
-          const value = await apiRequest<Body>(`${path}${more()}`, { signal: stop.signal })
+          const query = { ...args.query, ...moreQuery?.() }
+          const value = await callAny(route, { ...args, query, signal: stop.signal })
           respondedMs = performance.now()
           if (!stop.signal.aborted) setState({ path, value })
         } catch (error) {

@@ -2,7 +2,7 @@
 // different port and browser storage is per port. The browser's copy applies until the daemon
 // responds, so that the theme does not flash on reload.
 
-import { apiRequest, currentSession } from './session.ts'
+import { call, currentSession } from './session.ts'
 
 /** Preferences changed since the page was loaded. */
 const chosen = new Map<string, string>()
@@ -24,7 +24,7 @@ export function setPreference(name: string, value: string): void {
   localStorage.setItem(`gridnode ${name}`, value)
   // An auditor's preferences stay in the browser. A failure to store one is harmless.
   if (currentSession()?.choices)
-    void apiRequest('v1/view/choices', { body: { name, value } }).catch(() => {})
+    void call('POST /v1/view/choices', { body: { name, value } }).catch(() => {})
 }
 
 /** Whether full dates and unrounded amounts are shown, for users who cannot use tooltips. */

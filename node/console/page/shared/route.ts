@@ -42,7 +42,7 @@ export function linkTo(path: string, query: Query = {}): string {
 }
 
 /** Appends a query string, omitting empty values. */
-export function withQuery(path: string, query: Query): string {
+function withQuery(path: string, query: Query): string {
   const pairs = Object.entries(query)
     .filter(([, value]) => value !== undefined && value !== '')
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`)

@@ -3,18 +3,20 @@
 // Invariants: the private key is not extractable. The session token is only in this page's memory.
 // The login code is removed from the address bar before anything else happens.
 
-import type {
-  LoginInfoResponse,
-  SessionResponse,
-  TicketResponse,
-} from '../../../../protocol/api/console.ts'
+import type { LoginInfoResponse, SessionResponse } from '../../../../protocol/api/console.ts'
 import type { ApiError } from '../../../../protocol/api/jobs.ts'
 import {
   requestFor,
   type AnyArgs,
   type ArgsList,
-  type JsonRoute,
+  type BytesRoute,
+  type LineOf,
+  type LinesRoute,
   type ResponseOf,
+  type Abortable,
+  type Route,
+  type RouteRequest,
+  type WebSocketRoute,
 } from '../../../../protocol/api/route-request.ts'
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import { idleSeconds } from './idle.ts'
@@ -28,6 +30,15 @@ export class Refused extends Error {
     this.code = code
   }
 }
+
+/** The routes that a page can request. It cannot open a WebSocket. */
+export type ApiRoute = Exclude<Route, WebSocketRoute>
+export type CallArgs<R extends ApiRoute> = ArgsList<R, Abortable, Blob>
+/** A response of JSON Lines is read completely. */
+export type Received<R extends ApiRoute> = R extends LinesRoute
+  ? readonly LineOf<R>[]
+  : ResponseOf<R>
+export type Download = RouteRequest<BytesRoute>
 
 const loggedOutName = 'gridnode logged out'
 
@@ -86,7 +97,7 @@ async function openAsAnyone(code: string): Promise<SessionResponse> {
 
 /** Ends this browser's login in all of its tabs, and discards what this tab has stored. */
 export async function logOut(): Promise<void> {
-  await apiRequest('v1/session/end', { body: {} }).catch((error: unknown) => {
+  await call('POST /v1/session/end', { body: {} }).catch((error: unknown) => {
     if (!(error instanceof Refused) || error.code !== 'no_login') throw error
   })
   localStorage.setItem(loggedOutName, '1')
@@ -99,7 +110,7 @@ export async function logOut(): Promise<void> {
 export const hasLoggedOut = (): boolean => localStorage.getItem(loggedOutName) !== null
 
 export async function loadSiteInfo(): Promise<LoginInfoResponse> {
-  return (siteInfo = await send<LoginInfoResponse>('v1/view/door'))
+  return (siteInfo = await send('GET /v1/view/door'))
 }
 
 async function open(code: string): Promise<SessionResponse> {
@@ -128,7 +139,7 @@ async function open(code: string): Promise<SessionResponse> {
   const text = new TextEncoder().encode(sessionText(login))
   const signature = hex(new Uint8Array(await sign(text)))
   const { site: _, ...body } = login
-  session = await send<SessionResponse>('v1/session', { body: { ...body, signature } })
+  session = await send('POST /v1/session', { body: { ...body, signature } })
   // The next session tries again, and `exec` explains a missing note.
   sendVouches(session).catch(() => {})
   return session
@@ -142,51 +153,46 @@ async function sendVouches({ missingVouches = [] }: SessionResponse): Promise<vo
   const signed = missingVouches.map((one) => signedNote('vouch', { ...own, ...one }, { user, key }))
   const notes = (await Promise.all(signed)).map(({ note }) => note)
   const request = { user, key: key.publicKey, site, at, action: { kind: 'vouch', notes } }
-  await send('v1/view/tokens', { text: (await signedNote('keys', request, { user, key })).note })
-}
-
-/** Sends a request to the daemon. An expired session is renewed with the browser's key. */
-export function call<R extends JsonRoute>(
-  route: R,
-  ...args: ArgsList<R, { readonly signal?: AbortSignal | undefined }>
-): Promise<ResponseOf<R>>
-export function call(
-  route: JsonRoute,
-  args: AnyArgs & { readonly signal?: AbortSignal | undefined } = {},
-): Promise<unknown> {
-  const query = Object.fromEntries(Object.entries(args.query ?? {}).filter(([, one]) => one !== ''))
-  const { path, body } = requestFor(route, { ...args, query })
-  return apiRequest(path.slice(1), {
-    ...(typeof body === 'string'
-      ? { text: body }
-      : body instanceof Uint8Array
-        ? { bytes: new Blob([body as Uint8Array<ArrayBuffer>]) }
-        : body instanceof Blob
-          ? { bytes: body }
-          : body && { body }),
-    ...(args.signal && { signal: args.signal }),
+  await send('POST /v1/view/tokens', {
+    body: (await signedNote('keys', request, { user, key })).note,
   })
 }
 
 /** Sends a request to the daemon. An expired session is renewed with the browser's key. */
-export async function apiRequest<Body>(path: string, options: SendOptions = {}): Promise<Body> {
+export function call<R extends ApiRoute>(route: R, ...args: CallArgs<R>): Promise<Received<R>>
+export function call(route: ApiRoute, args?: AnyArgs & Abortable): Promise<unknown> {
+  return callAny(route, args)
+}
+
+/** For `call` and `useResponse`, whose signatures check the arguments and type the response. */
+export async function callAny(route: ApiRoute, args?: AnyArgs & Abortable): Promise<unknown> {
   if (!session) await logIn()
   try {
-    return await send<Body>(path, options)
+    return await sendAny(route, args)
   } catch (error) {
     if (!(error instanceof Refused) || error.code !== 'no_login') throw error
     await logIn()
-    return send<Body>(path, options)
+    return sendAny(route, args)
   }
+}
+
+/** Builds the request for a download. */
+export const downloadOf: <R extends BytesRoute>(route: R, ...args: ArgsList<R>) => RouteRequest<R> =
+  withoutEmpty
+
+/** Builds a request without its empty query parameters, which pages use for defaults. */
+export function withoutEmpty<R extends ApiRoute>(route: R, args: AnyArgs = {}): RouteRequest<R> {
+  const query = Object.entries(args.query ?? {}).filter(([, value]) => value !== '')
+  return requestFor(route, { ...args, query: Object.fromEntries(query) })
 }
 
 /** Downloads at most the first `bytesMax` bytes of a file. */
 export async function requestBytes(
-  path: string,
+  { path }: Download,
   bytesMax: number,
   signal: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { ticket } = await apiRequest<TicketResponse>('v1/ticket', { body: { path }, signal })
+  const { ticket } = await call('POST /v1/ticket', { body: { path }, signal })
   const response = await fetch(`d/${ticket}/part`, { signal })
   if (!response.ok || !response.body) {
     const { code, message } = ((await response.json()) as ApiError).error
@@ -206,17 +212,9 @@ export async function requestBytes(
   return bytes.slice(0, length)
 }
 
-/** Request options. At most one of `body` (JSON), `text` and `bytes` (an upload) is set. */
-interface SendOptions {
-  readonly body?: object
-  readonly text?: string
-  readonly bytes?: Blob
-  readonly signal?: AbortSignal
-}
-
 /** Streams a response from the daemon to a downloaded file. */
-export async function download(path: string, name: string): Promise<void> {
-  const { ticket } = await apiRequest<TicketResponse>('v1/ticket', { body: { path } })
+export async function download({ path }: Download, name: string): Promise<void> {
+  const { ticket } = await call('POST /v1/ticket', { body: { path } })
   const link = document.createElement('a')
   link.href = `d/${ticket}/${encodeURIComponent(name)}`
   link.download = name
@@ -224,25 +222,29 @@ export async function download(path: string, name: string): Promise<void> {
 }
 
 /** Sends a request without logging in first. */
-export async function send<Body>(
-  path: string,
-  { body, text, bytes, signal }: SendOptions = {},
-): Promise<Body> {
-  const content = body ? JSON.stringify(body) : (text ?? bytes)
-  const response = await fetch(path, {
-    method: bytes ? 'PUT' : content === undefined ? 'GET' : 'POST',
+export function send<R extends ApiRoute>(route: R, ...args: CallArgs<R>): Promise<Received<R>>
+export function send(route: ApiRoute, args?: AnyArgs & Abortable): Promise<unknown> {
+  return sendAny(route, args)
+}
+
+async function sendAny(route: ApiRoute, args?: AnyArgs & Abortable): Promise<unknown> {
+  const { method, path, body } = withoutEmpty(route, args)
+  const isJson = typeof body === 'object' && !(body instanceof Blob)
+  // The path is relative, because a reverse proxy may serve the console below a prefix.
+  const response = await fetch(path.slice(1), {
+    method,
     headers: {
       ...(session && {
         'x-gridnode-session': session.session,
         'x-gridnode-idle': String(idleSeconds()),
       }),
-      ...(body && { 'content-type': 'application/json' }),
+      ...(isJson && { 'content-type': 'application/json' }),
     },
-    ...(content !== undefined && { body: content }),
-    ...(signal && { signal }),
+    ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
+    ...(args?.signal && { signal: args.signal }),
   })
   const result = await contentOf(response)
-  if (response.ok) return result as Body
+  if (response.ok) return result
   if (result === undefined || result instanceof Uint8Array) throw refusedByProxy(response.status)
   const { code, message } = (result as ApiError).error
   throw new Refused(code, message)
@@ -259,11 +261,14 @@ function refusedByProxy(status: number): Refused {
   )
 }
 
-/** Returns the parsed JSON body, or the raw bytes of any other content type. */
+/** Returns the parsed JSON or JSON Lines, or the raw bytes of any other content type. */
 async function contentOf(response: Response): Promise<unknown> {
   if (response.status === 204) return undefined
-  const isJson = response.headers.get('content-type')?.startsWith('application/json')
-  return isJson ? response.json() : new Uint8Array(await response.arrayBuffer())
+  const type = response.headers.get('content-type') ?? ''
+  if (type.startsWith('application/json')) return response.json()
+  if (!type.startsWith('application/x-ndjson')) return new Uint8Array(await response.arrayBuffer())
+  const lines = (await response.text()).split('\n').filter((line) => line !== '')
+  return lines.map((line): unknown => JSON.parse(line))
 }
 
 /** Returns this browser's key for this origin. It is generated only at login with a code. */

@@ -1,16 +1,16 @@
 // The audit log page: site-wide administrative actions, with their time and user.
 
 import { useState } from 'preact/hooks'
-import type { ActRow, ActsPage } from '../../../../protocol/api/console.ts'
+import type { ActRow } from '../../../../protocol/api/console.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { apiRequest } from '../shared/session.ts'
+import { call } from '../shared/session.ts'
 import { Empty, ErrorState, Pending } from '../shared/status.tsx'
 import { adminLogCsv } from './csv-exports.ts'
 
@@ -20,10 +20,10 @@ const pollIntervalMs = 10_000
 export function Acts({ place: { query } }: PageProps): Rendered {
   const skip = Number(query.get('skip') ?? 0)
   const sort = query.get('sort') ?? ''
-  const { value, error } = useResponse<ActsPage>(
-    withQuery('v1/acts', { sort, skip: skip || '', limit }),
-    pollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/acts', {
+    query: { sort, skip: skip || undefined, limit },
+    everyMs: pollIntervalMs,
+  })
   const from = (at: number): string => linkTo('acts', { sort, skip: Math.max(0, at) || '' })
   const [before, after] = sort === '' || sort === 'when' ? ['Newer', 'Older'] : ['Previous', 'Next']
   const [downloadError, setDownloadError] = useState<Error>()
@@ -103,9 +103,9 @@ const exportPageSize = 1_000
 async function downloadAll(sort: string): Promise<void> {
   const rows: ActRow[] = []
   for (let more = true; more;) {
-    const page = await apiRequest<ActsPage>(
-      withQuery('v1/acts', { sort, skip: rows.length || '', limit: exportPageSize }),
-    )
+    const page = await call('GET /v1/acts', {
+      query: { sort, skip: rows.length || undefined, limit: exportPageSize },
+    })
     rows.push(...page.rows)
     more = page.more
   }

@@ -1,8 +1,6 @@
 // The Federation page: the other sites as a map and as a table.
 
-import type { TradeResponse } from '../../../../protocol/api/console.ts'
-import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
-import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
+import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Command, Money } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -35,16 +33,14 @@ const pollIntervalMs = 10_000
 const tradePollIntervalMs = 300_000
 
 export function Federation(): Rendered {
-  const { value: peers, error } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
-  const { value: offers, error: offersError } = useResponse<readonly OfferRow[]>(
-    'v1/offers',
-    pollIntervalMs,
-  )
-  const { value: ledger, error: ledgerError } = useResponse<LedgerSummary>(
-    'v1/ledger',
-    pollIntervalMs,
-  )
-  const { value: trade } = useResponse<TradeResponse>('v1/view/trade', tradePollIntervalMs)
+  const { value: peers, error } = useResponse('GET /v1/peers', { everyMs: pollIntervalMs })
+  const { value: offers, error: offersError } = useResponse('GET /v1/offers', {
+    everyMs: pollIntervalMs,
+  })
+  const { value: ledger, error: ledgerError } = useResponse('GET /v1/ledger', {
+    everyMs: pollIntervalMs,
+  })
+  const { value: trade } = useResponse('GET /v1/view/trade', { everyMs: tradePollIntervalMs })
   if (!peers || !offers || !ledger)
     return <Pending title="Federation" error={error ?? offersError ?? ledgerError} />
   const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })

@@ -1,12 +1,7 @@
 // Price and load history of sites, and the local site's bid win rate.
 
 import { useState } from 'preact/hooks'
-import type {
-  HistoryPoint,
-  HistoryResponse,
-  MarketResponse,
-  TariffRow,
-} from '../../../../protocol/api/console.ts'
+import type { HistoryPoint, MarketResponse, TariffRow } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
 import { Command, Money, Table, type Column } from '../shared/components.tsx'
@@ -15,7 +10,7 @@ import { clockText, fullDate, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Tabs } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import type { ChartPoint } from './chart-layout.ts'
@@ -48,10 +43,10 @@ export function SiteHistory({ offer }: { offer: OfferRow }): Rendered {
   const [nowMs] = useState(Date.now())
   const [period, setPeriod] = useState(periods[1]!)
   const { site } = offer
-  const { value, error } = useResponse<HistoryResponse>(
-    withQuery('v1/view/history', { site, from: Math.round(nowMs - period.days * dayMs) }),
-    pollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/view/history', {
+    query: { site, from: Math.round(nowMs - period.days * dayMs) },
+    everyMs: pollIntervalMs,
+  })
   const history = error?.code === 'not_found' ? { points: [], stepSeconds: 300 } : value
   return (
     <>
@@ -86,10 +81,7 @@ export function SiteHistory({ offer }: { offer: OfferRow }): Rendered {
 
 /** The history page, which compares several sites. */
 export function History({ query }: Pick<PageProps['place'], 'query'>): Rendered {
-  const { value: offers, error } = useResponse<readonly OfferRow[]>(
-    'v1/offers',
-    offersPollIntervalMs,
-  )
+  const { value: offers, error } = useResponse('GET /v1/offers', { everyMs: offersPollIntervalMs })
   if (!offers) return <Pending title="History" error={error} />
   return <Market offers={offers} query={query} />
 }
@@ -103,10 +95,10 @@ function Market({
 }): Rendered {
   const [period, shown] = [periodOf(query), sitesShown(offers, query)]
   const us = offers.find(({ own }) => own)?.site ?? ''
-  const { value, error } = useResponse<MarketResponse>(
-    withQuery('v1/view/market', { sites: shown.join(','), ...period.query }),
-    pollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/view/market', {
+    query: { sites: shown.join(','), ...period.query },
+    everyMs: pollIntervalMs,
+  })
   const choose = (event: Event): void => {
     const form = (event.target as HTMLInputElement).form!
     const sites = [...form.querySelectorAll<HTMLInputElement>(':checked')]

@@ -16,7 +16,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { AvailabilityBadge } from './availability-badge.tsx'
@@ -28,15 +28,14 @@ const pollIntervalMs = 10_000
 const pricesPollIntervalMs = 60_000
 
 export function OneSite({ name }: { name: string }): Rendered {
-  const { value: offers, error } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: prices } = useResponse<PricesResponse>(
-    withQuery('v1/prices', { site: name }),
-    pricesPollIntervalMs,
-  )
-  const { value: promises } = useResponse<readonly PromisesRow[]>(
-    'v1/view/promises',
-    pricesPollIntervalMs,
-  )
+  const { value: offers, error } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
+  const { value: prices } = useResponse('GET /v1/prices', {
+    query: { site: name },
+    everyMs: pricesPollIntervalMs,
+  })
+  const { value: promises } = useResponse('GET /v1/view/promises', {
+    everyMs: pricesPollIntervalMs,
+  })
   const reliability = promises?.find(({ site }) => site === name)
   if (!offers) return <Pending title={plain(name)} error={error} />
   const offer = offers.find(({ site }) => site === name)

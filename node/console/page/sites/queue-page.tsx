@@ -1,7 +1,7 @@
 // The Queue page: this site's pending jobs in scheduling order, with their priority points and
 // expected start.
 
-import type { QueuePage, QueueRow } from '../../../../protocol/api/console.ts'
+import type { QueueRow } from '../../../../protocol/api/console.ts'
 import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
 import { Command } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
@@ -24,7 +24,7 @@ import { describeQueue, describeStart } from './site-text.ts'
 const pollIntervalMs = 10_000
 
 export function Queue(): Rendered {
-  const { value, error } = useResponse<QueuePage>('v1/view/queue', pollIntervalMs)
+  const { value, error } = useResponse('GET /v1/view/queue', { everyMs: pollIntervalMs })
   const isNarrow = useNarrow()
   if (!value) return <Pending title="Queue" error={error} />
   const rows = value.rows.map((row, at): Placed => ({ ...row, place: at + 1 }))

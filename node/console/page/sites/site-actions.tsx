@@ -3,14 +3,13 @@
 
 import { useState } from 'preact/hooks'
 import type { DrainPreview } from '../../../../protocol/api/console.ts'
-import type { ReloadResponse } from '../../../../protocol/api/site.ts'
 import { Command } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { capitalized, plain, sentence } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { refreshNow } from '../shared/live.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 import { describeDrain, describeReload } from './site-text.ts'
 
@@ -37,19 +36,18 @@ export function SiteHeader({
       .finally(refreshNow)
   const drain = (state: 0 | 1, reason = ''): void =>
     report(
-      apiRequest<{ readonly detail: string }>('v1/drain', { body: { drain: state, reason } }).then(
-        ({ detail }) => sentence(detail),
+      call('POST /v1/drain', { body: { drain: state, reason } }).then(({ detail }) =>
+        sentence(detail),
       ),
     )
   const showPreview = (): void =>
     report(
-      apiRequest<DrainPreview>('v1/view/drain').then((found) => {
+      call('GET /v1/view/drain').then((found) => {
         setPreview(found)
         return ''
       }),
     )
-  const reload = (): void =>
-    report(apiRequest<ReloadResponse>('v1/reload', { body: {} }).then(describeReload))
+  const reload = (): void => report(call('POST /v1/reload', { body: {} }).then(describeReload))
   const confirm = (form: HTMLFormElement): void => {
     const reason = new FormData(form).get('reason')
     setPreview(undefined)

@@ -1,7 +1,6 @@
 // The Site page for administrators: health findings, suggested fixes, key metrics and connections.
 
 import type { Finding, HealthCheck, HealthResponse } from '../../../../protocol/api/health.ts'
-import type { DaemonInfo, OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Ago, Command } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, clockText, fullDate, message, plural, sentence } from '../shared/format.ts'
@@ -31,10 +30,10 @@ export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Ren
 }
 
 function Overview(): Rendered {
-  const { value: health, error } = useResponse<HealthResponse>('v1/health', pollIntervalMs)
-  const { value: info } = useResponse<DaemonInfo>('v1/info', pollIntervalMs)
-  const { value: offers } = useResponse<readonly OfferRow[]>('v1/offers', pollIntervalMs)
-  const { value: peers } = useResponse<readonly PeerRow[]>('v1/peers', pollIntervalMs)
+  const { value: health, error } = useResponse('GET /v1/health', { everyMs: pollIntervalMs })
+  const { value: info } = useResponse('GET /v1/info', { everyMs: pollIntervalMs })
+  const { value: offers } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
+  const { value: peers } = useResponse('GET /v1/peers', { everyMs: pollIntervalMs })
   if (!health) return <Pending title="This site" error={error} />
   return (
     <>

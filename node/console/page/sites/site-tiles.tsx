@@ -1,12 +1,7 @@
 // Cards with the site's key metrics and their sparklines, and a summary of today's activity.
 
 import { useState } from 'preact/hooks'
-import type {
-  HistoryPoint,
-  HistoryResponse,
-  OwnPoint,
-  TodayResponse,
-} from '../../../../protocol/api/console.ts'
+import type { HistoryPoint, OwnPoint } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatPermille } from '../../../../protocol/base/units.ts'
 import { Ago } from '../shared/components.tsx'
@@ -14,7 +9,7 @@ import { capitalized, grouped, hundredths, plain, plural } from '../shared/forma
 import type { Rendered } from '../shared/html.ts'
 import { Card, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { withCurrent } from './market-rows.ts'
 import { describeToday, secondsText } from './site-text.ts'
 import { Spark } from './sparkline.tsx'
@@ -26,11 +21,11 @@ const stepMs = 300_000
 
 export function Tiles({ offer }: { offer: OfferRow | undefined }): Rendered {
   const [fromMs] = useState(Date.now() - shownMs)
-  const { value: history } = useResponse<HistoryResponse>(
-    withQuery('v1/view/history', { from: fromMs }),
-    pollIntervalMs,
-  )
-  const { value: today } = useResponse<TodayResponse>('v1/view/today', todayPollIntervalMs)
+  const { value: history } = useResponse('GET /v1/view/history', {
+    query: { from: fromMs },
+    everyMs: pollIntervalMs,
+  })
+  const { value: today } = useResponse('GET /v1/view/today', { everyMs: todayPollIntervalMs })
   const points = withCurrent(history?.points ?? [], offer, Date.now())
   const silentSince = today?.silentSinceEpochMs
   return (

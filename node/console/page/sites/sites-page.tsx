@@ -10,7 +10,7 @@ import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, replaceRoute, withQuery, type PageRoute } from '../shared/route.ts'
+import { linkTo, replaceRoute, type PageRoute } from '../shared/route.ts'
 import { rowsCsv } from '../shared/sorted-rows.ts'
 import {
   labeled,
@@ -37,14 +37,13 @@ const examples: readonly (readonly [words: string, where: string])[] = [
 
 export function Sites({ query }: Pick<PageRoute, 'query'>): Rendered {
   const where = query.get('where') ?? ''
-  const { value, error } = useResponse<readonly OfferRow[]>(
-    withQuery('v1/offers', { where }),
-    pollIntervalMs,
-  )
-  const { value: promises } = useResponse<readonly PromisesRow[]>(
-    'v1/view/promises',
-    reliabilityPollIntervalMs,
-  )
+  const { value, error } = useResponse('GET /v1/offers', {
+    query: { where },
+    everyMs: pollIntervalMs,
+  })
+  const { value: promises } = useResponse('GET /v1/view/promises', {
+    everyMs: reliabilityPollIntervalMs,
+  })
   // Keeps the previous rows visible while the user types.
   const last = useRef<readonly OfferRow[] | undefined>(undefined)
   if (value) last.current = value

@@ -2,6 +2,7 @@
 // was sent, so an outdated draft is never submitted.
 
 import type { ResubmissionResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
+import type { DraftBody } from '../../../../protocol/api/request-bodies.ts'
 import type { TimeZone } from '../../../../protocol/scripts/job-times.ts'
 import { plain } from '../shared/format.ts'
 
@@ -22,7 +23,7 @@ export interface ParsedDraft {
 
 interface DraftClient {
   readonly signal: AbortSignal
-  ask(body: object): Promise<DraftResponse>
+  ask(body: DraftBody): Promise<DraftResponse>
   /** Whether the error is a definite response from the daemon. */
   isAnswer(error: unknown): boolean
   /** Called when a request gets no response, and is about to be retried. */
@@ -88,8 +89,7 @@ export function optionList(
     .filter(({ value }) => value !== '')
 }
 
-/** Builds the request body for `v1/view/draft`. */
-export function draftBody({ script, fileName, args, options, again }: DraftText): object {
+export function draftBody({ script, fileName, args, options, again }: DraftText): DraftBody {
   return {
     script: withShell(script),
     fileName,

@@ -23,7 +23,7 @@ export function RemoteData({
   draft: DraftResponse | undefined
   change: (part: Partial<Form>) => void
 }): Rendered {
-  const datasets = datasetsOf(useResponse<readonly OfferRow[]>('v1/offers', offersRefreshMs).value)
+  const datasets = datasetsOf(useResponse('GET /v1/offers', { everyMs: offersRefreshMs }).value)
   const lines = linesOf(options['in'] ?? '')
   const [ticked, typed] = [true, false].map((is) =>
     lines.filter((one) => datasets.has(one) === is),

@@ -2,10 +2,10 @@
 // constraints, signed with the browser's key.
 
 import type { DraftJob, DraftResponse, TreeResponse } from '../../../../protocol/api/drafts.ts'
-import type { DaemonInfo, SubmitResponse } from '../../../../protocol/api/jobs.ts'
+import type { SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { apiRequest, currentSigner, Refused } from '../shared/session.ts'
+import { call, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { draftBody, type DraftText } from './parsed-draft.ts'
 import { sendOnce } from './send-once.ts'
@@ -83,10 +83,7 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
   isAnswer: isDefiniteError,
   async send({ id, note, change, secrets }) {
     if (Object.keys(change).length === 0)
-      return apiRequest<SubmitResponse>(
-        'v1/jobs',
-        secrets ? { body: { job: note, secrets } } : { text: note },
-      )
+      return call('POST /v1/jobs', { body: secrets ? { job: note, secrets } : note })
     const { site, user, key, at } = currentSigner()
     const { note: alter } = await signedNote(
       'request',
@@ -103,10 +100,10 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
       },
       { user, key },
     )
-    return apiRequest<SubmitResponse>('v1/jobs', { body: { job: note, alter, secrets } })
+    return call('POST /v1/jobs', { body: { job: note, alter, secrets } })
   },
   async letGo({ id }) {
-    const exists = await apiRequest(`v1/jobs/${id}`).then(
+    const exists = await call('GET /v1/jobs/:id', { id }).then(
       () => true,
       (error: unknown) => {
         if (error instanceof Refused && error.code === 'not_found') return false
@@ -145,7 +142,7 @@ export async function quotesFor(
 function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
   const { document, wishes } = withTimestamps(draft, currentSigner().at)
   const { notify: _, notify_to: __, ...rest } = wishes
-  return apiRequest<QuoteResponse>('v1/quotes', {
+  return call('POST /v1/quotes', {
     body: { job: { ...document, inputs_bytes: sizeBytes }, wishes: rest },
   })
 }
@@ -157,7 +154,7 @@ function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
 async function supportedConstraints(constraints: Members): Promise<Members> {
   if (!('notify' in constraints)) return constraints
   const { notify: _, notify_to: __, ...rest } = constraints
-  return (await apiRequest<DaemonInfo>('v1/info')).tellsOwners ? constraints : rest
+  return (await call('GET /v1/info')).tellsOwners ? constraints : rest
 }
 
 /** Returns the constraints that select a plan, as `gridnode submit --take` does. */

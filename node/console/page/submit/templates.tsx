@@ -6,8 +6,7 @@ import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { withQuery } from '../shared/route.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 
 interface Change {
   readonly was?: string
@@ -38,22 +37,19 @@ export function useTemplates(begin: (template: Template, name: string) => void):
       )
     }
   }
-  useEffect(
-    () => void tried(async () => setNames(await apiRequest<TemplateNames>('v1/view/templates'))),
-    [],
-  )
+  useEffect(() => void tried(async () => setNames(await call('GET /v1/view/templates'))), [])
   return {
     names,
     present,
     problem,
     use: (name, whose) =>
       tried(async () => {
-        begin(await apiRequest<Template>(withQuery('v1/view/template', { name, whose })), name)
+        begin(await call('GET /v1/view/template', { query: { name, whose } }), name)
         setPresent(whose === 'own' ? name : '')
       }),
     change: (change) =>
       tried(async () => {
-        setNames(await apiRequest<TemplateNames>('v1/view/templates', { body: change }))
+        setNames(await call('POST /v1/view/templates', { body: change }))
         setPresent(change.name ?? '')
       }),
   }

@@ -3,8 +3,9 @@
 
 import { bundleHeader } from '../../../../protocol/api/chunk-bundle.ts'
 import type { TreeResponse } from '../../../../protocol/api/drafts.ts'
+import type { DraftBody, DraftTreeFile } from '../../../../protocol/api/request-bodies.ts'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../../web/chunk-upload.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
 import { withRetry } from './retry.ts'
@@ -14,14 +15,14 @@ type Content = Part['file']
 const concurrency = 4
 
 const site: ChunkTarget<Content> = {
-  findMissing: (hashes) => apiRequest('v1/chunks/missing', { body: { hashes } }),
-  put: (hash, content) => apiRequest(`v1/chunks/${hash}`, { bytes: new Blob([content]) }),
+  findMissing: (hashes) => call('POST /v1/chunks/missing', { body: { hashes } }),
+  put: (hash, content) => call('PUT /v1/chunks/:hash', { hash, body: new Blob([content]) }),
   putBundle(contents) {
     const parts = contents.flatMap((one) => [
       bundleHeader(one instanceof Blob ? one.size : one.length),
       one,
     ])
-    return apiRequest('v1/chunks', { bytes: new Blob(parts) })
+    return call('PUT /v1/chunks', { body: new Blob(parts) })
   },
 }
 
@@ -38,7 +39,7 @@ export async function upload(
   {
     again,
     draft,
-  }: { readonly again: TreeResponse | undefined; readonly draft: object | undefined },
+  }: { readonly again: TreeResponse | undefined; readonly draft: DraftBody | undefined },
   onProgress: Progress,
   lost: () => void,
 ): Promise<TreeResponse> {
@@ -46,7 +47,7 @@ export async function upload(
     return again ?? { treeHash: '', sizeBytes: 0 }
   const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
   const parts = new Map<string, Part>()
-  const listed: object[] = []
+  const listed: DraftTreeFile[] = []
   let done = 0
   await readAll(files, ({ path, bytes }, read) => {
     if (read instanceof Unreadable) throw new Refused('inputs_changed', read.message)
@@ -56,7 +57,7 @@ export async function upload(
   })
   const tree = await retrying(
     () =>
-      apiRequest<TreeResponse>('v1/view/tree', {
+      call('POST /v1/view/tree', {
         body: { files: listed, directories, draft, ...(again && { again: again.treeHash }) },
       }),
     lost,
@@ -72,7 +73,7 @@ export async function upload(
   return tree
 }
 
-function listing(path: string, { chunks, ...file }: ReadFile): object {
+function listing(path: string, { chunks, ...file }: ReadFile): DraftTreeFile {
   return { path, ...file, chunks: chunks.map(({ hash }) => hash) }
 }
 

@@ -1,13 +1,9 @@
 // Hooks that connect the submit form to the daemon: parsing the draft, and loading an earlier job.
 
 import { useEffect, useState } from 'preact/hooks'
-import type {
-  ResubmissionResponse,
-  DraftResponse,
-  Template,
-} from '../../../../protocol/api/drafts.ts'
+import type { DraftResponse, Template } from '../../../../protocol/api/drafts.ts'
 import { linkTo, type PageRoute } from '../shared/route.ts'
-import { apiRequest, Refused } from '../shared/session.ts'
+import { call, Refused } from '../shared/session.ts'
 import { emptyForm, type Form } from './form-state.ts'
 import { isOf, parseDraft, type DraftText, type ParsedDraft } from './parsed-draft.ts'
 import { isDefiniteError } from './submit-job.ts'
@@ -36,7 +32,7 @@ export function useDraft(form: DraftText): {
     const stop = new AbortController()
     void parseDraft(form, {
       signal: stop.signal,
-      ask: (body) => apiRequest<DraftResponse>('v1/view/draft', { signal: stop.signal, body }),
+      ask: (body) => call('POST /v1/view/draft', { signal: stop.signal, body }),
       isAnswer: isDefiniteError,
       lost: () => setOffline(true),
     }).then((response) => {
@@ -75,7 +71,7 @@ export function useResubmit(
   useEffect(() => {
     if (job === '') return undefined
     const stop = new AbortController()
-    apiRequest<ResubmissionResponse>(`v1/view/jobs/${job}/again`, { signal: stop.signal }).then(
+    call('GET /v1/view/jobs/:id/again', { id: job, signal: stop.signal }).then(
       ({ script, args, options, inputs, inputsGone, leftOut }) => {
         replace({
           ...emptyForm,

@@ -49,7 +49,7 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
     client: () => ({
       bytes: () => [],
       tolerates: async () => false,
-      get: async (_: string, { jobs }: { jobs: string }) => {
+      call: async (_: string, { query: { jobs } }: { query: { jobs: string } }) => {
         asked.push(jobs)
         return [open!, array].filter(({ job }) => jobs.includes(job))
       },
@@ -90,7 +90,7 @@ t('a wait continues during an outage of the daemon, until the limit', async (ctx
       },
     },
     client: () => ({
-      get: () => Promise.reject(unreachable('down')),
+      call: () => Promise.reject(unreachable('down')),
       tolerates: async () => tolerated.shift(),
     }),
   } as unknown as Context

@@ -49,7 +49,7 @@ t('of several submissions at the same time, one packs the layer', async (ctx) =>
   let packings = 0
   const context = {
     terminal: { env, sleep, nowEpochMs: () => layer.changedEpochMs + 60_000 },
-    client: () => ({ post: async () => ({ missing: [] }) }),
+    client: () => ({ call: async () => ({ missing: [] }) }),
   } as unknown as Context
   const show = (text: string): void => void (packings += Number(text.endsWith('sent')))
   const line = { show, print: () => undefined, clear: () => undefined }

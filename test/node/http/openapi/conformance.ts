@@ -1,8 +1,9 @@
 // Checks responses against the daemon's OpenAPI document [API-2]. The check is stricter than JSON
 // Schema: a field or a reason code that the document does not list is a violation.
 
-import type { Client } from '../../../../cli/base/client.ts'
 import type { OpenApiDocument, OpenApiOperation } from '../../../../node/http/openapi/document.ts'
+import { routeRequest } from '../../../../protocol/api/route-request.ts'
+import type { RawClient } from '../../../raw-client.ts'
 
 /** The keywords that protocol/api/schemas/schema.ts produces. */
 export interface ResponseSchema {
@@ -104,7 +105,10 @@ let served: OpenApiDocument | undefined
  * Wraps the client of a daemon of this version. Violations go to `report` and are not thrown,
  * because a polling test would retry.
  */
-export function checkingResponses(client: Client, report: (violation: string) => void): Client {
+export function checkingResponses(
+  client: RawClient,
+  report: (violation: string) => void,
+): RawClient {
   const checked = async <T>(method: string, path: string, body: T): Promise<T> => {
     if (!/^\/v1\/(jobs|offers|prices|account|trees|chunks)\b/.test(path)) return body
     served ??= await client.get<OpenApiDocument>('/v1/openapi.json').catch(() => undefined)
@@ -115,6 +119,10 @@ export function checkingResponses(client: Client, report: (violation: string) =>
   }
   return {
     ...client,
+    async call(route, ...args) {
+      const { method, path } = routeRequest(route, ...args)
+      return checked(method, path, await client.call(route, ...args))
+    },
     get: async (path, ...rest) => checked('GET', path, await client.get<never>(path, ...rest)),
     post: async (path, ...rest) => checked('POST', path, await client.post<never>(path, ...rest)),
     async *lines(path, ...rest) {

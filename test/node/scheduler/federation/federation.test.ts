@@ -11,10 +11,11 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { usableSites, whyUnusable } from '../../../../node/scheduler/federation/capacity.ts'
-import { Client, type Call } from '../../../../node/scheduler/federation/client.ts'
+import { Client } from '../../../../node/scheduler/federation/client.ts'
 import { uploadInputs } from '../../../../node/scheduler/federation/inputs.ts'
 import type { Detail, Offer } from '../../../../node/scheduler/federation/responses.ts'
 import { copyResults } from '../../../../node/scheduler/federation/results.ts'
+import type { RouteRequest } from '../../../../protocol/api/route-request.ts'
 import { assert, suite } from '../../../harness.ts'
 import { never } from '../../../suites/driver-rig.ts'
 
@@ -22,14 +23,14 @@ const t = suite('federation driver')
 
 /** Returns the responses that a test specifies, as a dishonest site could. */
 class ScriptedClient extends Client {
-  readonly #respond: (call: Call) => unknown
+  readonly #respond: (call: RouteRequest) => unknown
 
-  constructor(respond: (call: Call) => unknown) {
+  constructor(respond: (call: RouteRequest) => unknown) {
     super('')
     this.#respond = respond
   }
 
-  override async *bytes(call: Call): AsyncGenerator<Buffer, void, undefined> {
+  override async *bytes(call: RouteRequest): AsyncGenerator<Buffer, void, undefined> {
     yield Buffer.from(JSON.stringify(this.#respond(call)))
   }
 }
@@ -84,7 +85,7 @@ t("[FED-3] results are written only inside the task's directory, up to a limit",
   const files = ['task/../outside/a', '../outside/b', 'task/link/c', 'task/.gridnode/script'].map(
     (path) => ({ path, sizeBytes: 1, executable: false }),
   )
-  const client = new ScriptedClient(({ path }) => (path.endsWith('/results') ? files : 7))
+  const client = new ScriptedClient(({ route }) => (route.endsWith('/results') ? files : 7))
   const copy = { client, job: 'ab'.repeat(6), directory, signal: never }
   const tasks = { running: 0, returning: 0 }
   const detail: Detail = { job: copy.job, name: '', state: 'done', note: '', tasks, taskRows: [] }

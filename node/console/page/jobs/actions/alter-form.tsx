@@ -1,13 +1,12 @@
 // The form for `gridnode alter`. Empty fields are unchanged.
 
 import { useState } from 'preact/hooks'
-import type { DraftResponse } from '../../../../../protocol/api/drafts.ts'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { Button, Dialog, Field, FieldGroup } from '../../shared/controls.tsx'
 import { capitalized, plain } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
 import { linkTo } from '../../shared/route.ts'
-import { apiRequest, currentSigner, Refused } from '../../shared/session.ts'
+import { call, currentSigner, Refused } from '../../shared/session.ts'
 import { draftBody } from '../../submit/parsed-draft.ts'
 import { withTimestamps } from '../../submit/timestamps.ts'
 import type { RequestOptions } from '../job-requests.ts'
@@ -118,7 +117,7 @@ function Input({
 
 /** Has the daemon parse the options as it would for a submitted job. */
 async function parseOptions(options: Readonly<Record<string, string>>) {
-  const draft = await apiRequest<DraftResponse>('v1/view/draft', {
+  const draft = await call('POST /v1/view/draft', {
     body: draftBody({ script: '#!/bin/sh\n', fileName: 'job', args: '', options }),
   })
   if (!draft.job) return draft

@@ -10,8 +10,8 @@ import { capitalized, grouped } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
 import { useResponse } from '../../shared/live.ts'
 import { preferenceOf, setPreference } from '../../shared/preferences.ts'
-import { linkTo, replaceRoute, withQuery, type PageRoute } from '../../shared/route.ts'
-import { download } from '../../shared/session.ts'
+import { linkTo, replaceRoute, type PageRoute } from '../../shared/route.ts'
+import { download, downloadOf } from '../../shared/session.ts'
 import { Badge, StateBadge } from '../../shared/status.tsx'
 import { logTask } from '../commands.ts'
 import { stepsFrom } from '../failed-steps.ts'
@@ -26,9 +26,9 @@ const streams = ['stdout', 'stderr'] as const
 export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
   const task = logTask(job, query.get('task'))
   const requested = query.get('stream') ?? ''
-  const stream = ['stderr', 'both'].includes(requested) ? requested : 'stdout'
-  const shown = stream === 'both' ? streams : [stream]
-  const logs = [useLog(job.job, task, shown[0]!), useLog(job.job, task, shown[1] ?? '')] as const
+  const stream = requested === 'stderr' || requested === 'both' ? requested : 'stdout'
+  const shown = stream === 'both' ? streams : ([stream] as const)
+  const logs = [useLog(job.job, task, shown[0]), useLog(job.job, task, shown[1] ?? '')] as const
   const [isWrapped, setWrapped] = useState(preferenceOf('log lines') !== 'long')
   const term = query.get('find') ?? ''
   const find = useFind(term, logs)
@@ -39,9 +39,12 @@ export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] 
     setPreference('log lines', checked ? '' : 'long')
     setWrapped(checked)
   }
-  const save = (one: string): void => {
+  const save = (one: (typeof streams)[number]): void => {
     const name = `${job.job.slice(0, 4)}${task === '' ? '' : `-${task}`}.${one}.txt`
-    void download(withQuery(`/v1/jobs/${job.job}/log`, { task, stream: one }), name)
+    void download(
+      downloadOf('GET /v1/jobs/:id/log', { id: job.job, query: { task, stream: one } }),
+      name,
+    )
   }
   return (
     <>
@@ -140,7 +143,7 @@ function FailedSteps({
 
 /** Shows the state of the task whose output is displayed. */
 function TaskNow({ job, task }: { job: JobDetail; task: string }): Rendered {
-  const { value, error } = useResponse<JobDetail>(`v1/jobs/${job.job}?tasks=${task}`)
+  const { value, error } = useResponse('GET /v1/jobs/:id', { id: job.job, query: { tasks: task } })
   if (error || !value) return <span />
   const [row] = value.taskRows
   if (!row) return <StateBadge state="waiting" />

@@ -3,8 +3,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LogPart } from '../../../../../protocol/api/console.ts'
-import { withQuery } from '../../shared/route.ts'
-import { apiRequest, Refused } from '../../shared/session.ts'
+import { call, Refused } from '../../shared/session.ts'
 import { whileVisible } from '../../shared/while-visible.ts'
 import {
   bufferBytesMax,
@@ -52,17 +51,16 @@ const nothing: Written = {
 }
 
 /** @param stream '' to read nothing */
-export function useLog(job: string, task: string, stream: string): LogReader {
+export function useLog(job: string, task: string, stream: 'stdout' | 'stderr' | ''): LogReader {
   const key = `${job}/${task}/${stream}`
   const [written, setWritten] = useState<Written & { readonly key: string }>({ ...nothing, key })
   const reader = useRef<Reader>(undefined)
   useEffect(() => {
     if (stream === '') return undefined
     const stop = new AbortController()
-    const path = `v1/view/jobs/${job}/log`
     reader.current = openReader(
       (query, signal) =>
-        apiRequest<LogPart>(withQuery(path, { task, stream, ...query }), { signal }),
+        call('GET /v1/view/jobs/:id/log', { id: job, query: { task, stream, ...query }, signal }),
       (now) => setWritten({ ...now, key }),
       stop.signal,
     )

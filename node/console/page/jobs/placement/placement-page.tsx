@@ -27,7 +27,7 @@ import { policyRows, type PolicyRow } from './policies.ts'
 type Round = WhyResponse['rounds'][number]
 
 export function Why({ job }: { job: JobDetail }): Rendered {
-  const { value, error } = useResponse<WhyResponse>(`v1/jobs/${job.job}/why`)
+  const { value, error } = useResponse('GET /v1/jobs/:id/why', { id: job.job })
   if (!value) return <Pending error={error} />
   const [last, ...earlier] = value.rounds.toReversed()
   if (!last) {

@@ -9,7 +9,7 @@ import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Button } from '../../shared/controls.tsx'
 import { grouped, plain } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
-import { Refused, requestBytes } from '../../shared/session.ts'
+import { Refused, requestBytes, type Download } from '../../shared/session.ts'
 import { Empty, ErrorState, Loading } from '../../shared/status.tsx'
 import { styledText } from '../log/ansi.ts'
 import { parseDelimited, previewLimits, type DelimitedTable } from './delimited-text.ts'
@@ -32,14 +32,14 @@ type Preview =
   | { readonly kind: 'none'; readonly reason: string }
   | { readonly kind: 'failed'; readonly message: string }
 
-export function ResultView({ path, file }: { path: string; file: ResultFile }): Rendered {
+export function ResultView({ request, file }: { request: Download; file: ResultFile }): Rendered {
   const [preview, setPreview] = useState<Preview>()
   const [attempt, setAttempt] = useState(0)
   useEffect(() => {
     const stop = new AbortController()
     let url = ''
     setPreview(undefined)
-    loadPreview(path, file, stop.signal).then(
+    loadPreview(request, file, stop.signal).then(
       (found) => {
         if (found.kind === 'image') url = found.url
         if (stop.signal.aborted) URL.revokeObjectURL(url)
@@ -54,7 +54,7 @@ export function ResultView({ path, file }: { path: string; file: ResultFile }): 
       stop.abort()
       URL.revokeObjectURL(url)
     }
-  }, [path, file.sizeBytes, attempt])
+  }, [request.path, file.sizeBytes, attempt])
   const name = plain(file.path)
   if (!preview) return <Loading />
   if (preview.kind === 'failed')
@@ -167,8 +167,12 @@ function TableView({ table: { rows }, name }: { table: DelimitedTable; name: str
   )
 }
 
-async function loadPreview(path: string, file: ResultFile, signal: AbortSignal): Promise<Preview> {
-  const first = await requestBytes(path, textBytesMax, signal)
+async function loadPreview(
+  request: Download,
+  file: ResultFile,
+  signal: AbortSignal,
+): Promise<Preview> {
+  const first = await requestBytes(request, textBytesMax, signal)
   const isComplete = file.sizeBytes <= first.length
   const start = String.fromCharCode(...first.subarray(0, 16))
   const isSvg = /\.svg$/i.test(file.path)
@@ -178,7 +182,7 @@ async function loadPreview(path: string, file: ResultFile, signal: AbortSignal):
     if (file.sizeBytes > imageBytesMax) {
       return { kind: 'none', reason: `The image is larger than ${formatBytes(imageBytesMax)}.` }
     }
-    const all = isComplete ? first : await requestBytes(path, file.sizeBytes, signal)
+    const all = isComplete ? first : await requestBytes(request, file.sizeBytes, signal)
     const url = URL.createObjectURL(new Blob([all], { type }))
     if (known) return { kind: 'image', url }
     const image = await decoded(url)

@@ -2,7 +2,6 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { archiveName } from '../../../../../protocol/api/archive-name.ts'
-import type { ResultsPage } from '../../../../../protocol/api/console.ts'
 import type { JobDetail, ResultFile } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
 import {
@@ -16,16 +15,17 @@ import type { Rendered } from '../../shared/html.ts'
 import { Icon } from '../../shared/icon.tsx'
 import { Card } from '../../shared/layout.tsx'
 import { useResponse } from '../../shared/live.ts'
-import { linkTo, withQuery, type PageRoute } from '../../shared/route.ts'
-import { download, Refused } from '../../shared/session.ts'
+import { linkTo, type PageRoute } from '../../shared/route.ts'
+import { download, downloadOf, Refused, type Download } from '../../shared/session.ts'
 import { Empty, Pending } from '../../shared/status.tsx'
 import { ResultView } from './result-view.tsx'
 
 export function Results({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
   const from = Number(query.get('from') ?? 0) || ''
-  const { value, error } = useResponse<ResultsPage>(
-    withQuery(`v1/view/jobs/${job.job}/results`, { from }),
-  )
+  const { value, error } = useResponse('GET /v1/view/jobs/:id/results', {
+    id: job.job,
+    query: { from: from || undefined },
+  })
   const [problem, setProblem] = useState<Refused>()
   const preview = useRef<HTMLDivElement>(null)
   // The preview is above the list, which may be long.
@@ -49,9 +49,8 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
       </Empty>
     )
   }
-  const own = `/v1/jobs/${job.job}/results`
-  const startDownload = (path: string, name: string): void => {
-    download(path, name).then(
+  const startDownload = (request: Download, name: string): void => {
+    download(request, name).then(
       () => setProblem(undefined),
       (cause) =>
         setProblem(
@@ -59,9 +58,10 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
         ),
     )
   }
-  const pathOf = (path: string): string => `${own}/file?path=${encodeURIComponent(path)}`
+  const fileAt = (path: string): Download =>
+    downloadOf('GET /v1/jobs/:id/results/file', { id: job.job, query: { path } })
   const actions: FileActions = {
-    save: (path) => startDownload(pathOf(path), path.replace(/^.*\//, '')),
+    save: (path) => startDownload(fileAt(path), path.replace(/^.*\//, '')),
     linkOf: (path) => linkTo(`jobs/${job.job}/results`, { from, file: path }),
   }
   const shown = files.find(({ path }) => path === query.get('file'))
@@ -87,7 +87,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
               </>
             }
           >
-            <ResultView path={pathOf(shown.path)} file={shown} />
+            <ResultView request={fileAt(shown.path)} file={shown} />
           </Card>
         </div>
       )}
@@ -100,7 +100,15 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
             <Button
               kind="primary"
               icon="download"
-              onClick={() => startDownload(`${own}/all?format=zip`, zipName)}
+              onClick={() =>
+                startDownload(
+                  downloadOf('GET /v1/jobs/:id/results/all', {
+                    id: job.job,
+                    query: { format: 'zip' },
+                  }),
+                  zipName,
+                )
+              }
             >
               Download all
             </Button>
