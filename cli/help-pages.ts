@@ -1,6 +1,9 @@
 // Help topics: script directives, expressions, exit codes, JSON output, files, and custom pricing.
 
+import { directiveNamed } from '../protocol/scripts/options/option-table.ts'
+import { aliasesOf } from './base/arguments.ts'
 import { reasonsHelp } from './jobs/why-reasons.ts'
+import { jobOptionTable } from './submit/option-help.ts'
 
 export interface HelpPage {
   readonly summary: string
@@ -18,14 +21,7 @@ A job script starts with #! and an interpreter. Before its first command, lines 
   #GRID --in input --out "counts/*.txt"
   wc -w input/$GRIDNODE_TASK_ID.txt > counts/$GRIDNODE_TASK_ID.txt
 
-  Job            --name --array --each
-  Resources      --cores --memory --walltime --gpus --licenses
-  Files          --in --image --out --out-to --share --no-share --checkpoint --env
-  Scheduling     --queue --priority --after --begin --start-by --start-within --deadline --late
-  Placement      --place --sites --max-sites --policy --require --rank
-  Cost           --budget --max-price --project --allocation --may-submit --interruptible
-  Notifications  --notify --notify-to
-  Aliases        --cpus --mem --time --licences --sites-max --at-most
+${directiveRows()}
 
 Quotes and backslashes work as in a shell, and # starts a comment. In a directive, a relative path
 in --in, --each or --image is resolved against the script's directory; on the command line, against
@@ -276,4 +272,16 @@ export const helpPages: Readonly<Record<string, HelpPage>> = {
   json: { summary: 'the output of --json', text: json },
   files: { summary: 'the data directory and environment variables', text: files },
   bidder: { summary: 'setting prices with a custom program', text: bidder },
+}
+
+/** Lists the options of `#GRID` lines under the first word of their heading, then their aliases. */
+function directiveRows(): string {
+  const options = Object.entries(jobOptionTable).filter(([name]) => directiveNamed(name))
+  const rows = [...Map.groupBy(options, ([, { heading = '' }]) => heading.replace(/ .*/, ''))].map(
+    ([heading, group]) => ({ heading, names: group.map(([name, { shownAs }]) => shownAs ?? name) }),
+  )
+  const aliases = options.flatMap(([name, spec]) => aliasesOf(name, spec).map((one) => one.name))
+  return [...rows, { heading: 'Aliases', names: aliases }]
+    .map(({ heading, names }) => `  ${heading.padEnd(15)}--${names.join(' --')}`)
+    .join('\n')
 }

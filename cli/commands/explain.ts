@@ -34,11 +34,11 @@ import {
   ScriptRefused,
   type Work,
 } from '../submit/job-script.ts'
+import { jobOptionTable } from '../submit/option-help.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
 import { sharePolicy } from '../submit/share/share-settings.ts'
 import { shareJson, shareTable } from '../submit/share/share-table.ts'
 import { planSubmitShare } from '../submit/share/submit-share.ts'
-import { jobOptionTable } from './submit.ts'
 
 export const explain: Command = {
   usage: ['[options] SCRIPT'],

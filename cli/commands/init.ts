@@ -7,7 +7,7 @@ import {
   type SchedulerKind,
 } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
-import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
+import { slurmAliases } from '../../protocol/scripts/options/table/resources.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'

@@ -5,10 +5,10 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { clockText, credits, jsonText, printable } from '../base/output.ts'
+import { jobOptionTable } from '../submit/option-help.ts'
 import { requestQuote, sameCommand } from '../submit/plan-selection.ts'
 import { noPlan, plansText, sizeText } from '../submit/quote-text.ts'
 import { quotedJob } from '../submit/quoted-job.ts'
-import { jobOptionTable } from './submit.ts'
 
 const options: OptionTable = {
   ...jobOptionTable,

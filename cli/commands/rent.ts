@@ -8,6 +8,7 @@ import { formatCredits } from '../../protocol/base/units.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../protocol/rules/jobs/constraints.ts'
 import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import { noDirectives } from '../../protocol/scripts/directives.ts'
+import type { OptionName } from '../../protocol/scripts/options/option-table.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { underHeading, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
@@ -15,6 +16,7 @@ import { inLocalTime, jsonText, printable } from '../base/output.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
 import { mergedOptions, readWorkOrFail, type Work } from '../submit/job-script.ts'
+import { jobOptionTable } from '../submit/option-help.ts'
 import { promptForNumber, rangeText, sameCommand } from '../submit/plan-selection.ts'
 import { printNotes } from '../submit/preflight.ts'
 import { checkedJob, prepareJob, printDraft } from '../submit/prepared-job.ts'
@@ -28,7 +30,6 @@ import {
   typedRange,
 } from '../submit/rentals/rental-request.ts'
 import { noRental, planText, tableText, type Search } from '../submit/rentals/rental-table.ts'
-import { jobOptionTable } from './submit.ts'
 
 /** The help of the options of `submit` that have another meaning or default here. */
 const helpForRentals: Readonly<Record<string, string>> = {
@@ -43,7 +44,7 @@ const helpForRentals: Readonly<Record<string, string>> = {
   'start-within': 'latest start, counted from --begin (default: 7d)',
   notify:
     "as for 'gridnode submit', and ending (10 minutes before the end); default: start,ending,end",
-}
+} satisfies Partial<Record<OptionName, string>>
 
 const options: OptionTable = {
   ...underHeading('Machines', {

@@ -19,7 +19,7 @@ import {
   type OptionLayers,
 } from '../../protocol/scripts/option-layers.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
-import { ownOptionNames } from '../../protocol/scripts/options/native-options.ts'
+import { optionSpellings } from '../../protocol/scripts/options/option-table.ts'
 import type { DirectiveError } from '../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
 import { promptErrors, promptsOf } from '../../protocol/scripts/site-templates.ts'
@@ -169,7 +169,7 @@ export async function mergedOptions(
 
 function commandLineOptions({ given }: Arguments): GivenOptions {
   const read = readGivenOptions(
-    given.filter(({ name }) => ['dialect', 'hold', ...ownOptionNames].includes(name)),
+    given.filter(({ name }) => name === 'dialect' || optionSpellings.has(name)),
   )
   for (const { name, detail } of read.errors) throw usageFailure(`--${name}: ${detail}`)
   return read

@@ -6,13 +6,14 @@ import type { Dialect } from '../rules/jobs/job.ts'
 import { encodingError, withoutInvisibles } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
-import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
+import { overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import {
-  ownFlagNames,
-  ownOptionAliases,
-  ownOptionNames,
-  readOwnOption,
-} from './options/native-options.ts'
+  directiveNamed,
+  directiveNames,
+  joinJobOptions,
+  optionTable,
+  readSpelledOption,
+} from './options/option-table.ts'
 import {
   addError,
   applyOption,
@@ -338,28 +339,27 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
       continue
     }
     const [, typed = '', joined] = match
-    const alias = ownOptionAliases.find((one) => one.name === typed)
-    const name = alias?.option ?? typed
+    const name = directiveNamed(typed)
     const written = `#GRID --${typed}`
     const next = words[at + 1]
     const separate = joined === undefined && next !== undefined && !next.startsWith('--')
     if (separate) at++
-    if (!ownOptionNames.includes(name)) {
+    if (name === undefined) {
       unknownOption(
         reading,
         { line, written },
-        `--${name}`,
-        ownOptionNames.map((one) => `--${one}`),
+        `--${typed}`,
+        directiveNames.map((one) => `--${one}`),
       )
       continue
     }
-    const value = separate ? next : (joined ?? (ownFlagNames.includes(name) ? 'true' : undefined))
+    const implied = optionTable[name].kind === 'flag' ? 'true' : undefined
+    const value = separate ? next : (joined ?? implied)
     if (value === undefined) {
       addError(reading, { line, written }, 'missing_value', 'missing value')
       continue
     }
-    const converted = alias?.convert?.(value) ?? ok(value)
-    const read = converted.ok ? readOwnOption(name, converted.value)! : converted
+    const read = readSpelledOption(typed, value)!
     if (read.ok) applyOption(reading, { name, value, line, written }, read.value)
     else addError(reading, { line, written }, 'bad_value', read.refusal.detail)
   }

@@ -3,8 +3,8 @@
 
 import { ok } from '../base/outcome.ts'
 import { dialects, type Dialect } from '../rules/jobs/job.ts'
-import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
-import { ownOptionAliases, readOwnOption } from './options/native-options.ts'
+import { overrideJobOptions, type JobOptions } from './options/job-options.ts'
+import { joinJobOptions, readSpelledOption } from './options/option-table.ts'
 
 export interface OptionLayers {
   readonly site: JobOptions
@@ -49,13 +49,8 @@ export function readGivenOptions(
       if (!dialect) errors.push({ name, detail })
       continue
     }
-    const alias = ownOptionAliases.find((one) => one.name === name)
-    const converted = alias?.convert?.(value) ?? ok(value)
-    const option = alias?.option ?? name
-    const read = converted.ok
-      ? readOwnOption(option === 'hold' ? 'interruptible' : option, converted.value)
-      : converted
-    if (read?.ok) found.push(option === 'hold' ? { hold: value === 'true' } : read.value)
+    const read = readSpelledOption(name, value)
+    if (read?.ok) found.push(read.value)
     else errors.push({ name, detail: read?.refusal.detail ?? 'is not a supported option' })
   }
   return { overrides: joinJobOptions(found), dialect, errors }

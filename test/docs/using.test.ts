@@ -4,9 +4,9 @@ import { spellingsOf } from '../../cli/base/arguments.ts'
 import { resolveCommand, sharedOptions } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { helpPages } from '../../cli/help-pages.ts'
-import { jobOptionNames } from '../../protocol/scripts/options/job-options.ts'
 import { assert, suite } from '../harness.ts'
 import { read } from './pages.ts'
+import { directiveNames } from '../../protocol/scripts/options/option-table.ts'
 
 const t = suite('commands in the manual')
 
@@ -40,5 +40,5 @@ for (const path of ['README.md', ...manual]) {
 
 t('`gridnode help directives` has every option of a #GRID line', () => {
   const { text } = helpPages['directives']!
-  for (const name of jobOptionNames) assert.match(text, new RegExp(`--${name}\\s`), name)
+  for (const name of directiveNames) assert.match(text, new RegExp(`--${name}\\s`), name)
 })

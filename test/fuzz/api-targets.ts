@@ -6,11 +6,14 @@ import { submission } from '../../node/http/openapi/submission-body.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { changeShape } from '../../protocol/rules/jobs/request.ts'
-import { ownOptionAliases } from '../../protocol/scripts/options/native-options.ts'
+import { optionSpellings } from '../../protocol/scripts/options/option-table.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
-const known = new Set([...supportedOptions, ...ownOptionAliases.map(({ name }) => name)])
+const known = new Set([
+  ...supportedOptions,
+  ...[...optionSpellings.values()].flatMap(({ name, option }) => (name === option ? [] : name)),
+])
 
 const requests = [
   { script: '#!/bin/sh\n#SBATCH -c 4 --array=1-9:2\nhostname\n', nonce: 'order-17' },

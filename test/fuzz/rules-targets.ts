@@ -72,11 +72,7 @@ import {
   trancheTasks,
 } from '../../protocol/rules/market/contract.ts'
 import { considerOffer, offerAttributes, sealOffer } from '../../protocol/rules/market/offer.ts'
-import {
-  isJobOptionName,
-  jobOptionNames,
-  readJobOption,
-} from '../../protocol/scripts/options/job-options.ts'
+import { optionNames, readJobOption } from '../../protocol/scripts/options/option-table.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
 import { withRoots } from '../protocol/rules/jobs/roots-sample.ts'
 import { goodCall, goodOffer } from '../protocol/rules/market/notes.ts'
@@ -352,7 +348,8 @@ const jobs = (corpus: Corpus): Target[] => [
       const space = input.indexOf(' ')
       const name = space < 0 ? input : input.slice(0, space)
       const value = space < 0 ? '' : input.slice(space + 1)
-      for (const one of isJobOptionName(name) ? [name] : jobOptionNames) {
+      const named = optionNames.filter((one) => one === name)
+      for (const one of named.length > 0 ? named : optionNames) {
         const read = readJobOption(one, value)
         detailed(read, input)
         if (!read.ok) continue

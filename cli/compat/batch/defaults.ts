@@ -4,12 +4,14 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import {
-  isJobOptionName,
+  directiveNamed,
   joinJobOptions,
-  readJobOption,
-  type JobOptions,
-} from '../../../protocol/scripts/options/job-options.ts'
+  optionTable,
+  readSpelledOption,
+  type OptionName,
+} from '../../../protocol/scripts/options/option-table.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import { usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -95,25 +97,26 @@ function requestOptions(path: string): string[] {
   return text.split('\n').flatMap((line) => splitWords(line) ?? [])
 }
 
+/** These options name the files of one job, so they cannot have a default. */
+const jobSpecific: readonly OptionName[] = ['in', 'out', 'each', 'out-to']
+
 /** Parses $GRIDNODE_BATCH_OPTIONS: `gridnode submit` options that serve as defaults. */
 export function defaultOptions(env: Readonly<Record<string, string | undefined>>): JobOptions {
   const words = (env['GRIDNODE_BATCH_OPTIONS'] ?? '').split(/\s+/).filter((word) => word !== '')
   const found: JobOptions[] = []
   for (let at = 0; at < words.length; at++) {
     const match = /^--([a-z-]+)(?:=(.*))?$/.exec(words[at]!)
-    const name = match?.[1] ?? ''
-    if (words[at] === '--no-share') {
-      found.push({ noShare: true })
-      continue
-    }
-    if (!isJobOptionName(name) || ['in', 'out', 'each', 'out-to'].includes(name)) {
+    const typed = match?.[1] ?? ''
+    const name = directiveNamed(typed)
+    if (name === undefined || jobSpecific.includes(name)) {
       throw usageFailure(
         `GRIDNODE_BATCH_OPTIONS: expected an option of gridnode submit such as ` +
           `--walltime=24h, got '${words[at]}'`,
       )
     }
-    const read = readJobOption(name, match?.[2] ?? words[++at] ?? '')
-    if (!read.ok) throw usageFailure(`GRIDNODE_BATCH_OPTIONS: --${name}: ${read.refusal.detail}`)
+    const value = match?.[2] ?? (optionTable[name].kind === 'flag' ? 'true' : words[++at])
+    const read = readSpelledOption(typed, value ?? '')!
+    if (!read.ok) throw usageFailure(`GRIDNODE_BATCH_OPTIONS: --${typed}: ${read.refusal.detail}`)
     found.push(read.value)
   }
   return joinJobOptions(found)

@@ -8,8 +8,8 @@ import {
   type Rental,
 } from '../../../protocol/rules/jobs/constraints.ts'
 import type { Directives } from '../../../protocol/scripts/directives.ts'
-import { beginText } from '../../../protocol/scripts/explain-rows.ts'
 import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
+import { beginText } from '../../../protocol/scripts/options/begin-time.ts'
 import {
   integerIn,
   overrideJobOptions,

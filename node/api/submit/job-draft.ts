@@ -44,6 +44,7 @@ import type {
   InputOption,
   JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
+import { optionNames, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import type { OverridableError } from '../../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import {
@@ -233,21 +234,10 @@ export function scriptNotes(
   ]
 }
 
-/** Names of the options that can override a script directive, by option key. */
-const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
-  name: 'name',
-  queue: 'queue',
-  project: 'project',
-  cores: 'cores',
-  gpus: 'gpus',
-  memoryMib: 'memory',
-  walltimeSeconds: 'walltime',
-  requirements: 'require',
-  sites: 'sites',
-}
-
 function draftError(fault: DirectiveError & Partial<OverridableError>): DraftError {
-  const answers = (fault.unless ?? []).flatMap((key) => optionOf[key] ?? [])
+  const answers = (fault.unless ?? []).flatMap((key) =>
+    optionNames.filter((name) => optionTable[name].key === key),
+  )
   return {
     line: fault.line,
     words: formatDirectiveError({ ...fault, line: 0 }),

@@ -14,11 +14,10 @@ import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { formatDirectiveError, type DirectiveError } from '../../../protocol/scripts/directives.ts'
 import { epochMsOf, fixedZone, timeConstraints } from '../../../protocol/scripts/job-times.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import { ownOptionAliases } from '../../../protocol/scripts/options/native-options.ts'
+import { flagNames, optionSpellings } from '../../../protocol/scripts/options/option-table.ts'
+import { needsClient } from '../../../protocol/scripts/options/table/entry.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import {
-  flagOptions,
-  needsClient,
   repeatable,
   supportedOptions,
   unsupportedOptions,
@@ -105,12 +104,12 @@ function errorsText(faults: readonly DirectiveError[]): string {
 function rejectedOption(options: readonly GivenOption[]): string | undefined {
   const seen = new Set<string>()
   for (const { name: typed, value, isFlag } of options) {
-    const name = ownOptionAliases.find((one) => one.name === typed)?.option ?? typed
+    const name = optionSpellings.get(typed)?.option ?? typed
     const bad = (problem: string): string => `options.${typed}: ${problem}`
     if (!supportedOptions.includes(name)) return bad(whyRejected(name))
     if (seen.has(name) && !repeatable.has(name)) return bad(`${name} takes only one value`)
     seen.add(name)
-    if (isFlag && !flagOptions.includes(name)) return bad(`expected a string, got ${value}`)
+    if (isFlag && !flagNames.includes(name)) return bad(`expected a string, got ${value}`)
     if (name === 'env' && !value.includes('=')) {
       return bad('expected NAME=VALUE, because the site cannot read your environment')
     }

@@ -2,20 +2,20 @@
 
 import type { JsonSchema } from '../../../protocol/base/shape.ts'
 import {
-  ownFlagNames,
-  ownOptionAliases,
-  ownOptionNames,
-} from '../../../protocol/scripts/options/native-options.ts'
+  entriesOf,
+  flagNames,
+  optionNames,
+  optionSpellings,
+  optionTable,
+} from '../../../protocol/scripts/options/option-table.ts'
 
-export const needsClient = "it needs your files or credentials; use 'gridnode submit'"
+const entries = entriesOf(optionTable)
 
 /** Options of `gridnode submit` that the API rejects, each with the alternative. */
 export const unsupportedOptions: ReadonlyMap<string, string> = new Map([
-  ['in', 'send the inputs in "files"'],
-  ['each', needsClient],
-  ['image', needsClient],
-  ['out-to', needsClient],
-  ['may-submit', 'a token cannot create the token of a job'],
+  ...entries.flatMap(([name, { api }]) =>
+    typeof api === 'string' ? [] : [[name, api.instead] as const],
+  ),
   ['template', 'send the text of the template in "script"'],
   ['wait', 'read /v1/jobs/ID/events'],
   ['fetch', 'download /v1/jobs/ID/results/all'],
@@ -25,18 +25,20 @@ export const unsupportedOptions: ReadonlyMap<string, string> = new Map([
   ['quiet', 'it affects only the output of the command'],
 ])
 
-export const supportedOptions: readonly string[] = [...ownOptionNames, 'dialect', 'hold'].filter(
+export const supportedOptions: readonly string[] = [...optionNames, 'dialect'].filter(
   (name) => !unsupportedOptions.has(name),
 )
 
 /** Options whose values accumulate. A second value of another option would be lost. */
-export const repeatable: ReadonlySet<string> = new Set(['out', 'checkpoint', 'env', 'notify'])
-
-export const flagOptions: readonly string[] = [...ownFlagNames, 'hold']
+export const repeatable: ReadonlySet<string> = new Set(
+  optionNames.filter((name) => optionTable[name].api === 'many'),
+)
 
 /** Returns the schema of each accepted option and alias, from which clients generate their fields. */
 export function optionSchemas(): Readonly<Record<string, JsonSchema>> {
-  const aliases = ownOptionAliases.filter(({ option }) => supportedOptions.includes(option))
+  const aliases = [...optionSpellings.values()].filter(
+    ({ name, option }) => name !== option && supportedOptions.includes(option),
+  )
   const all = [...supportedOptions.map((name) => ({ name, option: name })), ...aliases]
   return Object.fromEntries(
     all.map(({ name, option }) => [
@@ -48,7 +50,7 @@ export function optionSchemas(): Readonly<Record<string, JsonSchema>> {
 
 function valueSchema(option: string): JsonSchema {
   const text = { type: 'string' }
-  if (flagOptions.includes(option)) return { type: 'boolean' }
+  if (flagNames.includes(option)) return { type: 'boolean' }
   return {
     anyOf: [text, repeatable.has(option) ? { type: 'array', items: text } : { type: 'number' }],
   }

@@ -3,7 +3,7 @@
 import { ok } from '../../base/outcome.ts'
 import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
 import { readHoldJid } from '../options/dependency-syntax.ts'
-import { badValue, readJobOption, readProject, readQueue } from '../options/job-options.ts'
+import { badValue, readName, readProject, readQueue } from '../options/job-options.ts'
 import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import {
   addError,
@@ -197,7 +197,7 @@ function takeName(reading: Reading, option: ParsedOption): void {
     const form = 'a name that does not start with a digit and contains no spaces or / \\ @ : * ?'
     return applyValue(reading, option, badValue(form, option.value, 'name'))
   }
-  applyValue(reading, option, readJobOption('name', option.value))
+  applyValue(reading, option, readName(option.value))
 }
 
 /** Parses a priority from -1023 to 1024. The upper end exceeds the maximum job priority by one. */

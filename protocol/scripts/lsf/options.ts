@@ -3,13 +3,7 @@
 import { ok } from '../../base/outcome.ts'
 import { readAs, readLsfBegin } from '../options/begin-time.ts'
 import { readLsfDependency } from '../options/dependency-syntax.ts'
-import {
-  badValue,
-  integerIn,
-  readArray,
-  readJobOption,
-  readProject,
-} from '../options/job-options.ts'
+import { badValue, integerIn, readArray, readName, readProject } from '../options/job-options.ts'
 import { takeMailUser, unsupportedMailEvent } from '../options/mail-events.ts'
 import {
   addError,
@@ -198,7 +192,7 @@ function takeName(reading: Reading, option: ParsedOption): void {
   }
   const [, before = '', list, limit] = match
   const name = before.trim()
-  if (name !== '') applyValue(reading, option, readJobOption('name', name))
+  if (name !== '') applyValue(reading, option, readName(name))
   if (list === undefined) return
   const text = `${list.replaceAll(/\s/g, '')}${limit === undefined ? '' : `%${limit}`}`
   if (/^0|,0/.test(text)) {

@@ -2,6 +2,7 @@
 // local time. `nextTime` completes a partial time from the submitter's clock.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
+import { formatDuration } from '../../base/units.ts'
 import { badValue, type BadValue, type BeginOption, type JobOptions } from './job-options.ts'
 
 type Read = Outcome<JobOptions, BadValue>
@@ -206,4 +207,17 @@ export function nextTime(begin: BeginOption & { readonly kind: 'at' }, now: Loca
 
 function secondsOfDay({ hour, minute, second }: Clock): number {
   return hour * 3_600 + minute * 60 + second
+}
+
+export function beginText(begin: BeginOption): string {
+  if (begin.kind === 'in') return `${formatDuration(begin.seconds)} after submission`
+  const two = (value: number): string => String(value).padStart(2, '0')
+  const clock = `${two(begin.hour)}:${two(begin.minute)}:${two(begin.second)}`
+  if (begin.tomorrow) return `the day after submission, at ${clock}`
+  if (begin.day === undefined) return `the next ${clock}`
+  const month = begin.month === undefined ? 'day' : two(begin.month)
+  const year = begin.year === undefined ? '' : `${begin.year}-`
+  return begin.month === undefined
+    ? `${month} ${begin.day} of the month, at ${clock}`
+    : `${year}${month}-${two(begin.day)} ${clock}`
 }

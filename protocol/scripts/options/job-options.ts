@@ -1,35 +1,19 @@
-// Parses the job options that `#GRID` lines and the command line share. Each option has one parser,
-// which rejects an invalid value with the expected form and the actual value.
+// Defines the parsed options of a job, and the value parsers that gridnode's own options and the
+// schedulers' directives share. A parser rejects an invalid value with the expected form.
 
 import { abbreviate } from '../../base/clip.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
-import { parseSiteName, type SiteName } from '../../base/ids.ts'
+import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { addRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
-import {
-  divUp,
-  parseBytes,
-  parseCredits,
-  parseDurationSeconds,
-  type Microcredits,
-} from '../../base/units.ts'
-import { checkpointPatternBytesMax } from '../../rules/jobs/checkpoint.ts'
-import {
-  concurrentSitesMax,
-  everyNoticeKind,
-  mailAddresses,
-  type Ceilings,
-  type NoticeKind,
-} from '../../rules/jobs/constraints.ts'
+import { parseDurationSeconds, type Microcredits } from '../../base/units.ts'
+import type { Ceilings, NoticeKind } from '../../rules/jobs/constraints.ts'
 import type { PlatformOptions } from '../../rules/jobs/platform/platform-term.ts'
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
-import { projectKey } from '../../rules/jobs/users/project-name.ts'
-import { grantNamePattern } from '../../rules/ledger/statement.ts'
 import { readArrayPart } from './array-part.ts'
 import * as data from './data-options.ts'
-import { readNotify } from './notify-option.ts'
-import { readShare, type ShareOptions } from './share-option.ts'
+import type { ShareOptions } from './share-option.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
@@ -173,98 +157,12 @@ export interface BadValue {
   readonly unless?: keyof JobOptions
 }
 
-type Read = Outcome<JobOptions, BadValue>
+export type Read = Outcome<JobOptions, BadValue>
 
 export const coresMax = 65_536
 export const memoryMibMax = 2 ** 32
 export const secondsMax = 366 * 86_400
 const nameBytesMax = 128
-
-const readers = {
-  name: readName,
-  cores: readCores,
-  memory: readMemory,
-  walltime: (text) => readSeconds(text, (walltimeSeconds) => ({ walltimeSeconds })),
-  array: readArray,
-  in: readInput,
-  share: (text) =>
-    readShare(text).length > 0
-      ? ok({ share: readShare(text) })
-      : bad('PATH or PATH,readonly', text),
-  each: (text) => dataOption(text, data.readEach, (each) => ({ each })),
-  image: (text) => dataOption(text, data.readImage, (image) => ({ image })),
-  'out-to': (text) => dataOption(text, data.readOutTo, (outTo) => ({ outTo })),
-  out: (text) =>
-    text === '' ? bad('a path or pattern such as results/*.csv', text) : ok({ outputs: [text] }),
-  checkpoint: (text) =>
-    text === '' || exceedsBytes(text, checkpointPatternBytesMax)
-      ? bad(
-          `a path or pattern such as state/*.ckpt, up to ${checkpointPatternBytesMax} bytes`,
-          text,
-        )
-      : ok({ checkpoint: [text] }),
-  env: readEnvironment,
-  budget: (text) => readCredits(text, (budget) => ({ budget })),
-  'may-submit': (text) => readCredits(text, (maySubmit) => ({ maySubmit })),
-  allocation: (text) =>
-    grantNamePattern.test(projectKey(text))
-      ? ok({ allocation: projectKey(text) })
-      : bad('the name of an allocation, such as physics-2026', text),
-  policy: (text) => readWord(text, ['cheapest', 'soonest', 'balanced'], (policy) => ({ policy })),
-  require: (text) =>
-    text.trim() === ''
-      ? bad("an expression such as 'cores_total >= 64'", text)
-      : ok({ requirements: text }),
-  rank: (text) =>
-    text.trim() === '' ? bad("an expression such as 'speed_permille'", text) : ok({ rank: text }),
-  place: (text) => readWord(text, ['anywhere', 'home', 'remote'], (place) => ({ place })),
-  sites: readSites,
-  'start-within': (text) => readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),
-  notify: (text) => {
-    const notify = readNotify(text)
-    return notify ? ok({ notify }) : bad(`${everyNoticeKind.join(', ')}, all or none`, text)
-  },
-  'notify-to': (text) =>
-    mailAddresses.test(text)
-      ? ok({ notifyTo: text })
-      : bad('up to ten comma-separated email addresses', text),
-  late: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
-  'at-most': readCeilings,
-  'sites-max': (text) => {
-    const sitesMax = integerIn(text, { min: 1, max: concurrentSitesMax })
-    return sitesMax === undefined ? bad('1, 2 or 3', text) : ok({ sitesMax })
-  },
-  gpus: (text) => readCount(text, coresMax, (gpus) => ({ gpus })),
-  queue: readQueue,
-  project: readProject,
-  priority: (text) => readCount(text, 2_047, (priority) => ({ priority })),
-} satisfies Record<string, (text: string) => Read>
-
-export type JobOptionName = keyof typeof readers
-export const jobOptionNames = Object.keys(readers) as readonly JobOptionName[]
-
-export function isJobOptionName(name: string): name is JobOptionName {
-  return Object.hasOwn(readers, name)
-}
-
-export function readJobOption(name: JobOptionName, text: string): Read {
-  return readers[name](text)
-}
-
-/** Merges the options of one source in order. Lists accumulate; otherwise the last value wins. */
-export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
-  let joined: JobOptions = {}
-  const lists = (['inputs', 'outputs', 'checkpoint', 'environment', 'share'] as const)
-    .map((key) => [key, all.flatMap((one): readonly unknown[] => one[key] ?? [])] as const)
-    .filter(([, values]) => values.length > 0)
-  const notify = all.flatMap((one) => (one.notify ? [one.notify] : []))
-  for (const one of all) joined = { ...withoutConflicts(joined, one), ...one }
-  return {
-    ...joined,
-    ...Object.fromEntries(lists),
-    ...(notify.length > 0 && { notify: [...new Set(notify.flat())] }),
-  }
-}
 
 /**
  * Overrides options, including lists, with those of a higher-precedence source. Variables are
@@ -286,7 +184,7 @@ export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): Jo
  * Drops the options that conflict with `stronger`: memory per task and per core are mutually
  * exclusive, as are a task's cores and its chunks.
  */
-function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobOptions {
+export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobOptions {
   let retained = weaker
   if (stronger.memoryMib !== undefined || stronger.memoryMibPerCore !== undefined) {
     const { memoryMib, memoryMibPerCore, ...rest } = retained
@@ -318,20 +216,20 @@ function bad(expected: string, text: string): Bad {
   return refuse({ reason: 'bad_value', detail: `expected ${expected}, got '${abbreviate(text)}'` })
 }
 
-function readName(text: string): Read {
+export function readName(text: string): Read {
   const pattern = new RegExp(`^[^\\u0000-\\u001f\\u007f]{1,${nameBytesMax}}$`)
   if (pattern.test(text) && !exceedsBytes(text, nameBytesMax)) return ok({ name: text })
   return badValue(`a name of 1 to ${nameBytesMax} bytes without control characters`, text, 'name')
 }
 
-function readCores(text: string): Read {
-  const cores = integerIn(text, { min: 1, max: coresMax })
-  return cores === undefined ? bad(`a number of cores from 1 to ${coresMax}`, text) : ok({ cores })
-}
-
-function readCount(text: string, max: number, build: (count: number) => JobOptions): Read {
+export function readCount(text: string, max: number, build: (count: number) => JobOptions): Read {
   const count = integerIn(text, { min: 1, max })
   return count === undefined ? bad(`a number from 1 to ${max}`, text) : ok(build(count))
+}
+
+export function readFlag(text: string, build: (isSet: boolean) => JobOptions): Read {
+  if (text === 'true' || text === 'false') return ok(build(text === 'true'))
+  return bad('no value, true or false', text)
 }
 
 export function readQueue(text: string): Read {
@@ -344,17 +242,10 @@ export function readProject(text: string): Read {
   return badValue('a project name of letters, digits, period, _, - and @', text, 'project')
 }
 
-function readMemory(text: string): Read {
-  const bytes = parseBytes(text)
-  const memoryMib = bytes === undefined ? 0 : divUp(bytes, 2 ** 20)
-  if (memoryMib >= 1 && memoryMib <= memoryMibMax) return ok({ memoryMib })
-  return bad('a size with a unit, such as 512MiB or 4GiB', text)
-}
-
 const unitWord = /(?<![a-z])(second|sec|minute|min|hour|hr|day|week)s?(?![a-z])/gi
 
 /** Parses a duration with units, or `H:M:S`, which all schedulers interpret the same way. */
-function readSeconds(text: string, build: (seconds: number) => JobOptions): Read {
+export function readSeconds(text: string, build: (seconds: number) => JobOptions): Read {
   const clock = /^([0-9]{1,6}):([0-5]?[0-9]):([0-5]?[0-9])$/.exec(text)
   const seconds = clock
     ? Number(clock[1]) * 3_600 + Number(clock[2]) * 60 + Number(clock[3])
@@ -406,62 +297,14 @@ export function dataOption<T>(
   return read.ok ? ok(build(read.value)) : bad(read.refusal, data.withoutQuery(text))
 }
 
-/** Parses a URL with its options, `PATH`, or `PATH=NAME`, splitting at the last `=`. */
-function readInput(text: string): Read {
-  if (data.isUrl(text)) {
-    return dataOption(text, data.readSource, (source) => ({
-      inputs: [{ path: data.withoutQuery(source.url), source }],
-    }))
-  }
-  const at = text.lastIndexOf('=')
-  const path = at < 0 ? text : text.slice(0, at)
-  const name = at < 0 ? undefined : text.slice(at + 1)
-  if (path === '' || name === '') return bad('a path, or PATH=NAME to rename it', text)
-  return ok({ inputs: [name === undefined ? { path } : { path, name }] })
-}
-
-function readEnvironment(text: string): Read {
+export function readEnvironment(text: string): Read {
   const match = /^([A-Za-z_][A-Za-z0-9_]{0,255})(?:=([^]*))?$/.exec(text)
   if (!match) return bad('NAME or NAME=VALUE, where NAME contains only letters, digits and _', text)
   const [, name = '', value] = match
   return ok({ environment: [value === undefined ? { name } : { name, value }] })
 }
 
-function readCredits(text: string, option: (amount: Microcredits) => JobOptions): Read {
-  const amount = parseCredits(text)
-  if (amount !== undefined) return ok(option(amount))
-  return bad('credits with at most 6 decimal places, such as 12 or 0.5', text)
-}
-
-/** Parses price limits in credits, such as `core-hour=2,gpu-hour=15`. */
-function readCeilings(text: string): Read {
-  let atMost: Ceilings = {}
-  for (const part of text.split(',')) {
-    const [, name = '', credits = ''] = /^\s*(task|(?:core|gib|gpu)-hour)=(.+)$/.exec(part) ?? []
-    const ceiling = parseCredits(credits)
-    if (ceiling === undefined) {
-      return bad(
-        'a price in credits per task, core-hour, gib-hour or gpu-hour, such as core-hour=2',
-        part,
-      )
-    }
-    atMost = { ...atMost, [name.replace('-', '_')]: ceiling }
-  }
-  return ok({ atMost })
-}
-
-function readSites(text: string): Read {
-  const sites: SiteName[] = []
-  for (const part of text.split(',')) {
-    const site = parseSiteName(part.trim())
-    if (!site) return bad('comma-separated site names such as a.example,b.example', text)
-    if (!sites.includes(site)) sites.push(site)
-    if (sites.length > 64) return bad('at most 64 sites', text)
-  }
-  return ok({ sites })
-}
-
-function readWord<const T extends string>(
+export function readWord<const T extends string>(
   text: string,
   words: readonly T[],
   build: (word: T) => JobOptions,

@@ -7,7 +7,7 @@
 // never substituted into the script text [SCRIPT-6]. If the user enters none, the default applies.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { ownOptionNames } from './native-options.ts'
+import { directiveNames, type OptionName } from './option-table.ts'
 import { splitWords } from './script-lines.ts'
 
 export interface PromptLine {
@@ -24,7 +24,8 @@ export interface PromptLine {
 
 const directive = '#GRID-ASK'
 /** These options may be repeated, so they cannot be prompted for. */
-const lists: readonly string[] = ['in', 'out', 'env']
+const lists: readonly OptionName[] = ['in', 'out', 'env']
+const promptable: readonly string[] = directiveNames.filter((name) => !lists.includes(name))
 
 export function isPromptLine(text: string): boolean {
   return text.startsWith(directive) && /^(\s|$)/.test(text.slice(directive.length))
@@ -38,7 +39,7 @@ export function readPromptLine(text: string): Outcome<PromptLine, string> {
     return refuse(`expected ${directive} NAME "PROMPT" [DEFAULT [CHOICES]]`)
   }
   const isVariable = /^[A-Z_][A-Z0-9_]{0,63}$/.test(name)
-  if (!isVariable && (lists.includes(name) || !ownOptionNames.includes(name))) {
+  if (!isVariable && !promptable.includes(name)) {
     return refuse(
       'expected an option such as cores, or an uppercase variable such as STEPS, got ' +
         `'${name.slice(0, 64)}'`,

@@ -8,7 +8,7 @@ import {
   integerIn,
   memoryMibMax,
   readArray,
-  readJobOption,
+  readEnvironment,
   readQueue,
   secondsMax,
   wholeNodeUnknown,
@@ -180,7 +180,7 @@ export function readVariables(text: string): Read {
   const environment: EnvironmentOption[] = []
   for (const part of splitList(text)) {
     if (part === '') continue
-    const read = readJobOption('env', part)
+    const read = readEnvironment(part)
     if (!read.ok) return read
     for (const variable of read.value.environment!) environment.push(variable)
   }

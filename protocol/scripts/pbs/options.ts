@@ -7,7 +7,7 @@ import {
   badValue,
   integerIn,
   readArray,
-  readJobOption,
+  readName,
   readProject,
   readQueue,
 } from '../options/job-options.ts'
@@ -172,7 +172,7 @@ function takeName(reading: Reading, option: ParsedOption): void {
   if (!/^[A-Za-z0-9_.+-][^\s]{0,229}$/.test(option.value)) {
     return applyValue(reading, option, badValue(form, option.value, 'name'))
   }
-  applyValue(reading, option, readJobOption('name', option.value))
+  applyValue(reading, option, readName(option.value))
 }
 
 function takeQueue(reading: Reading, option: ParsedOption): void {

@@ -95,18 +95,18 @@ t('faults are named by their line or their field, and nothing can be handed in',
 t('an earlier job comes back as its script and what was said beside it', () => {
   const script = '#!/bin/sh\n#GRID --cores 2 --out a\n./a "$1"\n'
   const options = [
-    { name: 'cores', value: '3' },
     { name: 'array', value: '1-4,9%2' },
-    { name: 'budget', value: '5.50' },
-    { name: 'allocation', value: 'physics-2026' },
-    { name: 'at-most', value: 'task=1.00,core-hour=0.50' },
-    { name: 'sites-max', value: '2' },
-    { name: 'start-within', value: '10m' },
-    { name: 'priority', value: '7' },
+    { name: 'cores', value: '3' },
     { name: 'licences', value: 'matlab:2,ansys:1' },
+    { name: 'priority', value: '7' },
     { name: 'notify', value: 'end,fail' },
     { name: 'notify-to', value: 'ada@a.example' },
     { name: 'env', value: 'A=b c' },
+    { name: 'budget', value: '5.50' },
+    { name: 'allocation', value: 'physics-2026' },
+    { name: 'sites-max', value: '2' },
+    { name: 'at-most', value: 'task=1.00,core-hour=0.50' },
+    { name: 'start-within', value: '10m' },
   ]
   const { document: first, wishes } = read(script, { options, args: 'x\\ y' }).job!
   const document = shaped(jobDocumentShape, first)

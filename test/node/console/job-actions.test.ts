@@ -21,6 +21,7 @@ import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { changeShape, signalNames } from '../../../protocol/rules/jobs/request.ts'
 import { unstartedTask, verdictOf } from '../../../protocol/rules/jobs/run.ts'
+import { optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('job actions in the console')
@@ -108,7 +109,9 @@ t('the console supports the same changes and signals as the command line', async
 
   const none = await readChange(
     Object.fromEntries(
-      changes.filter((one) => one.none !== undefined).map(({ option }) => [option, 'none']),
+      changes
+        .filter(({ name }) => name === 'at-once' || optionTable[name].alter?.none)
+        .map(({ option }) => [option, 'none']),
     ),
     () => assert.fail('the site is not asked'),
   )

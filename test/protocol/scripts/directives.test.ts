@@ -8,12 +8,14 @@ import {
   type Directives,
 } from '../../../protocol/scripts/directives.ts'
 import {
-  jobOptionNames,
-  joinJobOptions,
   overrideJobOptions,
-  readJobOption,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
+import {
+  joinJobOptions,
+  optionNames,
+  readJobOption,
+} from '../../../protocol/scripts/options/option-table.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
@@ -555,7 +557,7 @@ grid('rejects invalid values, unknown options, missing values and stray argument
     "line 2: #GRID: expected an option such as --cores=4, got 'stray'",
     'line 3: #GRID --name: missing value',
   ])
-  for (const name of jobOptionNames) {
+  for (const name of optionNames) {
     assert.equal([name, readJobOption(name, '').ok], [name, false])
   }
 })

@@ -5,6 +5,7 @@ import type { DraftResponse } from '../../../../protocol/api/drafts.ts'
 import type { PlanRow } from '../../../../protocol/api/quotes.ts'
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { changedFilesPattern } from '../../../../protocol/rules/jobs/output-names.ts'
+import { flagNames } from '../../../../protocol/scripts/options/option-table.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
 import { credits } from '../shared/format.ts'
 import { droppedAs, itemsOf, type Dropped } from './dropped.ts'
@@ -52,8 +53,8 @@ export function submitCommand({
   const line = [
     'gridnode submit',
     ...flags.map(({ name, value }) =>
-      name === 'interruptible'
-        ? '--interruptible'
+      flagNames.includes(name)
+        ? `--${name}`
         : `--${name}${value.startsWith('-') ? '=' : ' '}${quotedWord(value)}`,
     ),
     '-',

@@ -2,112 +2,110 @@
 // sets it.
 
 import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts'
+import {
+  entriesOf,
+  optionTable,
+  rowOf,
+  type OptionName,
+} from '../../../../protocol/scripts/options/option-table.ts'
 import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
-interface OptionField {
-  readonly option: string
+const titles = [
+  'Files and environment',
+  'Placement',
+  'Scheduling',
+  'Billing',
+  'Notifications',
+] as const
+
+interface FieldText {
+  /** `main` is always visible, and a `custom` option has a control of its own. */
+  readonly group: 'main' | 'custom' | (typeof titles)[number]
   readonly label: string
-  /** Row name in `gridnode explain`. */
-  readonly what?: string
-  readonly isList?: true
   readonly choices?: readonly string[]
   readonly example?: string
   /** What applies if neither the field nor the script sets the option. */
   readonly otherwise?: string
 }
 
-const first: readonly OptionField[] = [
-  { option: 'name', label: 'Name' },
-  { option: 'array', label: 'Array', what: 'tasks', example: '1-10' },
-  { option: 'cores', label: 'Cores', example: '4' },
-  { option: 'memory', label: 'Memory', example: '2 GiB' },
-  { option: 'gpus', label: 'GPUs', what: 'GPUs', example: '1' },
-  { option: 'walltime', label: 'Walltime', example: '2 hours' },
-  { option: 'budget', label: 'Budget', example: '50 cr' },
-  { option: 'place', label: 'Run at', choices: ['anywhere', 'home', 'remote'] },
-]
-const groups: readonly (readonly [title: string, fields: readonly OptionField[]])[] = [
-  [
-    'Files and environment',
-    [
-      {
-        option: 'out',
-        label: 'Outputs, one pattern per line',
-        isList: true,
-        example: 'results/*.csv',
-        otherwise: 'all new and changed files',
-      },
-      {
-        option: 'checkpoint',
-        label: 'Checkpoints, one pattern per line',
-        isList: true,
-        example: 'state/*.ckpt',
-      },
-      {
-        option: 'env',
-        label: 'Environment variables, one per line',
-        what: 'variables',
-        isList: true,
-        example: 'MODEL=large',
-      },
-    ],
-  ],
-  [
-    'Placement',
-    [
-      { option: 'sites', label: 'Sites' },
-      { option: 'policy', label: 'Policy', choices: ['balanced', 'cheapest', 'soonest'] },
-      { option: 'sites-max', label: 'Max sites', what: 'max sites' },
-      { option: 'licences', label: 'Licenses', example: 'matlab:2' },
-      { option: 'require', label: 'Requirements', example: 'cores_total >= 64' },
-      { option: 'rank', label: 'Rank', example: 'speed_permille' },
-    ],
-  ],
-  [
-    'Scheduling',
-    [
-      { option: 'queue', label: 'Queue' },
-      { option: 'priority', label: 'Priority' },
-      { option: 'after', label: 'Dependencies', example: 'afterok:3f2a' },
-      { option: 'begin', label: 'Earliest start', example: '16:00' },
-      { option: 'start-by', label: 'Start by', what: 'start by', example: 'now+2hours' },
-      { option: 'start-within', label: 'Start within', what: 'start within' },
-      { option: 'deadline', label: 'Deadline', what: 'done by', example: 'tomorrow' },
-      { option: 'late', label: 'Late tasks', what: 'late tasks', choices: ['end', 'finish'] },
-    ],
-  ],
-  [
-    'Billing',
-    [
-      { option: 'project', label: 'Project' },
-      { option: 'allocation', label: 'Allocation' },
-      { option: 'at-most', label: 'Max price', what: 'at most', example: 'core-hour=2' },
-    ],
-  ],
-  [
-    'Notifications',
-    [
-      { option: 'notify', label: 'Notify on', example: 'end,fail' },
-      { option: 'notify-to', label: 'Mail address' },
-    ],
-  ],
-]
-const further = groups.flatMap(([, fields]) => fields)
+interface OptionField extends FieldText {
+  readonly option: OptionName
+}
+
+/** `null`: the form has no field for the option. */
+const fieldTexts: Readonly<Record<OptionName, FieldText | null>> = {
+  name: { group: 'main', label: 'Name' },
+  array: { group: 'main', label: 'Array', example: '1-10' },
+  cores: { group: 'main', label: 'Cores', example: '4' },
+  memory: { group: 'main', label: 'Memory', example: '2 GiB' },
+  gpus: { group: 'main', label: 'GPUs', example: '1' },
+  walltime: { group: 'main', label: 'Walltime', example: '2 hours' },
+  budget: { group: 'main', label: 'Budget', example: '50 cr' },
+  place: { group: 'main', label: 'Run at', choices: ['anywhere', 'home', 'remote'] },
+  out: {
+    group: 'Files and environment',
+    label: 'Outputs, one pattern per line',
+    example: 'results/*.csv',
+    otherwise: 'all new and changed files',
+  },
+  checkpoint: {
+    group: 'Files and environment',
+    label: 'Checkpoints, one pattern per line',
+    example: 'state/*.ckpt',
+  },
+  env: {
+    group: 'Files and environment',
+    label: 'Environment variables, one per line',
+    example: 'MODEL=large',
+  },
+  sites: { group: 'Placement', label: 'Sites' },
+  policy: { group: 'Placement', label: 'Policy', choices: ['balanced', 'cheapest', 'soonest'] },
+  'sites-max': { group: 'Placement', label: 'Max sites' },
+  licences: { group: 'Placement', label: 'Licenses', example: 'matlab:2' },
+  require: { group: 'Placement', label: 'Requirements', example: 'cores_total >= 64' },
+  rank: { group: 'Placement', label: 'Rank', example: 'speed_permille' },
+  queue: { group: 'Scheduling', label: 'Queue' },
+  priority: { group: 'Scheduling', label: 'Priority' },
+  after: { group: 'Scheduling', label: 'Dependencies', example: 'afterok:3f2a' },
+  begin: { group: 'Scheduling', label: 'Earliest start', example: '16:00' },
+  'start-by': { group: 'Scheduling', label: 'Start by', example: 'now+2hours' },
+  'start-within': { group: 'Scheduling', label: 'Start within' },
+  deadline: { group: 'Scheduling', label: 'Deadline', example: 'tomorrow' },
+  late: { group: 'Scheduling', label: 'Late tasks', choices: ['end', 'finish'] },
+  project: { group: 'Billing', label: 'Project' },
+  allocation: { group: 'Billing', label: 'Allocation' },
+  'at-most': { group: 'Billing', label: 'Max price', example: 'core-hour=2' },
+  notify: { group: 'Notifications', label: 'Notify on', example: 'end,fail' },
+  'notify-to': { group: 'Notifications', label: 'Mail address' },
+  in: { group: 'custom', label: 'Input URLs' },
+  image: { group: 'custom', label: 'Container image' },
+  interruptible: { group: 'custom', label: 'Interruptible' },
+  each: null,
+  share: null,
+  'no-share': null,
+  'out-to': null,
+  'may-submit': null,
+  hold: null,
+}
+const allFields = entriesOf(fieldTexts).flatMap(([option, text]) =>
+  text ? { option, ...text } : [],
+)
+const fieldsIn = (group: FieldText['group']): readonly OptionField[] =>
+  allFields.filter((field) => field.group === group)
+const further = titles.flatMap(fieldsIn)
 const choiceLabels: Readonly<Record<string, string>> = {
   anywhere: 'Any site',
   home: 'This site',
   remote: 'Another site',
 }
-/** The `gridnode explain` rows that have a field in the form. */
-export const ownFields: ReadonlySet<string> = new Set([
-  ...[...first, ...further].map(({ option, what }) => what ?? option),
-  'interruptible',
-  'image',
-])
+/** The `gridnode explain` rows that have a field in the form. That of `in` shows only URLs. */
+export const ownFields: ReadonlySet<string> = new Set(
+  allFields.flatMap(({ option }) => (option === 'in' ? [] : rowOf(option))),
+)
 
 interface Change {
   options?: Readonly<Record<string, string>>
@@ -115,9 +113,7 @@ interface Change {
 }
 
 export function fieldLabel(option: string): string {
-  if (option === 'in') return 'Input URLs'
-  if (option === 'image') return 'Container image'
-  const field = [...first, ...further].find((one) => one.option === option)
+  const field = allFields.find((one) => one.option === option)
   return field?.label.replace(/, one .*/, '') ?? option
 }
 
@@ -198,7 +194,7 @@ export function Options(given: Given): Rendered {
   return (
     <>
       {asks.length > 0 && <Prompts asks={asks} options={options} draft={draft} change={change} />}
-      <FieldGroup>{fieldsOf(first, given)}</FieldGroup>
+      <FieldGroup>{fieldsOf(fieldsIn('main'), given)}</FieldGroup>
       {lone !== undefined && Number(lone) > 1 && (
         <p class="note" role="status">
           Array {lone} is a single task with the number {lone}.{' '}
@@ -248,9 +244,9 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Rende
           </>
         )}
       </summary>
-      {groups.map(([title, fields], at) => (
+      {titles.map((title, at) => (
         <FieldGroup key={title} title={title}>
-          {fieldsOf(fields, given)}
+          {fieldsOf(fieldsIn(title), given)}
           {at === 0 && (
             <Field wide label="Script arguments">
               <input
@@ -277,14 +273,14 @@ function fieldsOf(fields: readonly OptionField[], { options, draft, change }: Gi
         field={field}
         value={options[field.option] ?? ''}
         error={draft?.wrong[field.option]}
-        row={draft?.rows.find(({ what }) => what === (field.what ?? field.option))}
+        row={draft?.rows.find(({ what }) => what === rowOf(field.option))}
         set={(value: string) => change({ options: { ...options, [field.option]: value } })}
       />
     ))
 }
 
 function Input({
-  field: { option, label, isList, choices, example, otherwise },
+  field: { option, label, choices, example, otherwise },
   value,
   error,
   row,
@@ -296,6 +292,7 @@ function Input({
   row: DraftRow | undefined
   set: (value: string) => void
 }): Rendered {
+  const isList = optionTable[option].kind === 'list'
   const now = row && row.from !== 'command line' ? row.value : (otherwise ?? '')
   const shown = (word: string): string => choiceLabels[word] ?? word
   const shared = {

@@ -10,17 +10,7 @@ import { call, currentSigner, Refused } from '../../shared/session.ts'
 import { draftBody } from '../../submit/parsed-draft.ts'
 import { withTimestamps } from '../../submit/timestamps.ts'
 import type { RequestOptions } from '../job-requests.ts'
-import { changes, readChange, type Change } from './changes.ts'
-
-/** Options by group. The last group has all others. */
-const groups: readonly (readonly [title: string, options: readonly string[]])[] = [
-  ['Limits', ['walltime', 'budget', 'at-most', 'at-once']],
-  ['Schedule', ['priority', 'begin', 'start-by', 'deadline', 'late', 'after']],
-  ['Placement', ['sites', 'sites-max', 'require', 'to-queue']],
-]
-const groupOf = ({ option }: Change): string =>
-  groups.find(([, options]) => options.includes(option))?.[0] ?? 'Name and mail'
-const titles = [...groups.map(([title]) => title), 'Name and mail']
+import { changeGroups, changes, readChange, type Change } from './changes.ts'
 
 export function AlterForm({
   job,
@@ -68,8 +58,8 @@ export function AlterForm({
           </>
         )}
       </p>
-      {titles.map((title) => {
-        const members = offered.filter((change) => groupOf(change) === title)
+      {changeGroups.map((title) => {
+        const members = offered.filter(({ group }) => group === title)
         return (
           members.length > 0 && (
             <FieldGroup key={title} title={title}>
@@ -90,7 +80,7 @@ export function AlterForm({
 }
 
 function Input({
-  change: { option, label, now, choices, expected, example },
+  change: { option, label, now, choices, expected = '', example },
   job,
   error,
 }: {

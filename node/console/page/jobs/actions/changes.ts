@@ -1,185 +1,120 @@
-// Lists what `gridnode alter` can change, and converts form input into the signed change. The
-// daemon parses the options shared with `gridnode submit`, so that the syntax is the same
-// everywhere.
+// Lists what `gridnode alter` can change, and converts form input into the signed change. The daemon
+// resolves times and dependencies, as it does for a new job.
 
 import type { DraftResponse, Value } from '../../../../../protocol/api/drafts.ts'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
+import { limits } from '../../../../../protocol/base/limits.ts'
+import { ok } from '../../../../../protocol/base/outcome.ts'
+import { unshape } from '../../../../../protocol/base/shape.ts'
+import { formatDuration } from '../../../../../protocol/base/units.ts'
+import { badValue, integerIn } from '../../../../../protocol/scripts/options/job-options.ts'
 import {
-  formatDuration,
-  parseCredits,
-  parseDurationSeconds,
-} from '../../../../../protocol/base/units.ts'
+  entriesOf,
+  optionTable,
+  readAlteration,
+  type AlterableName,
+} from '../../../../../protocol/scripts/options/option-table.ts'
 import { clockText, credits } from '../../shared/format.ts'
 
 type Members = Readonly<Record<string, Value>>
 
-export interface Change {
-  /** Name of the `gridnode alter` option. */
-  readonly option: string
+export const changeGroups = ['Limits', 'Schedule', 'Placement', 'Name and mail'] as const
+
+interface ChangeText {
+  readonly group: (typeof changeGroups)[number]
   readonly label: string
-  /** Field name in the signed change. */
-  readonly name: string
   /** Returns the current value. */
   readonly now?: (job: JobDetail) => string | undefined
   readonly choices?: readonly string[]
-  /** Parses the input and returns undefined if it is invalid. If absent, the daemon parses it. */
-  readonly read?: (text: string) => Value | undefined
-  readonly expected: string
+  readonly expected?: string
   /** A valid value, shown as the placeholder and in the error message. */
   readonly example?: string
-  /** Value that `none` stands for; absent if the setting cannot be removed. */
-  readonly none?: Value
 }
 
-const count =
-  (max: number) =>
-  (text: string): number | undefined =>
-    /^[0-9]{1,7}$/.test(text) && Number(text) <= max ? Number(text) : undefined
-const anyText = (text: string): string => text
+export interface Change extends ChangeText {
+  /** Name of the `gridnode alter` option. */
+  readonly option: string
+  readonly name: AlterableName | 'at-once'
+}
+
 const clock = (at: number | undefined): string | undefined =>
   at === undefined ? undefined : clockText(at)
-const time = { expected: 'a time', example: '16:00 or now+2hours' } as const
+const time = { group: 'Schedule', expected: 'a time', example: '16:00 or now+2hours' } as const
 
-export const changes: readonly Change[] = [
-  {
-    option: 'rename',
-    label: 'name',
-    name: 'name',
-    now: ({ name }) => name,
-    read: anyText,
-    expected: '',
-  },
-  {
-    option: 'priority',
-    label: 'priority',
-    name: 'priority',
-    read: count(2_047),
-    expected: '0 to 2047',
-  },
-  {
-    option: 'walltime',
+/** `at-once` is not a job option: a submission sets it as part of `--array`. */
+const changeTexts: Readonly<Record<Change['name'], ChangeText>> = {
+  name: { group: 'Name and mail', label: 'name', now: ({ name }) => name },
+  priority: { group: 'Schedule', label: 'priority', expected: '0 to 2047' },
+  walltime: {
+    group: 'Limits',
     label: 'walltime',
-    name: 'walltime_seconds',
-    read: parseDurationSeconds,
     now: ({ walltimeSeconds }) => formatDuration(walltimeSeconds),
     expected: 'a duration',
     example: '90m or 1:30:00',
   },
-  {
-    option: 'budget',
+  budget: {
+    group: 'Limits',
     label: 'budget (cr)',
-    name: 'budget',
     now: ({ budget }) => credits(budget),
-    read: (text) => parseCredits(text)?.toString(),
     expected: 'credits',
     example: '12.50',
   },
-  {
-    option: 'may-submit',
+  'may-submit': {
+    group: 'Name and mail',
     label: 'budget of child jobs (cr)',
-    name: 'may_submit',
-    read: (text) => parseCredits(text)?.toString(),
     expected: 'credits',
     example: '50',
   },
-  {
-    option: 'at-once',
-    label: 'max concurrent tasks',
-    name: 'tasks_at_once',
-    read: count(1_000_000),
-    none: 0,
-    expected: 'a number',
-  },
-  { option: 'begin', label: 'earliest start', name: 'begin_ms', ...time },
-  {
-    option: 'start-by',
-    label: 'start by',
-    name: 'start_by_ms',
-    none: 0,
-    ...time,
-    now: ({ startByEpochMs }) => clock(startByEpochMs),
-  },
-  {
-    option: 'deadline',
-    label: 'deadline',
-    name: 'deadline_ms',
-    none: 0,
-    ...time,
-    now: ({ deadlineEpochMs }) => clock(deadlineEpochMs),
-  },
-  {
-    option: 'late',
-    label: 'late tasks',
-    name: 'late',
-    choices: ['end', 'finish'],
-    read: anyText,
-    expected: '',
-  },
-  {
-    option: 'after',
+  'at-once': { group: 'Limits', label: 'max concurrent tasks', expected: 'a number' },
+  begin: { ...time, label: 'earliest start' },
+  'start-by': { ...time, label: 'start by', now: ({ startByEpochMs }) => clock(startByEpochMs) },
+  deadline: { ...time, label: 'deadline', now: ({ deadlineEpochMs }) => clock(deadlineEpochMs) },
+  late: { group: 'Schedule', label: 'late tasks', choices: ['end', 'finish'] },
+  after: {
+    group: 'Schedule',
     label: 'dependencies',
-    name: 'after',
-    none: [],
     expected: 'a dependency',
     example: 'afterok:3f2a',
   },
-  {
-    option: 'at-most',
+  'at-most': {
+    group: 'Limits',
     label: 'max price',
-    name: 'at_most',
-    none: {},
     expected: 'a price limit',
     example: 'core-hour=2',
   },
-  {
-    option: 'sites',
-    label: 'sites',
-    name: 'sites',
-    none: [],
-    expected: 'comma-separated names',
-  },
-  {
-    option: 'sites-max',
+  sites: { group: 'Placement', label: 'sites', expected: 'comma-separated names' },
+  'sites-max': {
+    group: 'Placement',
     label: 'max sites',
-    name: 'sites_max',
-    none: 0,
-    read: count(3),
     now: ({ sitesMax }) => sitesMax?.toString(),
     expected: '1 to 3',
   },
-  {
-    option: 'require',
+  require: {
+    group: 'Placement',
     label: 'requirements',
-    name: 'requirements',
-    none: '',
-    read: anyText,
     now: ({ requirements }) => requirements,
     expected: 'an expression',
   },
-  {
-    option: 'to-queue',
+  queue: {
+    group: 'Placement',
     label: 'queue',
-    name: 'queue',
     now: ({ queue }) => queue,
-    read: anyText,
     expected: 'a queue name',
   },
-  {
-    option: 'notify',
+  notify: {
+    group: 'Name and mail',
     label: 'notify on',
-    name: 'notify',
-    none: [],
     expected: 'events',
     example: 'end,fail,budget',
   },
-  {
-    option: 'notify-to',
-    label: 'mail address',
-    name: 'notify_to',
-    read: anyText,
-    expected: 'an address',
-  },
-]
+  'notify-to': { group: 'Name and mail', label: 'mail address', expected: 'an address' },
+}
+
+export const changes: readonly Change[] = entriesOf(changeTexts).map(([name, text]) => ({
+  ...text,
+  name,
+  option: name === 'at-once' ? name : (optionTable[name].alter?.name ?? name),
+}))
 
 interface Read {
   readonly change: Members
@@ -187,7 +122,7 @@ interface Read {
   readonly error: Readonly<Record<string, string>>
 }
 
-/** @param understood has the daemon parse `submit` options, with times resolved to timestamps */
+/** @param parseOptions has the daemon parse `submit` options, with times resolved to timestamps */
 export async function readChange(
   typed: Readonly<Record<string, string>>,
   parseOptions: (
@@ -197,26 +132,31 @@ export async function readChange(
   const change: Record<string, Value> = {}
   const error: Record<string, string> = {}
   const unparsed: Record<string, string> = {}
-  for (const { option, name, read, none, expected, example } of changes) {
+  const resolvedFields: string[] = []
+  for (const { option, name, expected, example } of changes) {
     const text = (typed[option] ?? '').trim()
     if (text === '') continue
-    if (text === 'none' && none !== undefined) {
-      change[name] = none
-      if (name === 'after') change['after_any'] = 0
-    } else if (!read) unparsed[option] = text
-    else {
-      const value = read(text)
-      const suffix = example === undefined ? '' : ` such as ${example}`
-      if (value === undefined) error[option] = `expected ${expected}${suffix}`
-      else change[name] = value
+    const read = name === 'at-once' ? readAtOnce(text) : readAlteration(name, text)
+    if (!read.ok) {
+      error[option] = example ? `expected ${expected} such as ${example}` : read.refusal.detail
+    } else if (read.value.change) Object.assign(change, unshape(read.value.change))
+    else if (name !== 'at-once') {
+      unparsed[name] = text
+      resolvedFields.push(optionTable[name].stored!.field)
     }
   }
-  if (Object.keys(unparsed).length === 0) return { change, error }
+  if (resolvedFields.length === 0) return { change, error }
   const { wrong: refused, faults, fields = {} } = await parseOptions(unparsed)
-  for (const { option, name } of changes) {
-    if (option in unparsed && fields[name] !== undefined) change[name] = fields[name]
+  for (const field of resolvedFields) {
+    if (fields[field] !== undefined) change[field] = fields[field]
   }
   if ('after' in unparsed) change['after_any'] = fields['after_any'] ?? 0
   const [problem] = faults
   return { change, error: { ...error, ...refused, ...(problem && { '': problem.words }) } }
+}
+
+function readAtOnce(text: string): ReturnType<typeof readAlteration> {
+  const count = text === 'none' ? 0 : integerIn(text, { min: 0, max: limits.tasksPerJob })
+  if (count === undefined) return badValue(`a number from 0 to ${limits.tasksPerJob}`, text)
+  return ok({ change: { tasks_at_once: count }, options: {} })
 }
