@@ -1,7 +1,6 @@
 // Parses the options that are given beside a script, and merges a job's options in their order of
 // precedence [SCRIPT-2].
 
-import { ok } from '../base/outcome.ts'
 import { dialects, type Dialect } from '../rules/jobs/job.ts'
 import { overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import { joinJobOptions, readSpelledOption } from './options/option-table.ts'

@@ -103,10 +103,10 @@ function readNewPriority(text: string): Read {
     : ok({ priority })
 }
 
-function dependenciesText({ list, any }: DependenciesOption): string {
-  const parts = list.map(({ kind, job, delaySeconds }) => {
+function dependenciesText(dependencies: DependenciesOption): string {
+  const parts = dependencies.list.map(({ kind, job, delaySeconds }) => {
     const delay = delaySeconds > 0 ? ` + ${formatDuration(delaySeconds)}` : ''
     return job === '' ? kind : `${kind} ${job}${delay}`
   })
-  return parts.join(any ? ' or ' : ' and ')
+  return parts.join(dependencies.any ? ' or ' : ' and ')
 }

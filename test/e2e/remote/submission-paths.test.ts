@@ -2,27 +2,27 @@
 // console's draft, and compares the jobs. `commonPart` and each case's `except` list the intended
 // differences.
 // full suite only
-// takes 30 s
+// takes 40 s
 
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
-import { databaseName } from '../../node/site/open-site.ts'
-import { openStore } from '../../node/store/level.ts'
-import type { DraftResponse } from '../../protocol/api/drafts.ts'
-import type { ApiError, SubmitResponse } from '../../protocol/api/jobs.ts'
-import { decimalOf, jobOfDecimal } from '../../protocol/base/decimal-id.ts'
-import { unshape } from '../../protocol/base/shape.ts'
-import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { jobIdOf, signJob } from '../../protocol/rules/jobs/job.ts'
-import { jobDocument } from '../../protocol/scripts/job-document.ts'
-import { fixedZone } from '../../protocol/scripts/job-times.ts'
-import { assert, suite } from '../harness.ts'
-import { run } from './command.ts'
-import { openFederation } from './federation.ts'
-import { openCallers, type Identity } from './remote/callers.ts'
-import type { Site } from './site.ts'
+import { databaseName } from '../../../node/site/open-site.ts'
+import { openStore } from '../../../node/store/level.ts'
+import type { DraftResponse } from '../../../protocol/api/drafts.ts'
+import type { ApiError, SubmitResponse } from '../../../protocol/api/jobs.ts'
+import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
+import { jobDocument } from '../../../protocol/scripts/job-document.ts'
+import { fixedZone } from '../../../protocol/scripts/job-times.ts'
+import { assert, suite } from '../../harness.ts'
+import { run } from '../command.ts'
+import { openFederation } from '../federation.ts'
+import type { Site } from '../site.ts'
+import { openCallers, type Identity } from './callers.ts'
 
 const t = suite('submission paths')
 
