@@ -2,6 +2,7 @@
 // it on the tree and shows that each rule rejects a sample. The formatter owns the layout.
 
 import { posix } from 'node:path'
+import { schedulerKinds } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { importViolations } from './import-rules.ts'
 import { codeOf, lineAt, masked, pieces } from './source-text.ts'
 import { termViolations } from './terms.ts'
@@ -115,6 +116,36 @@ function pure(pattern: RegExp, message: string, not: readonly string[] = []): Pa
   return [{ pattern, message, only: ['protocol/'], not }]
 }
 
+/** Names that mean only a scheduler, names that script dialects share, and all of them. */
+const schedulerOnly = `'(embedded|grid-engine|htcondor|kubernetes)'`
+const dialectToo = `'(slurm|pbs|torque|lsf)'`
+const anyScheduler = `'(${schedulerKinds.join('|')})'`
+const schedulerValue = String.raw`\b(scheduler|(scheduler|[dD]river|inner)[?!]?\.kind)\b(?![.?])`
+
+/** Matched against code with its strings. */
+const literalPatterns: readonly Pattern[] = [
+  String.raw`([!=]==|\bcase)\s+${schedulerOnly}`,
+  String.raw`\bkind\s+[!=]==\s+${dialectToo}`,
+  String.raw`${schedulerValue}\s+[!=]==\s+${anyScheduler}`,
+  String.raw`${anyScheduler}\s+[!=]==\s+[\w.]*${schedulerValue}`,
+  // A ledger statement also has the kind `federation`, so the source of `kind` decides.
+  String.raw`\bkind\b[^{}]*\}( = [\w.]*(scheduler|driver)|: Driver)\b(?=[^]*[^.]\bkind [!=]== ${anyScheduler})`,
+  String.raw`\bswitch \([\w.]*${schedulerValue}\)`,
+  String.raw`${anyScheduler},?\s*\]\)?\.(includes|has)\([\w.]*${schedulerValue}\)`,
+].map((source) => ({
+  pattern: new RegExp(source, 'g'),
+  message: "branch on a scheduler's traits or abilities, not on its name",
+  not: [
+    'node/scheduler/',
+    'node/config/',
+    // These inspect the machine of a new site.
+    'node/site/detect-',
+    'node/site/host-environment.ts',
+    'node/site/isolation-advice.ts',
+    'test/',
+  ],
+}))
+
 /** Matched against comments only. */
 const commentPatterns: readonly Pattern[] = [
   { pattern: /@ts-(ignore|nocheck)\b/g, message: 'fix the type instead of silencing it' },
@@ -178,6 +209,7 @@ export function violations(path: string, source: string): string[] {
     ...shapeViolations(path, source),
     ...importViolations(path, source),
     ...against(codePatterns, path, codeOf(source, path), source),
+    ...against(literalPatterns, path, masked(source, ['comment'], path), source),
     ...against(commentPatterns, path, commentsOf(source, path), comments),
   ]
 }

@@ -257,6 +257,27 @@ plant('only legacy-reasons.ts matches the text of a message', [
   ['protocol/rules/jobs/legacy-reasons.ts', 'const a = /memory/.test(task.detail)', undefined],
 ])
 
+const byName = /not on its name/
+
+plant("only drivers, the config and detection compare a scheduler's name", [
+  [loop, "const a = driver.kind === 'embedded'", byName],
+  [loop, "const a = name !== 'kubernetes'", byName],
+  [loop, "const a = parts.driver.kind !== 'federation'", byName],
+  [loop, "const a = 'none' === config.scheduler.kind", byName],
+  [loop, "const a = kind === 'slurm'", byName],
+  [loop, "const { kind } = config.scheduler\nconst a = kind === 'federation'", byName],
+  [loop, "const a = ['none', 'federation'].includes(scheduler.kind)", byName],
+  [loop, 'switch (driver.kind) {}', byName],
+  [award, "const a = offer.scheduler === 'none'", byName],
+  [command, "const a = scheduler === 'lsf'", byName],
+  [loop, "const a = traitsOf(driver.kind).images === 'none'", undefined],
+  [loop, "const a = scheduler.sandbox === 'none' || dialect === 'slurm'", undefined],
+  [loop, "const a = statement.kind === 'federation' // driver.kind === 'embedded'", undefined],
+  ['node/scheduler/batch/driver.ts', "const a = driver.kind === 'slurm'", undefined],
+  ['node/config/driver.ts', "const a = scheduler.kind === 'embedded'", undefined],
+  ['node/site/detect-scheduler.ts', "const a = kind === 'pbs'", undefined],
+])
+
 plant('files follow the size limits and the naming rules', [
   [loop, 'const a = 1\n'.repeat(500), /501 lines|502 lines/],
   [tests, 'const a = 1\n'.repeat(600), undefined],
