@@ -1,9 +1,9 @@
 // Generates the job script for all command-line schedulers. Pure.
 //
 // The script claims its task by creating a record with O_EXCL, so that the task runs at most once.
-// It enforces the walltime to the second; the scheduler's own limit expires slightly later. It
-// records how the task finished. If time remains, it then starts another task of the tranche that
-// no job has claimed.
+// It enforces the walltime to the second; the scheduler's own limit usually expires slightly later.
+// It records how the task finished. If time remains, it then starts another task of the tranche
+// that no job has claimed.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Submission } from '../driver.ts'
@@ -72,6 +72,12 @@ export interface ScriptDialect {
    */
   readonly suspendsForLocalJobs?: true
   /**
+   * The scheduler's time limit has no margin and counts from the start of the job's session, so it
+   * can expire before the script's. The scheduler may forget why it terminated the job, so the
+   * script records that.
+   */
+  readonly limitsSession?: true
+  /**
    * The scheduler may kill a job's processes one at a time, the script last. It reports the kill
    * only if the script has not exited first.
    */
@@ -114,6 +120,7 @@ export function batchScript(
   const isRental = submission.startsEpochMs !== undefined
   // A rental ends at its promised time, even if it was suspended.
   const isExtended = dialect.suspendsForLocalJobs && !isRental
+  const watchesLimit = dialect.limitsSession && !isRental
   const timed = isExtended ? '0' : '$walltime'
   return `#!/bin/sh
 # gridnode tranche ${tag}
@@ -137,6 +144,7 @@ job_base=$base
 how= child= watcher= task_path=
 ${signalHandlers}
 read -r began idle </proc/uptime
+${watchesLimit ? sessionLimit(resources.walltimeSeconds + worklifeSeconds) : ''}
 released() {
   # The scheduler does not start held jobs, so a running job has been released.
   read -r word <"$base.start" && [ "$word" = held ] && mv "$base.start" "$base.held"
@@ -193,8 +201,10 @@ run() {
   if [ "$elapsed" -ge $((walltime * 100)) ]; then
     case $code in 124) ended=walltime code=143 ;; 137 | 143) ended=walltime ;; esac
   fi
+  ${watchesLimit ? 'note_limit' : ''}
   # Slurm and others signal the task's processes first, and this script last.
   [ -z "$ended" ] && [ "$code" -ne 143 ] || linger
+  [ "$ended" != walltime ] || elapsed=$((elapsed < walltime * 100 ? walltime * 100 : elapsed))
   ${dialect.requeueCode === undefined ? '' : `[ "$how" != again ] || finish ${dialect.requeueCode}`}
   [ ! -e "$base.end" ] && [ ! -h "$base.end" ] || rm -rf "$base.end"
   peak= files=
@@ -230,6 +240,23 @@ finish "$code"
 function pathPreparation(setup: string): string {
   return `[ -d "\${task_path%%:*}" ] ||
   task_path=$(task_path=; task_variables; eval ${quotedWord(setup)} 2>>"$own/stderr"; printf %s "$PATH")`
+}
+
+/**
+ * Generates the function that attributes a termination to the scheduler's time limit if that has
+ * expired. The session's leader may be a login shell that the same signal terminates, so its start
+ * time is read at once. Times are in hundredths of a second since boot.
+ */
+function sessionLimit(limitSeconds: number): string {
+  return `expires=
+{
+  read -r line </proc/$$/stat && set -- \${line##*) } && read -r line <"/proc/$4/stat" &&
+    set -- \${line##*) } && expires=$((\${20} + ${limitSeconds * 100}))
+} 2>/dev/null
+note_limit() {
+  [ -n "$expires" ] && [ "\${down%.*}\${down#*.}" -ge "$expires" ] || return
+  case $ended:$code in cancelled:137) ended=walltime ;; cancelled:* | :143) ended=walltime code=143 ;; esac
+}`
 }
 
 /** Delays the exit after the task was killed externally, because the script may be killed next. */

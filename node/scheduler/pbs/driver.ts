@@ -93,6 +93,7 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
       signals: 'looked',
       reaches: 'all',
       suspendsForLocalJobs: true,
+      limitsSession: true,
     },
     submit: (submission, script) => ({
       argv: ['qsub', ...submitArguments(submission, config)],

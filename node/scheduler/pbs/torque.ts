@@ -73,6 +73,7 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       identity: ['position=${PBS_ARRAYID:-0}', 'job=${PBS_JOBID%%[!0-9]*}'],
       signals: 'looked',
       reaches: 'all',
+      limitsSession: true,
     },
     // The job's own output is written to the directory of this file, so the directory must exist.
     scriptFile: true,

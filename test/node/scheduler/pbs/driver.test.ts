@@ -2,12 +2,13 @@
 // history.
 // takes 90 s
 
-import type { Submission } from '../../../../node/scheduler/driver.ts'
+import type { Driver, Submission } from '../../../../node/scheduler/driver.ts'
 import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
 import { fakeRig, type FakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { pointedAt } from '../../../real/pointed.ts'
+import { allEnded, endedAtWalltime, make } from '../../../suites/driver-rig.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
 const never = new AbortController().signal
@@ -55,6 +56,53 @@ t('holds an array only as a whole, and reports that for a partial hold', async (
   assert.accepted(await driver.submit(waiting, never))
   const part = await driver.control(waiting.tag, [1], { kind: 'hold' }, never)
   assert.match(assert.refused(part, 'unable').words, /only an entire array/)
+})
+
+/** Without history, and with a login shell that uses a second of the server's time limit. */
+async function slowLogin(ctx: Context): Promise<readonly [FakeRig, Driver]> {
+  const rig = await fakeRig(ctx, {
+    dialect: (machine) => openPbs(machine, { history: false, operator: true }),
+    schedulerDialect(config) {
+      const dialect = pbsDialect(config)
+      const script = dialect.script!
+      return { ...dialect, script: { ...script, identity: ['sleep 1', ...script.identity] } }
+    },
+    query: 'qstat',
+    machine: oneNode,
+  })
+  const driver = await rig.open()
+  ctx.after(() => driver.stop())
+  return [rig, driver]
+}
+
+for (const [behavior, command] of [
+  ['is killed by the signal', 'echo begun; sleep 8000'],
+  ['handles the signal', "trap 'exit 0' TERM; echo begun; sleep 8000 & wait"],
+] as const) {
+  t(
+    `reports walltime if the server's limit expires first and the task ${behavior}`,
+    async (ctx) => {
+      const [rig, driver] = await slowLogin(ctx)
+      const { submission, ended } = await endedAtWalltime(
+        rig,
+        driver,
+        (seconds) => make(rig, command, { walltimeSeconds: seconds + 3 }),
+        (one) => rig.output(one, 0).stdout !== '',
+      )
+      const { how, exitCode, startedEpochMs, endedEpochMs } = ended[0]!
+      assert.equal([how, exitCode], ['walltime', 143])
+      assert.ok(endedEpochMs - startedEpochMs >= submission.resources.walltimeSeconds * 1_000)
+    },
+  )
+}
+
+t('reports a task that is deleted in the server before its limit as stopped', async (ctx) => {
+  const [rig, driver] = await slowLogin(ctx)
+  const submission = make(rig, 'echo begun; sleep 8000', { walltimeSeconds: 600 })
+  assert.accepted(await driver.submit(submission, never))
+  await eventually(() => rig.output(submission, 0).stdout !== '')
+  for (const { tasks } of rig.machine.jobs.values()) rig.machine.end(tasks[0]!, 'deleted')
+  assert.equal((await allEnded(rig, driver, submission))[0]?.how, 'stopped')
 })
 
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
