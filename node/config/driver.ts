@@ -76,6 +76,7 @@ export function driverFor(config: Config, site: DriverSite): Driver {
         ...scheduler.driver,
         stateDirectory,
         tokenPath: resolve(directory, scheduler.driver.tokenPath),
+        proxy: config.network.proxy,
         site: config.site.name,
         federation,
         resultBytesMax: resultBytesMax(config),

@@ -15,7 +15,7 @@ export interface RoutesConfig {
   readonly via: readonly SiteName[] | undefined
   /** URL at which a web server exposes this site's tunnel; '' for no tunnel. */
   readonly url: string
-  /** URL of the HTTP proxy for outgoing tunnels; '' for none. It may contain a password. */
+  /** URL of the HTTP proxy for other sites' web servers; '' for none. It may contain a password. */
   readonly proxy: string
 }
 
@@ -53,8 +53,9 @@ export const routeKeys = {
   ),
   proxy: key(
     'HTTP proxy through which the daemon opens tunnels to other sites, such as ' +
-      '"http://proxy:3128". The URL may contain a user and a password, and is never logged. ' +
-      'Remote commands use HTTPS_PROXY instead.',
+      '"http://proxy:3128". A gateway site also uses it for the https addresses in its token. ' +
+      'The URL may contain a user and a password, and is never logged. Remote commands use ' +
+      'HTTPS_PROXY instead.',
     proxyField,
     '',
   ),

@@ -51,6 +51,7 @@ async function openRig(ctx: Context): Promise<DriverRig> {
       const driver = new ReleasingDriver({
         stateDirectory: join(folder, 'state'),
         tokenPath,
+        proxy: '',
         site: 'gw.example',
         federation: 'another',
         require: '',

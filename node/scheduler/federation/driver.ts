@@ -38,6 +38,8 @@ import { copyLogs, copyResults, type Copy, type LogPositions } from './results.t
 export interface FederationConfig extends Terms {
   readonly stateDirectory: string
   readonly tokenPath: string
+  /** The value of `network.proxy`, which may contain a password. */
+  readonly proxy: string
   /** The id of the gateway site's own federation. */
   readonly federation: string
   readonly resultBytesMax: number
@@ -103,7 +105,7 @@ export class FederationDriver implements Driver {
 
   constructor(config: FederationConfig) {
     this.#config = config
-    this.#client = new Client(config.tokenPath)
+    this.#client = new Client(config.tokenPath, config.proxy)
   }
 
   async start(): Promise<void> {
