@@ -32,7 +32,7 @@ export function settingsOf(config: Config): Settings {
     jobsOpenMax: config.limits.jobsOpenMax,
     defaultBudgetMax: config.limits.defaultBudgetMax,
     usageRecords: config.ledger.usageRecords,
-    tellsOwners:
+    notifiesOwners:
       config.notify.run !== '' ||
       (config.notify.mail !== '' && config.notify.mailDomains.length > 0),
     attributes: [...new Map([...ownMachine(config), ...config.attributes])].map(

@@ -65,7 +65,7 @@ export const siteEndpoints = [
         ...((viewerOf(caller) ?? logins).others === 'all' && { showsAllJobs: true }),
         acceptsData: true,
         acceptsRentals: true,
-        ...(self.tellsOwners === true && { tellsOwners: true }),
+        ...(self.notifiesOwners === true && { tellsOwners: true }),
         ...(held && { quarantine: alarmText(held.peer, held.detail) }),
         ...(drained && { drained }),
       })

@@ -103,7 +103,7 @@ export const usersEndpoints = [
     async ({ directory, self, mailDomains }, _, { viewer }) =>
       ok({
         ...defaultNotifications(directory, viewer.user),
-        isSent: self.tellsOwners === true,
+        isSent: self.notifiesOwners === true,
         domains: mailDomains(),
       }),
   ),

@@ -137,7 +137,7 @@ function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints
   if (notify?.length === 0) return []
   if (to === '') {
     const text = 'this site sends no notifications, so no mail is sent about the job'
-    return notify && site.self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
+    return notify && site.self.notifiesOwners !== true ? [{ code: 'no_notifications', text }] : []
   }
   // Schedulers silently accept an address without events, and many scripts have one.
   return notify ? addressNotes(site, to) : []
@@ -148,7 +148,7 @@ export function addressNotes({ self, mailDomains }: Site, to: string): Preflight
   const domains = mailDomains()
   const { rejected } = recipientsOf({ user: '', to }, domains)
   // A site with only `notify.run` delivers notifications by its own rules.
-  const isOwnRules = domains.length === 0 && self.tellsOwners === true
+  const isOwnRules = domains.length === 0 && self.notifiesOwners === true
   return rejected.length === 0 || isOwnRules ? [] : [noMail(rejected, mailRuleText(domains))]
 }
 

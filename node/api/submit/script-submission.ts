@@ -133,7 +133,7 @@ async function create(
   )
   // The preflight has a note for a site that sends no notifications.
   const { notify: _, notify_to: __, ...withoutNotices } = constraints
-  const change = node.self.tellsOwners === true ? constraints : withoutNotices
+  const change = node.self.notifiesOwners === true ? constraints : withoutNotices
   const alter =
     Object.keys(change).length > 0 &&
     signFor(node, bearer, { verb: 'alter', job: jobIdOf(sid), change })

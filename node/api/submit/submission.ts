@@ -119,7 +119,7 @@ export async function submit(
         job: job.value,
         ...(pieces && { pieces }),
         ...(constraints.value && { alter: constraints.value }),
-        ...(parts.self.tellsOwners && { usual: defaultNotifications(parts.directory, user) }),
+        ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
       }),
     )
   const admitted = await parts.ticketService.admit(job.value, secrets, push).catch(stagingRefusal)

@@ -64,7 +64,7 @@ export function checkConstraints({ view, self, now }: Turn, change: JobChange): 
   for (const site of change.sites ?? []) {
     if (site !== self.site && !view.get('members', site)) return noMemberText(view, site)
   }
-  if ((change.notify ?? []).length > 0 && self.tellsOwners !== true) {
+  if ((change.notify ?? []).length > 0 && self.notifiesOwners !== true) {
     return 'notify: notifications are not configured at this site; an administrator can set notify.mail'
   }
   for (const name of ['deadline_ms', 'start_by_ms'] as const) {

@@ -132,7 +132,7 @@ export interface Self {
   readonly usageRecords?: boolean
   readonly billing?: BillingRules
   /** Whether job notifications can be sent to owners. */
-  readonly tellsOwners?: boolean
+  readonly notifiesOwners?: boolean
   readonly draining: boolean
   /** Defaults to `limits.linkedToAll`. All members must use the same value [LINK-1]. */
   readonly linkedToAll?: number

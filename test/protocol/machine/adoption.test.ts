@@ -31,7 +31,7 @@ const leaseMs = minute
 
 /** Starts all tasks of a job at `host`. The site `spare` accepts work after `openSpare`. */
 function open(fields: Partial<JobDocument> = {}) {
-  const [world, ...sites] = federation(3, [{ tellsOwners: true }])
+  const [world, ...sites] = federation(3, [{ notifiesOwners: true }])
   const [home, host, spare] = sites as [Site, Site, Site]
   const drain = (site: Site, more: { drain: boolean; untilEpochMs?: number }) => {
     const effects = dispatch(world, site, {

@@ -32,9 +32,13 @@ const t = suite('notices')
 type TaskStatus = EventOf<'tasksObserved'>['tasks'][number]['status']
 
 /** Submits a job whose owner requests every kind of notification. */
-function submitted(tellsOwners = true, cores = 1, begin_ms = 0): readonly [World, Site, SignedJob] {
+function submitted(
+  notifiesOwners = true,
+  cores = 1,
+  begin_ms = 0,
+): readonly [World, Site, SignedJob] {
   const [world, home] = federation(1) as [World, Site]
-  home.self = { ...home.self, tellsOwners }
+  home.self = { ...home.self, notifiesOwners }
   const job = jobWith({
     inputs: '',
     inputs_bytes: 0,
@@ -91,7 +95,7 @@ t("[JOB-14] an owner's default notifications apply unless the job specifies othe
   const usual = { notify: ['end'], notify_to: 'ada@uni.example' } as const
   const told = (change?: object): readonly unknown[] => {
     const [world, home] = federation(1) as [World, Site]
-    home.self = { ...home.self, tellsOwners: true }
+    home.self = { ...home.self, notifiesOwners: true }
     const job = jobWith({ inputs: '', inputs_bytes: 0 })
     const alter =
       change &&

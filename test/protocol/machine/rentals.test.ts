@@ -33,7 +33,7 @@ const leadMs = 200_000
 
 function open(ofHome: Partial<Self> = {}) {
   const hosts = { rentals, scheduler: 'embedded' }
-  const [world, ...sites] = federation(3, [{ tellsOwners: true, ...ofHome }, hosts, hosts])
+  const [world, ...sites] = federation(3, [{ notifiesOwners: true, ...ofHome }, hosts, hosts])
   const [home, b, c] = sites as [Site, Site, Site]
   const start = world.nowMs + leadMs
   let count = 0

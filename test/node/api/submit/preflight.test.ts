@@ -12,7 +12,7 @@ import { jobWith } from '../../../sim/actors/users.ts'
 const t = suite('preflight')
 const cr = (credits: number) => microcredits(BigInt(credits) * 1_000_000n)
 
-function siteWith(domains: readonly string[], tellsOwners = domains.length > 0) {
+function siteWith(domains: readonly string[], notifiesOwners = domains.length > 0) {
   const tariff = {
     task: cr(0),
     coreHour: cr(2),
@@ -20,7 +20,7 @@ function siteWith(domains: readonly string[], tellsOwners = domains.length > 0) 
     speedPermille: 1_000,
     loadFactorMaxPermille: 1_000,
   }
-  const [, home] = federation(2, [{ defaultBudgetMax: cr(5_000), tellsOwners }, { tariff }])
+  const [, home] = federation(2, [{ defaultBudgetMax: cr(5_000), notifiesOwners }, { tariff }])
   return { self: home!.self, tables: home!.tables, mailDomains: () => domains }
 }
 
