@@ -1,13 +1,12 @@
-// What a test may claim, and how a broken claim reads. Equality is deep and strict over Map, Set,
-// bigint, typed arrays and prototypes; a difference is shown line by line. A claim that something
-// throws always names the message it expects, so that a misspelt call cannot pass for the refusal
-// under test.
-// Tests import `assert` from harness.ts.
+// Provides the assertions for tests, and formats their failures. Equality is deep and strict for
+// Map, Set, bigint, typed arrays and prototypes; differences are shown line by line. An assertion
+// that code throws always specifies the expected message, so that a misspelled call is not mistaken
+// for the error under test. Tests import `assert` from harness.ts.
 
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { Outcome } from '../protocol/base/outcome.ts'
 
-/** A claim that did not hold. `details` is shown under the message. */
+/** A failed assertion. `details` is shown below the message. */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure'
   readonly details: string
@@ -20,22 +19,25 @@ export class AssertionFailure extends Error {
 type Reasoned = { readonly reason: string }
 
 export interface Assert {
-  /** Deep, strict: Map, Set, bigint, typed arrays, prototypes; NaN equals NaN, 0 is not -0. */
+  /**
+   * Compares deeply and strictly, including Map, Set, bigint, typed arrays and prototypes. NaN
+   * equals NaN, and 0 differs from -0.
+   */
   equal(actual: unknown, expected: unknown, message?: string): void
   notEqual(actual: unknown, unexpected: unknown, message?: string): void
   ok(value: unknown, message?: string): asserts value
   match(text: string, pattern: RegExp | string, message?: string): void
   notMatch(text: string, pattern: RegExp | string, message?: string): void
-  /** The pattern is held against the error's message. Gives the error back. */
+  /** Matches the pattern against the error's message, and returns the error. */
   throws(fn: () => unknown, pattern: RegExp): Error
-  /** Takes a promise, or a function that gives one. Gives the error back. */
+  /** Accepts a promise or a function that returns one, and returns the error. */
   rejects(promise: PromiseLike<unknown> | (() => unknown), pattern: RegExp): Promise<Error>
-  /** The outcome is a refusal with this reason; gives the refusal back. */
+  /** Asserts that the outcome is a refusal with this reason, and returns the refusal. */
   refused<Refusal extends Reasoned, Reason extends Refusal['reason']>(
     outcome: Outcome<unknown, Refusal>,
     reason: Reason,
   ): Extract<Refusal, { readonly reason: Reason }>
-  /** The outcome is not a refusal; gives its value back. */
+  /** Asserts that the outcome is not a refusal, and returns its value. */
   accepted<Value>(outcome: Outcome<Value, unknown>): Value
   fail(message: string): never
 }
@@ -134,7 +136,9 @@ function matching(error: unknown, pattern: RegExp): Error {
   )
 }
 
-/** A value as text: sorted keys, full depth, one property a line, bounded in length. */
+/**
+ * Formats a value with sorted keys, at full depth, with one property per line and a bounded length.
+ */
 export function show(value: unknown): string {
   const text = inspect(value, {
     depth: 20,
@@ -168,7 +172,10 @@ export function difference(actual: unknown, expected: unknown): string {
   return kept.slice(0, diffLinesMax).join('\n')
 }
 
-/** Head and tail are matched first; the middle by longest common subsequence while it is small. */
+/**
+ * Matches the common prefix and suffix first, then the rest by longest common subsequence if it is
+ * small.
+ */
 function lineDiff(left: readonly string[], right: readonly string[]): string[] {
   let head = 0
   while (head < left.length && head < right.length && left[head] === right[head]) head += 1

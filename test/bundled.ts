@@ -1,5 +1,5 @@
-// Programs of tests in one file each: one that is started hundreds of times, or on a slow machine,
-// starts in half the time.
+// Bundles a test program into one file, which halves its startup time. This matters on a slow
+// machine, or if the program is started hundreds of times.
 
 import { symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -8,7 +8,7 @@ import type { Context } from './harness.ts'
 
 const root = join(import.meta.dirname, '..')
 
-/** @param path of the source, from the root of the tree */
+/** @param path the source file, relative to the repository root */
 export async function bundled(ctx: Context, path: string): Promise<string> {
   const folder = ctx.tmp()
   await bundleProgram(root, folder, path)

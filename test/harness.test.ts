@@ -1,5 +1,5 @@
-// The harness is tested from outside: files are planted, run as a program of their own, and judged
-// by their exit code, their result line and what a person reads.
+// Tests the harness from outside. It writes test files, runs each as a separate program, and checks
+// the exit code, the result line and the printed output.
 // takes 20 s
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -27,7 +27,7 @@ function node(args: readonly string[], env: Record<string, string> = {}): Ran {
   return { code: ran.status, text: ran.stdout + ran.stderr }
 }
 
-/** A planted tree: path → source; `HARNESS` stands for the import of the harness. */
+/** A tree of test files, as path → source. `HARNESS` is replaced with the import of the harness. */
 function plant(ctx: Context, files: Record<string, string>): string {
   const root = ctx.tmp()
   writeFileSync(join(root, 'package.json'), '{"type":"module"}')
@@ -56,7 +56,7 @@ const lastLine = (text: string): string | undefined => text.trimEnd().split('\n'
 
 const claims = suite('claims')
 
-claims('equal looks into maps, sets, bigints, bytes and undefined properties', () => {
+claims('equal compares maps, sets, bigints, bytes and undefined properties', () => {
   assert.equal(new Map([['a', { n: 1n }]]), new Map([['a', { n: 1n }]]))
   assert.equal(new Set([1, 2]), new Set([2, 1]))
   assert.equal(Uint8Array.of(1, 2), Uint8Array.of(1, 2))
@@ -97,7 +97,7 @@ claims('a difference is shown line by line', () => {
   assert.match(details, /^ +'site-a' => 5n,$/m)
 })
 
-claims('throws and rejects demand the pattern and hold it against the message', async () => {
+claims('throws and rejects require a pattern, and match it against the message', async () => {
   const boom = (): never => {
     throw new Error('no space left')
   }
@@ -112,7 +112,7 @@ claims('throws and rejects demand the pattern and hold it against the message', 
   await assert.rejects(asynchronous(), /late/)
 })
 
-claims('refused and accepted open an outcome', () => {
+claims('refused and accepted unwrap an outcome', () => {
   type Refusal = { reason: 'full'; room: number } | { reason: 'stale' }
   const full = refuse({ reason: 'full', room: 3 }) as Outcome<number, Refusal>
   assert.equal(assert.refused(full, 'full').room, 3)
@@ -125,7 +125,10 @@ claims('refused and accepted open an outcome', () => {
   assert.throws(() => claimIn(() => assert.accepted(full)), /it was refused/)
 })
 
-/** A broken claim passes through every claim around it; this makes an ordinary error of it. */
+/**
+ * A failed assertion propagates through enclosing assertions, so this converts it to an ordinary
+ * error.
+ */
 function claimIn(claim: () => unknown): void {
   try {
     claim()
@@ -136,23 +139,26 @@ function claimIn(claim: () => unknown): void {
 
 const patience = suite('eventually')
 
-patience('ends when its process has exited, and accepts what that did last', async (ctx) => {
-  const file = join(ctx.tmp(), 'made')
-  const child = spawn('sh', ['-c', ': >"$0"; exit 3', file])
-  const unless = exitOf(child)
-  await assert.rejects(
-    eventually(() => false, { what: 'a reply', unless }),
-    /stopped waiting for a reply: sh -c .* exited with 3/,
-  )
-  assert.equal(await eventually(() => existsSync(file), { unless }), true)
-  const missing = spawn(join(ctx.tmp(), 'missing')).on('error', () => undefined)
-  await assert.rejects(
-    eventually(() => false, { unless: exitOf(missing) }),
-    /missing exited/,
-  )
-})
+patience(
+  'stops waiting when the process exits, but checks the condition once more',
+  async (ctx) => {
+    const file = join(ctx.tmp(), 'made')
+    const child = spawn('sh', ['-c', ': >"$0"; exit 3', file])
+    const unless = exitOf(child)
+    await assert.rejects(
+      eventually(() => false, { what: 'a reply', unless }),
+      /stopped waiting for a reply: sh -c .* exited with 3/,
+    )
+    assert.equal(await eventually(() => existsSync(file), { unless }), true)
+    const missing = spawn(join(ctx.tmp(), 'missing')).on('error', () => undefined)
+    await assert.rejects(
+      eventually(() => false, { unless: exitOf(missing) }),
+      /missing exited/,
+    )
+  },
+)
 
-patience('gives the first truthy answer, and forgives errors until then', async () => {
+patience('returns the first truthy result, and ignores errors until then', async () => {
   let asked = 0
   const answer = await eventually(() => {
     asked += 1
@@ -162,7 +168,7 @@ patience('gives the first truthy answer, and forgives errors until then', async 
   assert.equal([answer, asked], ['there', 5])
 })
 
-patience('shows the last answer when time is up, also after a hanging question', async () => {
+patience('reports the last result on timeout, even if a poll hangs', async () => {
   const brief = { timeoutSeconds: 0.05, what: 'the pot boils' }
   const error = await assert.rejects(
     eventually(() => null, brief),
@@ -177,7 +183,7 @@ patience('shows the last answer when time is up, also after a hanging question',
 
 const files = suite('a test file')
 
-files('runs its suites without being told, with hooks in order', (ctx) => {
+files('runs its suites automatically, with hooks in order', (ctx) => {
   const { code, result, text } = runFile(
     ctx,
     `HARNESS
@@ -203,7 +209,7 @@ files('runs its suites without being told, with hooks in order', (ctx) => {
   assert.match(text, 'LOG before each each after 1st 2nd each each after')
 })
 
-files('fails without tests, and when its words name none', (ctx) => {
+files('fails if it has no tests, or if the filter matches none', (ctx) => {
   const none = runFile(ctx, 'HARNESS\nsuite("empty")')
   assert.equal([none.code, none.result.failures], [1, ['this file has no tests']])
   const one = 'HARNESS\nsuite("s")("a", () => undefined)'
@@ -211,7 +217,7 @@ files('fails without tests, and when its words name none', (ctx) => {
   assert.equal(runFile(ctx, one, 'zzz').code, 1)
 })
 
-files('fails when it cannot be loaded, in either half of its evaluation', (ctx) => {
+files('fails if loading throws, before or after tests are registered', (ctx) => {
   const half = runFile(ctx, 'HARNESS\nsuite("s")("a", () => undefined)\nthrow new Error("halfway")')
   assert.equal(half.code, 1)
   assert.match(half.text, 'halfway')
@@ -224,7 +230,7 @@ files('fails when it cannot be loaded, in either half of its evaluation', (ctx) 
   assert.equal([late.code, late.result.passed], [1, 0])
 })
 
-files('fails on a broken claim, a time limit, a stray error, an early exit', (ctx) => {
+files('fails on a failed assertion, a timeout, a stray error or an early exit', (ctx) => {
   const { code, result, text } = runFile(
     ctx,
     `HARNESS
@@ -257,7 +263,7 @@ files('fails on a broken claim, a time limit, a stray error, an early exit', (ct
   assert.match(text, 'during: s › leaves')
 })
 
-files('fails on hooks and cleanups that fail, and still runs the other cleanups', (ctx) => {
+files('fails if a hook or cleanup fails, and still runs the other cleanups', (ctx) => {
   const { result, text } = runFile(
     ctx,
     `HARNESS
@@ -280,7 +286,7 @@ files('fails on hooks and cleanups that fail, and still runs the other cleanups'
   }
 })
 
-files('skips one test, or in before the whole suite, with the reason', (ctx) => {
+files('skips one test, or the whole suite from a before hook, and reports the reason', (ctx) => {
   const { code, result } = runFile(
     ctx,
     `HARNESS
@@ -299,7 +305,7 @@ files('skips one test, or in before the whole suite, with the reason', (ctx) => 
   ])
 })
 
-files('fails instead of hanging on what it left open', (ctx) => {
+files('fails instead of hanging when it leaves a handle open', (ctx) => {
   const { code, result, text } = runFile(
     ctx,
     `HARNESS
@@ -323,7 +329,7 @@ files('removes the temporary folders of its tests', (ctx) => {
   assert.ok(!existsSync(folder))
 })
 
-files('refuses two tests of one name, and tests that come too late', (ctx) => {
+files('rejects duplicate test names, and tests that are registered after the start', (ctx) => {
   const twice = runFile(
     ctx,
     `HARNESS
@@ -344,7 +350,7 @@ files('refuses two tests of one name, and tests that come too late', (ctx) => {
 const runs = suite('the runner')
 const passing = 'HARNESS\nsuite("s")("a", () => undefined)'
 
-runs('adds up, shows what failed, and ends with the totals', (ctx) => {
+runs('sums the results, shows the failures, and prints the totals last', (ctx) => {
   const good = run(ctx, { 'a.test.ts': passing, 'deep/er/b.test.ts': passing })
   assert.equal([good.code, lastLine(good.text)], [0, '2 passed, 0 failed'])
   const bad = run(ctx, {
@@ -362,14 +368,14 @@ runs('adds up, shows what failed, and ends with the totals', (ctx) => {
   assert.notMatch(end, 'A CLUE')
 })
 
-runs('takes words as a filter, and fails when they choose nothing', (ctx) => {
+runs('filters tests by its arguments, and fails if none match', (ctx) => {
   const tree = { 'a.test.ts': passing, 'store/b.test.ts': passing }
   assert.equal(lastLine(run(ctx, tree, 'store').text), '1 passed, 0 failed')
   const none = run(ctx, tree, 'nothing')
   assert.equal([none.code, lastLine(none.text)], [1, '0 passed, 1 failed'])
 })
 
-runs('counts skipped tests apart, and as failures with CI=true', (ctx) => {
+runs('counts skipped tests separately, and as failures with CI=true', (ctx) => {
   const skipping = 'HARNESS\nsuite("s")("b", (c) => c.skip("why"))'
   const root = plant(ctx, { 'a.test.ts': passing, 'b.test.ts': skipping })
   const relaxed = node([runner, '--root', root])
@@ -379,7 +385,7 @@ runs('counts skipped tests apart, and as failures with CI=true', (ctx) => {
   assert.match(strict.text, 'which CI does not allow: s › b: why')
 })
 
-runs('ends a file at its time limit, after its cleanups, and says where it was', (ctx) => {
+runs('stops a file at its time limit, runs its cleanups, and reports the current test', (ctx) => {
   const begun = join(ctx.tmp(), 'begun')
   const ranFor = (seconds: number): Ran =>
     run(ctx, {
@@ -395,7 +401,7 @@ runs('ends a file at its time limit, after its cleanups, and says where it was',
       })
       t('never comes', () => console.log('MUST NOT RUN'))`,
     })
-  // Nobody knows how long the file takes to load.
+  // The load time of the file is unpredictable.
   let seconds = 2
   let ran = ranFor(seconds)
   while (!existsSync(begun) && seconds < 200) ran = ranFor((seconds *= 4))
@@ -407,27 +413,30 @@ runs('ends a file at its time limit, after its cleanups, and says where it was',
   assert.notMatch(text, 'MUST NOT RUN')
 })
 
-runs('names the test and its wait after a time of silence', async (ctx) => {
-  const go = join(ctx.tmp(), 'go')
-  const root = plant(ctx, {
-    'a.test.ts': `HARNESS
+runs(
+  'reports the current test and what it waits for after a period without output',
+  async (ctx) => {
+    const go = join(ctx.tmp(), 'go')
+    const root = plant(ctx, {
+      'a.test.ts': `HARNESS
       import { existsSync } from 'node:fs'
       suite('s')('waits', () => eventually(() => existsSync('${go}'), { what: 'the signal' }))`,
-  })
-  const child = spawn(process.execPath, [runner, '--root', root], {
-    env: { ...process.env, GRIDNODE_TEST_SILENCE_SECONDS: '0.2' },
-  })
-  ctx.after(() => child.kill())
-  let text = ''
-  child.stdout.setEncoding('utf8').on('data', (more: string) => (text += more))
-  const line = /^still running: test\/a.test.ts: s › waits; waiting for the signal; processes: ./m
-  await eventually(() => line.test(text), { unless: exitOf(child) })
-  writeFileSync(go, '')
-  await eventually(exitOf(child))
-  assert.equal(child.exitCode, 0)
-})
+    })
+    const child = spawn(process.execPath, [runner, '--root', root], {
+      env: { ...process.env, GRIDNODE_TEST_SILENCE_SECONDS: '0.2' },
+    })
+    ctx.after(() => child.kill())
+    let text = ''
+    child.stdout.setEncoding('utf8').on('data', (more: string) => (text += more))
+    const line = /^still running: test\/a.test.ts: s › waits; waiting for the signal; processes: ./m
+    await eventually(() => line.test(text), { unless: exitOf(child) })
+    writeFileSync(go, '')
+    await eventually(exitOf(child))
+    assert.equal(child.exitCode, 0)
+  },
+)
 
-runs('ends the processes that a file leaves, and counts them', (ctx) => {
+runs('kills and counts the processes that a file leaves behind', (ctx) => {
   const pidFile = join(ctx.tmp(), 'pid')
   const { code, text } = run(ctx, {
     'a.test.ts': `HARNESS
@@ -445,7 +454,7 @@ runs('ends the processes that a file leaves, and counts them', (ctx) => {
   assert.ok(!existsSync(`/proc/${pid}`) || / Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')))
 })
 
-runs('ends a task that outlives its file, which is no failure', async (ctx) => {
+runs('kills a task that outlives its file, without reporting a failure', async (ctx) => {
   const pidFile = join(ctx.tmp(), 'pid')
   const { code, text } = run(ctx, {
     'a.test.ts': `HARNESS

@@ -1,8 +1,8 @@
-// The one door to uvu, with its traps closed: suites run by themselves once the test file has been
-// evaluated, a file without tests fails, every test and hook has a time limit, a stray rejection
-// fails the test it happened in, a file that leaves something open fails instead of hanging, and
-// the exit code says whether all went well. At exit one line starting with `#test-result ` carries
-// the counts as JSON for test/run.ts. `node test/x.test.ts WORDS` runs only the tests whose name
+// Wraps uvu, and is the only module that uses it. Suites run automatically once the test file has
+// been evaluated, a file without tests fails, and every test and hook has a time limit. A stray
+// rejection fails the current test, a file that leaves a handle open fails instead of hanging, and
+// the exit code reflects the result. At exit, a line that starts with `#test-result ` reports the
+// counts as JSON for test/run.ts. `node test/x.test.ts WORDS` runs only the tests whose name
 // contains WORDS; `node test/harness.ts FILES...` runs several files in one process.
 
 import { mkdtempSync, realpathSync, writeFileSync } from 'node:fs'
@@ -16,15 +16,15 @@ import { eventually, exitOf, watchWaits, within } from './waiting.ts'
 
 export { assert, eventually, exitOf }
 
-/** What a test or a `before` hook is handed. */
+/** The argument of a test or a `before` hook. */
 export interface Context {
-  /** A fresh directory, removed when the test (or, in `before`, the suite) is over. */
+  /** Creates a directory that is removed when the test (or, in `before`, the suite) ends. */
   tmp(): string
   /** Registers a cleanup; the last registered runs first, also after a failure. */
   after(cleanup: () => unknown): void
-  /** Ends the test, or in `before` the whole suite, as skipped. With CI=true that is a failure. */
+  /** Skips the test, or in `before` the whole suite. With CI=true, a skip is a failure. */
   skip(reason: string): never
-  /** Aborted when the test's time is up or the test is over. */
+  /** Aborted when the test times out or ends. */
   readonly signal: AbortSignal
 }
 
@@ -38,17 +38,22 @@ export interface Hook {
 }
 export interface Suite {
   (name: string, body: Body, limits?: Limits): void
-  /** A test that plain `npm test` leaves out, and counts as left out. */
+  /** Adds a test that plain `npm test` omits and counts as omitted. */
   slow(name: string, body: Body, limits?: Limits): void
   readonly before: Hook
   readonly after: Hook
 }
 
-/** The JSON behind `#test-result `. `complete` is false when the process ended before its tests. */
+/**
+ * The JSON that follows `#test-result `. `complete` is false if the process exited before its tests
+ * finished.
+ */
 export interface FileResult {
   passed: number
   failures: string[]
-  /** For failures by name: the error, its details and where it was thrown, in a few lines. */
+  /**
+   * For each failed test, by name: the error, its details and where it was thrown, in a few lines.
+   */
   causes: Record<string, string>
   skipped: { name: string; reason: string }[]
   /** Tests that only the full suite runs. */
@@ -57,8 +62,8 @@ export interface FileResult {
 }
 
 /**
- * True under plain `npm test`, which shows most in a few minutes. The full suite, and a file that
- * is run by hand, take every case.
+ * True under plain `npm test`, which finds most defects in a few minutes. The full suite, and a
+ * file that is run directly, run every case.
  */
 export const isQuick = process.env['GRIDNODE_TEST_QUICK'] === '1'
 
@@ -67,9 +72,9 @@ export function sampled<Case>(cases: readonly Case[], step: number): readonly Ca
   return isQuick ? cases.filter((_, at) => at % step === 0) : cases
 }
 
-/** Only ends what hangs: how long a test may take depends on what else the machine does. */
+/** Only meant to stop hangs, because the duration of a test depends on the machine's load. */
 const timeoutSecondsDefault = 1_200
-/** Shorter than the grace the runner gives between SIGTERM and SIGKILL. */
+/** Shorter than the runner's grace period between SIGTERM and SIGKILL. */
 const cleanupTimeoutSeconds = 300
 const leftOpenSeconds = Number(process.env['GRIDNODE_TEST_OPEN_SECONDS'] ?? 60)
 
@@ -103,16 +108,16 @@ const causeLinesMax = 20
 const causeColumnsMax = 300
 const suites: SuiteState[] = []
 let phase: 'collecting' | 'running' | 'done' = 'collecting'
-/** Set by SIGTERM: tests that have not started are not started any more. */
+/** Set by SIGTERM. No further tests are started. */
 let stopped = false
 let current = '(loading the file)'
 let waits: readonly string[] = []
 /** Set while one of several files is loaded. */
 let loading = ''
-/** Fails what is running now; set while a test or hook runs. */
+/** Fails the current test or hook. Set only while one runs. */
 let interrupt: ((error: unknown) => void) | undefined
 
-/** A named group of tests; call it to add one. Names are unique within the suite. */
+/** A named group of tests. Call it to add a test, whose name must be unique within the suite. */
 export function suite(name: string): Suite {
   requireCollecting(name)
   const state: SuiteState = {
@@ -160,9 +165,9 @@ function requireCollecting(name: string): void {
 interface Scope {
   readonly ctx: Context
   readonly skipReason: () => string | undefined
-  /** Aborts the signal: the test's own time is over. */
+  /** Aborts the signal when the test's own time ends. */
   expire(): void
-  /** Runs the cleanups, last first, each with its own limit; gives what went wrong. */
+  /** Runs the cleanups in reverse order, each with its own time limit, and returns their errors. */
   close(): Promise<unknown[]>
 }
 
@@ -173,7 +178,7 @@ function openScope(): Scope {
   const ctx: Context = {
     tmp() {
       const folder = realpathSync(mkdtempSync(join(tmpdir(), 'gridnode-test-')))
-      // Processes that are just ending may still write there.
+      // Processes that are exiting may still write there.
       cleanups.push(() => rm(folder, { recursive: true, force: true, maxRetries: 30 }))
       return folder
     },
@@ -199,7 +204,7 @@ function openScope(): Scope {
   return { ctx, skipReason: () => reason, expire, close }
 }
 
-/** Runs one body to its end, its time limit, or the first stray error in the process. */
+/** Runs one body until it finishes, times out, or a stray error occurs in the process. */
 async function attempt(
   what: string,
   timeoutSeconds: number,
@@ -240,7 +245,7 @@ async function runCase(owner: SuiteState, one: Case, broken: unknown): Promise<v
   else result.skipped.push({ name, reason })
 }
 
-/** The hooks before, the test, the hooks after and the cleanups; gives all that went wrong. */
+/** Runs the before hooks, the test, the after hooks and the cleanups, and returns all errors. */
 async function runSteps(owner: SuiteState, one: Case, scope: Scope): Promise<unknown[]> {
   const errors: unknown[] = []
   const take = async (what: string, step: Timed): Promise<void> => {
@@ -254,11 +259,14 @@ async function runSteps(owner: SuiteState, one: Case, scope: Scope): Promise<unk
   return [...errors, ...(await scope.close())]
 }
 
-/** What uvu is given for a failed test; uvu would show its text only when the suite has ended. */
+/**
+ * The placeholder error that uvu gets for a failed test, because uvu prints errors only after the
+ * suite has ended.
+ */
 const toldAbove = Object.assign(new Error('told above'), { stack: '' })
 const ownFrame = /^ +at .*(\/test\/harness\.ts|\/test\/assertions\.ts|\/uvu\/dist\/)/
 
-/** Counts a failure and shows it at once: the first error with its causes, the others under it. */
+/** Counts a failure and prints it immediately: the first error with its causes, then the others. */
 function fail(name: string, ...errors: readonly unknown[]): void {
   result.failures.push(name)
   const [first, ...others] = errors
@@ -334,7 +342,7 @@ async function main(files: readonly string[], words: string): Promise<void> {
     waits = pending
     announce(current)
   })
-  // With this flag, which its own command line sets too, uvu starts nothing before it is told to.
+  // With this flag, which uvu's own command line also sets, uvu does not start tests automatically.
   const shared = globalThis as { UVU_DEFER?: number; UVU_QUEUE?: unknown[][] }
   shared.UVU_DEFER = 1
   const uvu = await import('uvu')
@@ -367,7 +375,7 @@ async function main(files: readonly string[], words: string): Promise<void> {
 
 const openLooks = 10
 
-/** Looks several times: a process that was paused has had no chance to end before the first. */
+/** Polls several times, because a process that was paused may not have exited by the first poll. */
 function endUnlessOver(looks: number): void {
   setTimeout(
     () => {
@@ -383,7 +391,9 @@ function endUnlessOver(looks: number): void {
   ).unref()
 }
 
-/** The file's time limit: what runs fails, its cleanups get their chance, nothing else starts. */
+/**
+ * At the file's time limit, the current test fails, its cleanups run, and no further test starts.
+ */
 function timeIsUp(): void {
   stopped = true
   const error = new Error(`the file's time limit was reached during ${current}`)

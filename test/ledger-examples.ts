@@ -1,6 +1,7 @@
-// One statement of each kind and side, as test/vectors/ledger/examples.md shows them: three sites,
-// fixed keys, holds and how they end. Run by itself it prints the blocks of that page, for whoever
-// changes the format on purpose. test/vectors/ledger/generate.ts makes its cases of them.
+// Builds one statement of each kind and side, as test/vectors/ledger/examples.md shows them: three
+// sites, fixed keys, and holds with their outcomes. When run directly, it prints the blocks of that
+// page, for use after an intentional format change. test/vectors/ledger/generate.ts derives its
+// cases from them.
 
 import { toHex, type KeyPair } from '../protocol/base/crypto.ts'
 import { encode } from '../protocol/base/encoding.ts'
@@ -47,16 +48,16 @@ import {
 } from './protocol/rules/ledger/sites.ts'
 
 export interface Example {
-  /** The heading under which the page of examples shows it. */
+  /** The heading of the example on the page. */
   readonly kind: string
   readonly note: string
-  /** Whose signature it has. */
+  /** The site that signed it. */
   readonly signer: Signer
 }
 
 export interface Story {
   readonly examples: readonly Example[]
-  /** Home, host and a third: their logs hold all that the examples say. */
+  /** The home, the host and a third site. Their logs contain all example statements. */
   readonly sites: readonly TestSite[]
   /** The checkpoint of the home's log, the last example, commits to this many entries. */
   readonly homeSize: number
@@ -110,7 +111,7 @@ function show({ examples }: Cast, kind: string, note: string, signer: Signer): v
 
 type Input = Record<string, unknown>
 
-/** From one site to another, and an example if it has a heading. */
+/** Sends a statement from one site to another, and records it as an example if it has a heading. */
 function tell(cast: Cast, [from, to]: readonly TestSite[], input: Input, heading?: string): Sid {
   const author = from as TestSite
   const whole: unknown = { at: start, to: to?.name ?? '*', ...input }
@@ -170,7 +171,7 @@ const usageInput = (hold: Sid): Input => ({
   meter,
 })
 
-/** A hold that is paid, one that is declined, one that is given up. */
+/** Three holds: one paid, one declined and one abandoned. */
 function holdsThatEnd(cast: Cast, contract: Sid): void {
   const { home, host } = cast
   const first = tell(cast, [home, host], holdInput(contract, 2), 'hold')
@@ -185,7 +186,7 @@ function holdsThatEnd(cast: Cast, contract: Sid): void {
   tell(cast, [host, home], { kind: 'void', hold: third, reason: 'nothing was run' }, 'void')
 }
 
-/** What concerns everybody. */
+/** The public statements. */
 function publicWords(cast: Cast): void {
   const { home, host, third } = cast
   tell(
@@ -239,7 +240,9 @@ function publicWords(cast: Cast): void {
   )
 }
 
-/** Two final usages that the home contests: one ends by agreement, one by the arbiter. */
+/**
+ * Two final claims that the home disputes. One is resolved by agreement, the other by the arbiter.
+ */
 function disputes(cast: Cast): void {
   const { home, host, third, examples } = cast
   const contract = sidOf(examples.find(({ kind }) => kind === 'contract, the offer')?.note ?? '')
@@ -285,7 +288,7 @@ function disputes(cast: Cast): void {
   tell(cast, [home, host], ruling, 'resolve, the ruling')
 }
 
-/** What was owed is paid outside, or given up; then both say that their books agree. */
+/** The debt is paid externally or waived, and both sites then confirm that their ledgers agree. */
 function settlements(cast: Cast): void {
   const { home, host } = cast
   const settle = tell(

@@ -1,5 +1,5 @@
-// Attacks that only an auditor sees: logs that were cut, rewritten or forked and signed again with
-// the site's real keys, exported and verified without a node.
+// Tests attacks that only an audit detects: logs that were truncated, rewritten or forked and then
+// signed again with the site's real keys. They are exported and verified without a daemon.
 
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
@@ -34,17 +34,17 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 import { another } from './liar.ts'
 
-const t = suite('attacks seen by an auditor')
+const t = suite('attacks detected by an audit')
 
 interface Two {
   readonly home: TestSite
   readonly host: TestSite
-  /** What the host claimed, what the home accepted: one credit. */
+  /** The host's claim and the home's acceptance of it. */
   readonly usage: string
   readonly accept: string
 }
 
-/** One hold was claimed for and accepted. */
+/** Returns two sites with one hold that was claimed and accepted. */
 function two(): Two {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 2_000_000)
@@ -61,7 +61,7 @@ function leavesOf(at: TestSite): string[] {
   return [...view(at).entries('ledgerEntries')].map(([, note]) => note)
 }
 
-/** The site's log with these leaves in their place, as its own real log key signs it. */
+/** Returns the site with its log replaced by these leaves and signed with its real log key. */
 function relogged(at: TestSite, leaves: readonly string[]): TestSite {
   const liar: TestSite = { ...at, tables: new Map() }
   const head = openHead(view(at))
@@ -85,7 +85,7 @@ async function verified(ctx: Context, ...logs: readonly TestSite[]): Promise<Ver
   return verifyLogs(files)
 }
 
-/** Each finding as `site rule`. */
+/** Returns each finding as `site rule`. */
 function rules({ findings }: VerifyReport): string[] {
   return [...new Set(findings.map(({ site, rule }) => `${site} ${rule}`))]
 }
@@ -95,13 +95,13 @@ function broken(report: VerifyReport, ...expected: readonly string[]): void {
   assert.equal(rules(report).toSorted(), expected.toSorted())
 }
 
-t('two honest logs hold', async (ctx) => {
+t('two honest logs pass verification', async (ctx) => {
   const { home, host } = two()
   const report = await verified(ctx, home, host)
   assert.equal([report.verdict, rules(report)], ['holds', []])
 })
 
-t('a truncated tail: the other log has what is missing', async (ctx) => {
+t("detects a truncated log from the entries in the peer's log", async (ctx) => {
   const { home, host, accept } = two()
   const cut = relogged(
     home,
@@ -110,7 +110,7 @@ t('a truncated tail: the other log has what is missing', async (ctx) => {
   broken(await verified(ctx, cut, host), 'home.example I3')
 })
 
-t('withheld entries: a gap in what was received', async (ctx) => {
+t('detects a withheld entry as a gap in the received statements', async (ctx) => {
   const { home, host } = two()
   const held = leavesOf(home).find((leaf) => leaf.startsWith('gridnode/v1/held\n'))
   const report = await verified(
@@ -125,7 +125,7 @@ t('withheld entries: a gap in what was received', async (ctx) => {
   assert.ok(rules(report).includes('home.example I2'), rules(report).join())
 })
 
-t('a rewritten entry: both logs together are the proof', async (ctx) => {
+t('detects a rewritten entry, and the two logs together are evidence of it', async (ctx) => {
   const { home, host, accept } = two()
   const denied = another(home.signer.statement, accept, { amount: credits(1), final: 0 })
   const liar = relogged(
@@ -143,7 +143,7 @@ t('a rewritten entry: both logs together are the proof', async (ctx) => {
   assert.equal([lie.accused, lie.epoch], [home.name, 1])
 })
 
-t('two stories of one log: its two exports contradict each other', async (ctx) => {
+t('detects a fork when two exports of one log contradict each other', async (ctx) => {
   const { home, usage } = two()
   const forged = relogged(
     home,
@@ -158,14 +158,14 @@ t('two stories of one log: its two exports contradict each other', async (ctx) =
   )
 })
 
-t('a stale head: an older export of the same log is no lie', async (ctx) => {
+t('accepts an older export of the same log', async (ctx) => {
   const { home, host } = two()
   const older = relogged(host, leavesOf(host).slice(0, -3))
   const report = await verified(ctx, home, host, older)
   assert.equal([report.verdict, rules(report)], ['holds', []])
 })
 
-t('an overdraft: the creditor itself said held beyond its limit', async (ctx) => {
+t('detects a creditor that confirmed a hold above its credit limit', async (ctx) => {
   const { host } = two()
   const limit = leavesOf(host).find((leaf) => leaf.startsWith('gridnode/v1/credit\n'))!
   const low = another(host.signer.statement, limit, { limit: credits(999_999) })
@@ -186,7 +186,7 @@ t('an overdraft: the creditor itself said held beyond its limit', async (ctx) =>
   assert.ok(rules(report).includes('host.example I6'), rules(report).join())
 })
 
-t('a lied usage in a log: its amount, its tasks, a claim that falls', async (ctx) => {
+t('detects a claim with a wrong amount, too many tasks or decreasing usage', async (ctx) => {
   const { host, usage, accept } = two()
   const { statement, sid } = must(parseStatement(usage))
   assert.ok(statement.kind === 'usage')
@@ -203,7 +203,7 @@ t('a lied usage in a log: its amount, its tasks, a claim that falls', async (ctx
   assert.ok(sid !== must(parseStatement(first)).sid)
 })
 
-t('replay into a log: another federation, direction, epoch; the same leaf twice', async (ctx) => {
+t('detects a duplicate leaf, and one from another federation, direction or epoch', async (ctx) => {
   const { home, host, accept } = two()
   const leaves = leavesOf(host)
   const { statement } = home.signer
@@ -219,7 +219,7 @@ t('replay into a log: another federation, direction, epoch; the same leaf twice'
   assert.equal(await of(accept), ['host.example I5'])
 })
 
-t('a stolen key: what its thief said after it was taken back is not in order', async (ctx) => {
+t('detects a statement signed with a stolen key after its revocation', async (ctx) => {
   const { home, host, accept } = two()
   const [statement, witness] = ['statement 2', 'witness 2'].map((use) => keyFor(home.name, use))
   const last = [{ site: host.name, n: 3 }]
@@ -233,7 +233,7 @@ t('a stolen key: what its thief said after it was taken back is not in order', a
   ).note
   must(step(home, (v) => changeKeys(v, home.name, key)))
   must(step(host, (v) => logPublic(v, host.name, key)))
-  // Everything it had said before stays in order.
+  // Everything signed before the revocation remains valid.
   assert.equal((await verified(ctx, home, host)).verdict, 'holds')
   const { statement: said, sid } = must(parseStatement(accept))
   assert.ok(said.kind === 'accept')

@@ -1,5 +1,5 @@
-// What comes of a proof, and of what is none: each test is one attack on the nodes that keep them,
-// on their credit or on their memory, and what it must not move.
+// Tests the consequences of valid and invalid evidence. Each test attacks the daemons that store
+// evidence, their credit or their memory, and checks the state that must not change.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -47,9 +47,9 @@ import {
   twoLeaves,
 } from './sites.ts'
 
-const t = suite('what comes of a proof')
+const t = suite('consequences of evidence')
 
-t('a false accusation is refused, counted against who brought it, and changes nothing', () => {
+t('false evidence is rejected, is counted against its sender, and changes nothing', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const fork = twoLeaves(all) as Extract<Evidence, { kind: 'fork_leaf' }>
@@ -77,7 +77,7 @@ t('a false accusation is refused, counted against who brought it, and changes no
   nobodyKnows(home, third)
 })
 
-/** All that is stored, as text. */
+/** Returns all stored state as a string. */
 function snapshot(at: Site): string {
   const volatile = new Set(['counters', 'evidenceSent', 'links'])
   const tables = [...at.tables]
@@ -88,7 +88,7 @@ function snapshot(at: Site): string {
   )
 }
 
-t('spam of true documents: one is kept for a site and epoch, the log says it once', () => {
+t('a flood of valid evidence is stored and logged once per site and epoch', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const first = credit(world, liar, home, 5n)
@@ -101,7 +101,7 @@ t('spam of true documents: one is kept for a site and epoch, the log says it onc
   assert.equal(
     sent.map(({ to }) => to),
     [liar.name],
-    'who has shown one has one',
+    'evidence is not sent back to its sender',
   )
   carry(world)
   pass(world, 130_000)
@@ -109,7 +109,7 @@ t('spam of true documents: one is kept for a site and epoch, the log says it onc
   assert.equal(accusations(home).length, 1)
 })
 
-t('documents are shown once to each connection, and to who comes back without them', () => {
+t('evidence is sent once per connection, also to a peer that reconnects without it', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const shown: SiteName[] = []
@@ -135,14 +135,14 @@ t('documents are shown once to each connection, and to who comes back without th
     tell(world, third, home, { kind: 'evidence_known', known: [] })
   }
   carry(world, watch)
-  assert.equal(shown, [third.name], 'asked again and again, it is shown once')
+  assert.equal(shown, [third.name], 'evidence is sent once despite repeated requests')
   assert.equal(
     evidenceOf(third).map(({ from }) => from),
     [home.name],
   )
 })
 
-t('a proven liar gets no bid, an open one is taken back', () => {
+t('a site proven dishonest gets no new bid, and an open bid is withdrawn', () => {
   const all = sites()
   const { world, home, liar } = all
   announce(world, liar, home)
@@ -154,7 +154,7 @@ t('a proven liar gets no bid, an open one is taken back', () => {
   assert.equal(view(home).get('counters', 'call_refused_credit'), 1)
 })
 
-t('a proven liar is not asked and gets no award; others do the work', () => {
+t('a site proven dishonest is excluded from auctions, and other sites run the job', () => {
   const all = sites()
   const { world, home, liar, third } = all
   prove(all)
@@ -171,7 +171,7 @@ t('a proven liar is not asked and gets no award; others do the work', () => {
   )
 })
 
-t('what runs at a proven liar goes on, is claimed and paid; nothing new goes there', () => {
+t('a site proven dishonest finishes its tasks and is paid, but gets no new ones', () => {
   const all = sites()
   const { world, home, liar, third } = all
   submitJob(
@@ -196,12 +196,15 @@ t('what runs at a proven liar goes on, is claimed and paid; nothing new goes the
   pass(world, 5_000)
   const [first] = homeTranches(home)
   assert.equal(first?.state, { kind: 'settled', how: 'accepted' })
-  assert.ok(balanceOf(view(liar), liar.name, home.name) > 0n, 'the liar is owed its work')
+  assert.ok(
+    balanceOf(view(liar), liar.name, home.name) > 0n,
+    'the dishonest site is paid for its work',
+  )
   assert.equal(homeTranches(home).length, before, 'no other tranche was awarded')
   assert.equal(evidenceOf(third).length, 1)
 })
 
-t('what the same step does after the proof finds no contract with the liar any more', () => {
+t('evidence closes the contracts with the accused site within the same step', () => {
   const all = sites()
   const { world, home, liar } = all
   submitJob(
@@ -226,10 +229,10 @@ t('what the same step does after the proof finds no contract with the liar any m
   )
 })
 
-t('a fork cancels no debt: what the liar owes it owes', () => {
+t('a site that forks its statements still owes its debt', () => {
   const all = sites()
   const { world, home, liar } = all
-  // The liar is the home this time: it accepted a claim, and now denies it.
+  // Here the dishonest site is the home: it accepted a claim, and now denies it.
   submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
   runAll(world, home)
   takeAll(world, liar)
@@ -243,7 +246,7 @@ t('a fork cancels no debt: what the liar owes it owes', () => {
   assert.equal(account(view(home), home.name, liar.name).posted, owed)
 })
 
-/** The newest acceptance in a log. */
+/** Returns the newest acceptance in a log. */
 function accepted(at: Site): string {
   return [...at.cold]
     .filter(([key]) => key.startsWith('ledgerEntries/'))
@@ -251,7 +254,7 @@ function accepted(at: Site): string {
     .findLast((note) => note.startsWith('gridnode/v1/accept\n'))!
 }
 
-t('only a person gives credit to a proven liar again; a restart does not', () => {
+t('frozen credit survives a restart, and only an operator can restore it', () => {
   const all = sites()
   const { world, home, liar } = all
   prove(all)
@@ -266,12 +269,16 @@ t('only a person gives credit to a proven liar again; a restart does not', () =>
   assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
   carry(world)
   pass(world, 130_000)
-  assert.equal(view(home).get('ledgerFrozen', liar.name), undefined, 'the same proof says no more')
+  assert.equal(
+    view(home).get('ledgerFrozen', liar.name),
+    undefined,
+    'the same evidence does not freeze the credit again',
+  )
   announce(world, liar, home)
   assert.equal([...view(home).entries('openBids')].length, 1)
 })
 
-t('a person may decide before the own log has said it', () => {
+t('an operator can restore credit before the site has logged the evidence', () => {
   const all = sites()
   const { world, home, liar } = all
   prove(all)
@@ -285,7 +292,7 @@ t('a person may decide before the own log has said it', () => {
   assert.equal(accusations(home).length, 1)
 })
 
-t('withheld entries: what comes after a gap is not logged, the gap is asked for', () => {
+t('statements after a gap are not logged, and the missing ones are requested', () => {
   const { world, home, liar, third } = sites()
   const notes = [5n, 6n, 7n].map((limit) => credit(world, liar, home, limit))
   const before = entriesOf(home)
@@ -302,7 +309,7 @@ t('withheld entries: what comes after a gap is not logged, the gap is asked for'
   nobodyKnows(home, third)
 })
 
-t('replay across federations and directions: not logged, and it proves nothing', () => {
+t('a replay from another federation or direction is not logged and is not evidence', () => {
   const { world, home, liar, third } = sites()
   const honest = credit(world, liar, home, 5n)
   const { statement } = liar.self.signer
@@ -315,12 +322,12 @@ t('replay across federations and directions: not logged, and it proves nothing',
   nobodyKnows(home, third)
 })
 
-t('an overdraft: holds beyond the limit are declined, the exposure stays within it', () => {
+t('holds above the credit limit are declined, so the exposure stays within it', () => {
   const limits = new Map([[sites().liar.name, microcredits(150_000n)]])
   const [world, host, liar] = federation(2, [
     { credit: { defaultLimit: zeroMicrocredits, limits } },
   ])
-  // The home believes that it may owe more, and sends holds for all of its tasks.
+  // The home assumes a higher credit limit, and sends holds for all of its tasks.
   liar!.tables.get('ledgerCredits')!.set(directionKey(host!.name, liar!.name), {
     limit: microcredits(10n ** 12n),
   })
@@ -339,11 +346,11 @@ t('an overdraft: holds beyond the limit are declined, the exposure stays within 
   assert.ok(BigInt(said.length) * 61_000n <= 150_000n)
 })
 
-t('a refused acceptance: the host ends in a defined state, and silence proves nothing', () => {
+t('if the home never accepts, the host settles the tranche and records no evidence', () => {
   const { world, home, liar, third } = sites()
   submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
   runAll(world, home)
-  // The home takes the results and never says a word again.
+  // The home fetches the results and then stops responding.
   takeAll(world, liar, (_, from) => from === liar)
   pass(world, 600_000, (_, from) => from === liar)
   const [tranche] = hostTranches(home)
@@ -363,7 +370,7 @@ t('a refused acceptance: the host ends in a defined state, and silence proves no
   nobodyKnows(home, third)
 })
 
-t('spam of claims: a hold has at most 64 that wait', () => {
+t('a flood of claims leaves at most 64 pending claims per hold', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const { hold, usage } = running(all)
@@ -391,7 +398,7 @@ t('spam of claims: a hold has at most 64 that wait', () => {
   nobodyKnows(home, third)
 })
 
-t('proof against ourselves is kept for the operator; we do not freeze ourselves', () => {
+t('a site stores evidence against itself for its operator, and does not freeze itself', () => {
   const all = sites()
   const { world, liar, third } = all
   const document = encodeEvidence({

@@ -1,5 +1,5 @@
-// Proofs that a site lied, as documents: what convinces, and what must convince nobody. Each is
-// signed with the real keys of the site that is accused.
+// Tests which evidence documents prove that a site misbehaved, and which must be rejected. Each is
+// signed with the real keys of the accused site.
 
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { signNote } from '../../protocol/base/note.ts'
@@ -46,7 +46,7 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 import { another, shownLog, signedText, type LogOf } from './liar.ts'
 
-const t = suite('proofs of lies')
+const t = suite('evidence documents')
 
 interface Three {
   readonly home: TestSite
@@ -67,7 +67,7 @@ function contextOf(at: TestSite): EvidenceContext {
   return evidenceContext(view(at))
 }
 
-/** It convinces a third site, which has nothing but the keys. */
+/** Asserts that a third site, which has only the keys, accepts the evidence. */
 function proves(at: TestSite, evidence: Evidence, accused: TestSite, epoch = 1): string {
   const lie = assert.accepted(checkEvidence(encodeEvidence(evidence), contextOf(at)))
   assert.equal([lie.accused, lie.epoch, lie.kind], [accused.name, epoch, evidence.kind])
@@ -90,14 +90,14 @@ function credit(from: TestSite, to: TestSite, limit: number): string {
   return say(from, { kind: 'credit', to: to.name, at: start, limit: credits(limit) }).note
 }
 
-t('E1: two heads of one size with two roots', () => {
+t('two heads with the same size and different roots prove a fork', () => {
   const { home, third } = three()
   const [one, two] = [shownLog(logOf(home), ['a', 'b']), shownLog(logOf(home), ['a', 'c'])]
   const what = proves(third, { kind: 'fork_head', first: one.head, second: two.head }, home)
   assert.match(what, /two different heads of its log with 2 entries/)
 })
 
-t('E1: heads of two sizes, one head twice, heads of two logs prove nothing', () => {
+t('heads of different sizes, identical heads and heads of two logs prove nothing', () => {
   const { home, host, third } = three()
   const one = shownLog(logOf(home), ['a', 'b'])
   const fork = (second: string): Evidence => ({ kind: 'fork_head', first: one.head, second })
@@ -110,7 +110,7 @@ t('E1: heads of two sizes, one head twice, heads of two logs prove nothing', () 
   provesNothing(third, fork(other.head), 'proves_nothing', /different logs/)
 })
 
-t('E1: a head that another key signed, of an epoch or federation that is not known', () => {
+t('rejects a head with the wrong key, an unknown epoch or another federation', () => {
   const { home, host, third } = three()
   const one = shownLog(logOf(home), ['a'])
   const fork = (second: string): Evidence => ({ kind: 'fork_head', first: one.head, second })
@@ -122,7 +122,7 @@ t('E1: a head that another key signed, of an epoch or federation that is not kno
   provesNothing(third, fork(elsewhere.head), 'other_federation', /federation/)
 })
 
-t('E2: two entries at one place, under heads of two sizes', () => {
+t('two entries at one index prove a fork, even under heads of different sizes', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b', 'c'])
   const two = shownLog(logOf(home), ['a', 'x', 'c', 'd', 'e'])
@@ -138,7 +138,7 @@ t('E2: two entries at one place, under heads of two sizes', () => {
   assert.match(what, /two different entries at index 1/)
 })
 
-t('E2: the same leaf twice is a false accusation, so are two places and a wrong receipt', () => {
+t('identical leaves, different indexes and an invalid receipt prove nothing', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b', 'c'])
   const longer = shownLog(logOf(home), ['a', 'b', 'c', 'd'])
@@ -153,7 +153,7 @@ t('E2: the same leaf twice is a false accusation, so are two places and a wrong 
   provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not at index 1/)
 })
 
-t('E3: two statements with one number', () => {
+t('two statements with the same number prove misbehavior', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const second = another(host.signer.statement, first, { limit: credits(1) })
@@ -161,12 +161,12 @@ t('E3: two statements with one number', () => {
   assert.match(what, /two different statements with number 1 to home\.example/)
 })
 
-t('E3: the same statement with another signature proves nothing', () => {
+t('the same statement with a different signature proves nothing', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const double = (second: string): Evidence => ({ kind: 'double_number', first, second })
   provesNothing(third, double(first), 'proves_nothing', /statements are identical/)
-  // The note is cut open and put together again: nothing but the encoding could differ.
+  // The note is split and reassembled, so only the encoding could differ.
   const { sealed } = must(parseStatement(first))
   const again = signNote(sealed.open.text, host.signer.statement)
   provesNothing(third, double(again), 'proves_nothing', /statements are identical/)
@@ -174,7 +174,7 @@ t('E3: the same statement with another signature proves nothing', () => {
   provesNothing(third, double(padded), 'malformed', /base64/)
 })
 
-t('replay across directions: numbers of two sequences prove nothing', () => {
+t('equal numbers in the sequences of two directions prove nothing', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const elsewhere = credit(host, third, 500)
@@ -200,15 +200,15 @@ t('replay across directions: numbers of two sequences prove nothing', () => {
   )
 })
 
-t('replay across federations: a statement of another federation proves nothing', () => {
+t('a statement replayed from another federation proves nothing', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
-  // The site uses the very same keys in two federations.
+  // The site uses the same keys in two federations.
   const second = another(host.signer.statement, first, { fed: sha256Hex('another federation') })
   provesNothing(third, { kind: 'double_number', first, second }, 'other_federation', /federation/)
 })
 
-/** The site opens its second epoch; everybody hears of it. */
+/** The site starts its second epoch, and the other sites receive the new genesis. */
 function secondEpoch(at: TestSite, ...others: readonly TestSite[]): TestSite {
   const head = openHead(view(at))
   const genesis = view(at).get('ledgerMembers', at.name)!.genesis
@@ -232,7 +232,7 @@ function secondEpoch(at: TestSite, ...others: readonly TestSite[]): TestSite {
   return { ...at, keys, signer, log: keyFor(at.name, 'log 2') }
 }
 
-t('replay across epochs: one number in two epochs proves nothing, two in one do', () => {
+t('a repeated number proves misbehavior within an epoch, but not across epochs', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const later = secondEpoch(host, home, third)
@@ -243,12 +243,13 @@ t('replay across epochs: one number in two epochs proves nothing, two in one do'
     'proves_nothing',
     /different epochs/,
   )
-  // Its old number cannot be used again under the new key, nor the new one's under the old.
+  // The old epoch's number cannot be reused under the new key, nor the new epoch's under the old
+  // key.
   const mixed = another(later.signer.statement, first, { limit: credits(1) })
   provesNothing(third, { kind: 'double_number', first, second: mixed }, 'bad_signature', /s1/)
   const both = another(later.signer.statement, second, { limit: credits(2) })
   proves(third, { kind: 'double_number', first: second, second: both }, later, 2)
-  // Who has not heard of the new epoch blames nobody.
+  // A site that has not received the new epoch accuses no site.
   const [, , stranger] = federation('home.example', 'host.example', 'third.example')
   provesNothing(
     stranger!,
@@ -258,7 +259,7 @@ t('replay across epochs: one number in two epochs proves nothing, two in one do'
   )
 })
 
-t('two geneses: of a later epoch they prove a lie, of the first nobody was admitted with', () => {
+t('two geneses prove misbehavior in a later epoch, but not in the first', () => {
   const { home, host, third } = three()
   const genesis = (after?: { epoch: number; genesis: string }, at = start): string =>
     must(
@@ -294,7 +295,7 @@ t('two geneses: of a later epoch they prove a lie, of the first nobody was admit
   )
 })
 
-t('malformed: a text that breaks rule 1, signed by the valid key', () => {
+t('a malformed statement signed with the valid key proves misbehavior', () => {
   const { home, host, third } = three()
   const { signer } = host
   const fed = openHead(view(home)).federation
@@ -314,7 +315,7 @@ t('malformed: a text that breaks rule 1, signed by the valid key', () => {
   assert.match(what, /signed a malformed credit statement: limit/)
 })
 
-t('malformed: other texts, other keys and what others put around a text prove nothing', () => {
+t('other signed texts, other keys and unsigned additions prove no malformed statement', () => {
   const { home, host, third } = three()
   const { statement } = host.signer
   const bad = (note: string): Evidence => ({ kind: 'malformed', note })
@@ -377,7 +378,7 @@ function claimed({ home, host }: Three): Claimed {
   return { deal, notes, hold, usage }
 }
 
-t('a lied usage: an amount that is not the price by its own tariff', () => {
+t("an amount that differs from the site's own tariff proves an overcharge", () => {
   const sites = three()
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
@@ -391,7 +392,7 @@ t('a lied usage: an amount that is not the price by its own tariff', () => {
     /claimed 1000001 microcredits for usage that costs 1000000/,
   )
   proves(third, over({ amount: credits(999_999) }), host)
-  // Beyond the hold only the hold is due.
+  // If the price exceeds the hold, only the amount of the hold is due.
   proves(third, over({ core_s: 36_000, amount: credits(10_000_000) }), host)
   provesNothing(
     third,
@@ -401,7 +402,7 @@ t('a lied usage: an amount that is not the price by its own tariff', () => {
   )
 })
 
-t('a lied usage: more tasks than the hold is for', () => {
+t('a claim for more tasks than the hold covers proves an overcharge', () => {
   const sites = three()
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
@@ -412,7 +413,7 @@ t('a lied usage: more tasks than the hold is for', () => {
   )
 })
 
-t('an honest claim proves nothing, whatever is put beside it', () => {
+t('an honest claim proves nothing, whichever statements accompany it', () => {
   const sites = three()
   const { deal, notes, usage } = claimed(sites)
   const { home, host, third } = sites
@@ -431,7 +432,7 @@ t('an honest claim proves nothing, whatever is put beside it', () => {
   provesNothing(third, over({ usage: byThief }), 'bad_signature', /host/)
 })
 
-t('a lied usage: a later claim that says less', () => {
+t('a later claim with lower usage proves misbehavior', () => {
   const sites = three()
   const { usage } = claimed(sites)
   const { host, third } = sites
@@ -468,7 +469,7 @@ t('a lied usage: a later claim that says less', () => {
   )
 })
 
-/** New statement and witness keys, known to all who are named. */
+/** Rotates the statement and witness keys, and informs the given sites. */
 function rekey(
   at: TestSite,
   last: readonly { site: TestSite['name']; n: number }[],
@@ -489,7 +490,7 @@ function rekey(
   return { note, at: { ...at, signer } }
 }
 
-t('a stolen key: what it signs after it was taken back proves nothing', () => {
+t('a statement signed with a stolen key after its revocation proves nothing', () => {
   const { home, host, third } = three()
   const thief = host.signer.statement
   const first = credit(host, home, 1_000)
@@ -512,12 +513,12 @@ t('a stolen key: what it signs after it was taken back proves nothing', () => {
   must(step(home, (v) => logPublic(v, home.name, note)))
   assert.refused(hear(home, host, stolen), 'bad_signature')
   must(hear(home, host, honest))
-  // Before, it was the site's own word, and stays so.
+  // The site remains accountable for statements from before the revocation.
   const before = another(thief, first, { limit: credits(9) })
   proves(third, { kind: 'double_number', first, second: before }, host)
 })
 
-t('a stolen key: the number by which it was taken back proves nothing, heard of or not', () => {
+t("a stolen key that reuses its revocation's number proves nothing at any site", () => {
   const { home, host, third } = three()
   const thief = host.signer.statement
   const { note } = rekey(host, [])
@@ -551,7 +552,7 @@ t('a stolen key: the number by which it was taken back proves nothing, heard of 
   )
 })
 
-t('every document is bounded and canonical', () => {
+t('rejects an oversized or noncanonical document', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b'])
   const two = shownLog(logOf(home), ['a', 'c'])

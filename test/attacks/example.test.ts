@@ -1,5 +1,5 @@
-// The example of a proof in test/vectors/ledger/examples.md, byte for byte: whoever writes another
-// implementation can check with it that both come to the same answer.
+// Checks the example evidence in test/vectors/ledger/examples.md byte for byte. Authors of other
+// implementations can use it to confirm that they get the same result.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,9 +14,9 @@ import { assert, suite } from '../harness.ts'
 import { agreedDeal, credits, federation, view } from '../protocol/rules/ledger/sites.ts'
 import { another } from './liar.ts'
 
-const t = suite('the example of a proof')
+const t = suite('example evidence')
 
-t('the page shows the document that the code makes, and its hash', () => {
+t('the page shows the document that the code generates, and its hash', () => {
   const [home, host, third] = federation('home.example', 'host.example', 'third.example')
   agreedDeal(home!, host!, 100_000_000)
   const notes = [...host!.tables.get('ledgerEntries')!.values()] as string[]
@@ -34,5 +34,5 @@ t('the page shows the document that the code makes, and its hash', () => {
   const page = readFileSync(join(import.meta.dirname, '../vectors/ledger/examples.md'), 'utf8')
   assert.ok(page.includes(`\`\`\`\n${document}\n\`\`\`\n`), `the page has ${document}`)
   assert.ok(page.includes(`\`${lie.doc}\``), `the page has its hash, ${lie.doc}`)
-  assert.equal(evidenceBytesMax, 144 * 1024, 'as the page says')
+  assert.equal(evidenceBytesMax, 144 * 1024, 'matches the page')
 })

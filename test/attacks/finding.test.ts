@@ -1,5 +1,5 @@
-// Attacks on running nodes by a member that signs what it likes with its own real keys: each test
-// is one attack, what the honest nodes make of it, and what proves nothing.
+// Tests attacks on running daemons by a member that signs arbitrary data with its real keys. Each
+// test checks how the honest daemons respond to one attack, or that it yields no evidence.
 
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { microcredits } from '../../protocol/base/units.ts'
@@ -41,9 +41,9 @@ import {
   twoLeaves,
 } from './sites.ts'
 
-const t = suite('lies found by nodes')
+const t = suite('misbehavior detected by daemons')
 
-t('E3: a second statement with the newest number is found, and everybody hears of it', () => {
+t('detects a second statement with the newest number, and notifies all sites', () => {
   const all = sites()
   const { world, home, liar } = all
   const first = credit(world, liar, home, 5n)
@@ -54,7 +54,7 @@ t('E3: a second statement with the newest number is found, and everybody hears o
   allKnow(all, 'double_number')
 })
 
-t('E3: a rewritten entry far back is found in the log', () => {
+t('detects a rewritten old entry by looking it up in the log', () => {
   const all = sites()
   const { world, home, liar } = all
   const notes = [5n, 6n, 7n, 8n].map((limit) => credit(world, liar, home, limit))
@@ -65,7 +65,7 @@ t('E3: a rewritten entry far back is found in the log', () => {
   allKnow(all, 'double_number')
 })
 
-t('statements that come again, in whatever order, prove nothing', () => {
+t('duplicate statements in any order yield no evidence', () => {
   const { world, home, liar, third } = sites()
   const notes = [5n, 6n, 7n, 8n].map((limit) => credit(world, liar, home, limit))
   for (const some of [notes, notes, notes.toReversed(), [notes[0]!]]) {
@@ -74,15 +74,15 @@ t('statements that come again, in whatever order, prove nothing', () => {
   carry(world)
   const before = entriesOf(home)
   for (let turn = 0; turn < 100; turn++) show(world, liar, home, ...notes)
-  assert.equal(entriesOf(home), before, 'spam of old statements does not grow the log')
+  assert.equal(entriesOf(home), before, 'a flood of old statements does not grow the log')
   nobodyKnows(home, liar, third)
 })
 
-t('E3: two public statements with one number, shown as tariffs of two bids', () => {
+t('detects two tariffs with the same number that arrive with different bids', () => {
   const all = sites()
   const { world, home, liar } = all
   const [sid, first] = [...view(liar).entries('tariffNotes')][0]!
-  assert.ok(view(home).get('ledgerTariffs', sid), 'the home has heard the first')
+  assert.ok(view(home).get('ledgerTariffs', sid), 'the home has received the first tariff')
   const second = another(liar.self.signer.statement, first, { core_hour: microcredits(1n) })
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, name: 'second' })
@@ -105,14 +105,14 @@ t('E3: two public statements with one number, shown as tariffs of two bids', () 
   }
 })
 
-t('E3: a malformed statement under the valid key', () => {
+t('detects a malformed statement signed with the valid key', () => {
   const all = sites()
   const { world, home, liar } = all
   show(world, liar, home, signedText(liar.self.signer.statement, 'credit', '{"a": 1}'))
   allKnow(all, 'malformed')
 })
 
-t('a malformed text that nobody has signed proves nothing', () => {
+t('a malformed statement without a valid signature yields no evidence', () => {
   const { world, home, liar, third } = sites()
   const thief = { ...liar.self.signer.statement, key: third.self.signer.statement.key }
   show(world, liar, home, signedText(thief, 'credit', '{"a": 1}'), 'junk')
@@ -121,7 +121,7 @@ t('a malformed text that nobody has signed proves nothing', () => {
   nobodyKnows(home, liar, third)
 })
 
-t('a lied usage: an amount above the tariff is not logged and proves the lie', () => {
+t('a claim above the tariff is not logged, and proves an overcharge', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -130,7 +130,7 @@ t('a lied usage: an amount above the tariff is not logged and proves the lie', (
   allKnow(all, 'overcharge')
 })
 
-t('a lied usage: more tasks than the hold is for', () => {
+t('detects a claim for more tasks than the hold covers', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -140,7 +140,7 @@ t('a lied usage: more tasks than the hold is for', () => {
   allKnow(all, 'overcharge')
 })
 
-t('a lied usage: a claim that falls', () => {
+t('detects a claim that is lower than the previous one', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -163,7 +163,7 @@ t('a lied usage: a claim that falls', () => {
   allKnow(all, 'fell')
 })
 
-t('E1: two heads of one size, heard from two sides', () => {
+t('detects a fork when two sites receive different heads of the same size', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
@@ -177,7 +177,7 @@ t('E1: two heads of one size, heard from two sides', () => {
   allKnow(all, 'fork_head')
 })
 
-t('a stale head, and a longer one that nobody has linked, prove nothing', () => {
+t('a stale head, or a longer one without a consistency proof, yields no evidence', () => {
   const { world, home, liar, third } = sites()
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
   const head = { from: 0, proof: [], also: 0, also_proof: [] }
@@ -195,7 +195,7 @@ t('a stale head, and a longer one that nobody has linked, prove nothing', () => 
   nobodyKnows(home, third)
 })
 
-t('E2: a document of two receipts is checked by each that hears of it, and passed on', () => {
+t('a site verifies evidence with two conflicting receipts, and forwards it', () => {
   const all = sites()
   const { world, home, liar, third } = all
   tell(world, third, home, { kind: 'evidence', document: encodeEvidence(twoLeaves(all)) })
@@ -210,7 +210,7 @@ t('E2: a document of two receipts is checked by each that hears of it, and passe
   assert.equal(accusations(home).length, 1)
 })
 
-t('E2: receipts that put two statements at one place of a log', () => {
+t('detects receipts that place two statements at the same log index', () => {
   const all = sites()
   const { world, home, liar } = all
   running(all)
@@ -239,7 +239,7 @@ t('E2: receipts that put two statements at one place of a log', () => {
   allKnow(all, 'fork_leaf')
 })
 
-t('E3: two statements of new keys with one number; what a thief says there is no proof', () => {
+t('two key rotations with one number are evidence, but a use of the old key is not', () => {
   const all = sites()
   const { world, home, liar } = all
   const { site, root } = liar.identity

@@ -1,5 +1,5 @@
-// What a site that lies can sign with its own real keys: second statements, second heads, second
-// trees; and proofs of them.
+// Builds what a dishonest site can sign with its real keys: conflicting statements, heads and
+// trees, and their proofs.
 
 import { formatCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { sha256, type KeyPair } from '../../protocol/base/crypto.ts'
@@ -16,7 +16,7 @@ import {
 } from '../../protocol/rules/ledger/statement.ts'
 import { must } from '../sim/site/identity.ts'
 
-/** The same statement with something else in it, signed like the first. */
+/** Returns the statement with changed fields, signed like the original. */
 export function another(
   signer: Signer,
   note: string,
@@ -26,7 +26,7 @@ export function another(
   return must(sealStatement({ ...statement, ...change } as Statement, signer)).note
 }
 
-/** Any text at all that claims to be a statement. */
+/** Signs arbitrary text as if it were a statement. */
 export function signedText(
   signer: Signer,
   kind: string,
@@ -46,11 +46,11 @@ export interface LogOf {
 export interface ShownLog {
   /** The signed head over all leaves. */
   readonly head: string
-  /** A tlog-proof of one of them. */
+  /** Returns the tlog-proof of one leaf. */
   receipt(index: number): string
 }
 
-/** A log with exactly these leaves, signed by the key of the log. */
+/** Returns a log with exactly these leaves, signed with the log key. */
 export function shownLog(of: LogOf, leaves: readonly string[]): ShownLog {
   let frontier = emptyFrontier
   const nodes = new Map<string, Uint8Array>()

@@ -1,4 +1,4 @@
-// Honest nodes and one that signs what it likes with its own real keys.
+// Sets up honest sites and one site that signs arbitrary data with its real keys.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Sid } from '../../protocol/base/ids.ts'
@@ -29,7 +29,7 @@ import { shownLog, signedText } from './liar.ts'
 export interface Four {
   readonly world: World
   readonly home: Site
-  /** The one that lies. */
+  /** The dishonest site. */
   readonly liar: Site
   readonly third: Site
 }
@@ -39,12 +39,12 @@ export function sites(): Four {
   return { world, home: home!, liar: liar!, third: third! }
 }
 
-/** Notes of `from` to `to`, as a message of statements. */
+/** Delivers notes from `from` to `to` in a `statements` message. */
 export function show(world: World, from: Site, to: Site, ...notes: readonly string[]): void {
   tell(world, from, to, { kind: 'statements', notes, have: 0, have_e: 1, heard: 1 })
 }
 
-/** Logged at the liar, told to nobody yet. */
+/** Issues a credit statement that is logged at `from` but not yet sent. */
 export function credit(world: World, from: Site, to: Site, limit: bigint): string {
   const trial = view(from)
   const said = must(
@@ -59,7 +59,7 @@ export function credit(world: World, from: Site, to: Site, limit: bigint): strin
   return said.note
 }
 
-/** The next statement to `to`, whatever the author's own rules would say of it. */
+/** Signs the next statement to `to`, bypassing the issuer's own rules. */
 export function crafted(world: World, from: Site, to: Site, said: object): string {
   const last = directionOf(view(from), from.name, to.name)
   const place = {
@@ -82,7 +82,7 @@ export function entriesOf(at: Site): number {
   return openHead(view(at)).frontier.size
 }
 
-/** The own log's statements about others. */
+/** Returns the site's own evidence statements about other sites. */
 export function accusations(at: Site): string[] {
   return [...at.cold]
     .filter(([key]) => key.startsWith('ledgerEntries/'))
@@ -90,7 +90,10 @@ export function accusations(at: Site): string[] {
     .filter((note) => note.startsWith('gridnode/v1/evidence\n'))
 }
 
-/** Everybody but the liar keeps one proof, says it once, and gives the liar nothing new. */
+/**
+ * Asserts that each honest site stores one evidence document, logs it once, and freezes the
+ * dishonest site's credit.
+ */
 export function allKnow(
   { world, home, liar, third }: Four,
   kind: StoredEvidence['proof'],
@@ -111,14 +114,15 @@ export function allKnow(
     )
     assert.equal(accusations(at).length, 1, `the statement of ${at.name}`)
     assert.ok(view(at).get('ledgerFrozen', liar.name), `${at.name} has frozen its credit`)
-    assert.ok(accusations(at)[0]!.includes(kept[0]!.doc), 'it names the document')
+    assert.ok(accusations(at)[0]!.includes(kept[0]!.doc), 'the statement names the document')
   }
-  // Whoever is shown proof against itself keeps it for its operator and says nothing.
+  // A site that receives evidence against itself stores it for its operator and issues no
+  // statement.
   assert.equal(evidenceOf(liar).length, 1)
   assert.equal(accusations(liar), [])
 }
 
-/** Nothing was learnt, said or frozen. */
+/** Asserts that the sites have stored and logged no evidence, and have frozen no credit. */
 export function nobodyKnows(...all: readonly Site[]): void {
   for (const at of all) {
     assert.equal(evidenceOf(at), [])
@@ -156,7 +160,7 @@ export function prove(all: Four): void {
   show(world, liar, home, signedText(liar.self.signer.statement, 'credit', '{"a": 1}'))
 }
 
-/** Two receipts of the liar's log for one place. */
+/** Returns two receipts for the same index of the dishonest site's log. */
 export function twoLeaves({ liar }: Four): Evidence {
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
   const [one, two] = [shownLog(log, ['a', 'b', 'c']), shownLog(log, ['a', 'x'])]
@@ -167,7 +171,9 @@ export function twoLeaves({ liar }: Four): Evidence {
   }
 }
 
-/** A job of the home runs at the liar; what the liar's own machine says of it is kept back. */
+/**
+ * Starts a job of the home at the dishonest site, whose own state machine sends no claim for it.
+ */
 export function running(all: Four): { readonly hold: Sid; readonly usage: object } {
   const { world, home, liar } = all
   submitJob(world, home, jobWith({ ...remote.document, sites: [liar.name] }))

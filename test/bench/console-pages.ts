@@ -1,5 +1,5 @@
-// What open pages of the console ask a site, without the browser that would take the processor from
-// it: a real page is listened to, and its questions are asked again as the page does it.
+// Simulates open console pages without a browser, which would compete with the daemon for CPU time.
+// It records the requests of a real page and replays them as the page would.
 
 import { readFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -11,12 +11,12 @@ import type { Site } from '../e2e/site.ts'
 import type { Page } from '../node/console/rig/browser.ts'
 
 export interface Questions {
-  /** Of the page's session. */
+  /** The headers of the page's session. */
   readonly headers: Readonly<Record<string, string>>
   readonly paths: readonly string[]
 }
 
-/** What a page asks again when something has changed. */
+/** Records the requests that a page repeats after a change. */
 export async function questionsOf(page: Page, place: string): Promise<Questions> {
   const address = page.url().split('#')[0]!
   await page.goto('about:blank')
@@ -65,7 +65,7 @@ function ask(
 
 const agentOf = (): Agent => new Agent({ keepAlive: true, maxSockets: 2 })
 
-/** All questions of a page, one after the other; milliseconds. */
+/** Sends all requests of a page in sequence, and returns the elapsed milliseconds. */
 export async function askEach(site: Site, { headers, paths }: Questions): Promise<number> {
   const agent = agentOf()
   const begin = performance.now()
@@ -75,12 +75,12 @@ export async function askEach(site: Site, { headers, paths }: Questions): Promis
 }
 
 interface OpenPages {
-  /** How many questions they have asked. */
+  /** The number of requests that the pages have sent. */
   asked(): number
   close(): Promise<void>
 }
 
-/** Asks as pages do that are seen. */
+/** Sends requests as visible pages do. */
 export function openPages(site: Site, pages: readonly Questions[]): OpenPages {
   let [isOpen, asked] = [true, 0]
   const keep = async ({ headers, paths }: Questions): Promise<void> => {
@@ -118,7 +118,7 @@ export function openPages(site: Site, pages: readonly Questions[]): OpenPages {
   }
 }
 
-/** Of the page's own files, once these places were opened as well. */
+/** Returns the total size of the page's static files after these views have been opened too. */
 export async function allBytes(page: Page, places: readonly string[]): Promise<number> {
   for (const place of places) {
     await page.evaluate(`location.hash = '/${place}'`)
@@ -130,10 +130,10 @@ export async function allBytes(page: Page, places: readonly string[]): Promise<n
     .reduce((sum, one) => sum + one.encodedBodySize, 0)`)
 }
 
-/** Each new page asks once more within 25 s. Connections that nobody uses are closed after 15 s. */
+/** Each new page sends one more request within 25 s. Idle connections are closed after 15 s. */
 const looksAtConnections = 45
 
-/** How many the browser keeps to the address of a page while nothing changes there. */
+/** Returns the number of connections that the browser keeps open to an idle page's address. */
 export async function connectionsOf(page: Page): Promise<number> {
   const port = Number(new URL(page.url()).port).toString(16).toUpperCase().padStart(4, '0')
   const established = '01'
@@ -160,8 +160,8 @@ const longestMs = 45_000
 const changesMax = 8_640
 
 /**
- * Tells a page of one change after the other, as another window of the browser does. It asks the
- * site and shows the answer each time, up to as often as in a day with a change every 10 s.
+ * Notifies a page of successive changes, as another browser window would. The page queries the site
+ * and renders the response each time, at most as often as in a day with a change every 10 s.
  */
 export async function manyChanges(
   page: Page,

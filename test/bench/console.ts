@@ -1,5 +1,6 @@
-// The web console against its limits: a real site with 10,000 jobs and 100,000 tasks, and a real
-// Chromium. The ratio is the limit over the figure: below 1 it is broken.
+// Measures the web console against its limits, with a real Chromium and a real site that has 10,000
+// jobs and 100,000 tasks. The ratio is the limit divided by the result, so below 1 the limit is
+// exceeded.
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -28,9 +29,12 @@ import { benchContext } from './context.ts'
 import { median, type Figure } from './results.ts'
 
 const [jobs, tasks, pages, tabs, rounds] = [10_000, 100_000, 20, 8, 3]
-/** Of the arrays that run while pages are open: long enough for each page to have its turn. */
+/**
+ * The size of the arrays that run while pages are open. They last long enough for each page to
+ * refresh.
+ */
 const tasksRun = 5_000
-/** What pages cost when they are opened is not what they cost while they are open. */
+/** Excludes the cost of opening the pages from the cost of keeping them open. */
 const openingMs = 3_000
 const programs = join(import.meta.dirname, 'programs')
 
@@ -97,8 +101,8 @@ async function firstPageFigures(page: Page): Promise<Figure[]> {
       'kB',
     ),
     limit('first page', slow.requests, 30, 'requests'),
-    limit('first paint, processor 4 times slower', of('slow', 'paintMs'), 500, 'ms'),
-    limit('usable, processor 4 times slower', of('slow', 'usableMs'), 1_000, 'ms'),
+    limit('first paint, CPU 4 times slower', of('slow', 'paintMs'), 500, 'ms'),
+    limit('usable, CPU 4 times slower', of('slow', 'usableMs'), 1_000, 'ms'),
     limit('first paint at 100 ms and 5 Mbit/s', of('afar', 'paintMs'), 2_000, 'ms'),
     limit('usable at 100 ms and 5 Mbit/s', of('afar', 'usableMs'), 3_000, 'ms'),
   ]
@@ -123,7 +127,7 @@ async function answerFigures(site: Site, page: Page, large: string): Promise<Fig
   return figures
 }
 
-/** All of them are seen, as windows side by side are. */
+/** All tabs are visible, like windows side by side. */
 async function tabFigures(page: Page): Promise<Figure[]> {
   const others: Page[] = []
   while (others.length < tabs - 1) {
@@ -141,21 +145,21 @@ async function dayFigures(page: Page): Promise<Figure[]> {
   const { changes, hour, day } = await manyChanges(page)
   return [
     limit(`open page after ${changes} changes`, day.bytes / 1e6, 150, 'MB'),
-    limit('growth since a 24th of them', (day.bytes - hour.bytes) / 1e6, 1, 'MB'),
+    limit('growth after the first 1/24 of the changes', (day.bytes - hour.bytes) / 1e6, 1, 'MB'),
     limit('listeners that it has more', day.listeners - hour.listeners, 20, ''),
   ]
 }
 
 interface Load {
-  /** Processor time of the node alone: who asks takes some of the same cores. */
+  /** CPU time of the daemon only, because the clients share its cores. */
   readonly msPerTask: number
-  /** Of the open pages. */
+  /** The request rate of the open pages. */
   readonly questionsPerSecond: number
   readonly memoryMib: number
   readonly delayMs: number
 }
 
-/** Milliseconds that the node has had a processor. */
+/** Returns the daemon's CPU time in milliseconds. */
 function processorMs(site: Site): number {
   const fields = readFileSync(`/proc/${site.pid()}/stat`, 'utf8')
     .replace(/^.*\) /, '')
@@ -164,7 +168,7 @@ function processorMs(site: Site): number {
   return ((Number(fields[11]) + Number(fields[12])) * 1_000) / ticksPerSecond
 }
 
-/** While an array of tasks that do nothing runs. */
+/** Measures the load while an array of empty tasks runs. */
 async function loadOf(
   site: Site,
   delays: string,
@@ -229,23 +233,21 @@ async function loadFigures(
     median(loads.map((one) => one[what]))
   const more = (loads: readonly Load[]): number =>
     100 * (of(loads, 'msPerTask') / of(none, 'msPerTask') - 1)
-  const share = `processor time of the node for a task (${of(none, 'msPerTask').toFixed(
-    1,
-  )} ms without)`
+  const share = `daemon CPU time per task (${of(none, 'msPerTask').toFixed(1)} ms without)`
   const delay = `delay of the loop, 99 % (${Math.round(of(none, 'delayMs'))} ms without)`
   return [
     limit(`${pages} open pages: more memory`, open[0]!.memoryMib - none[0]!.memoryMib, 40, 'MiB'),
     limit(`${pages} open pages: ${delay}`, of(open, 'delayMs'), 50, 'ms'),
     limit(`${pages} open pages of others: more ${share}`, more(open), 3, '%'),
     limit(
-      `${pages} open pages of others: questions`,
+      `${pages} open pages of other users: requests`,
       of(open, 'questionsPerSecond'),
       pages,
       'a second',
     ),
     limit(`${pages} pages of the job's owner: more of the same time`, more(own), 3, '%'),
     limit(
-      `${pages} pages of the job's owner: questions`,
+      `${pages} pages of the job's owner: requests`,
       of(own, 'questionsPerSecond'),
       pages,
       'a second',

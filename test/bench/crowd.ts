@@ -1,5 +1,5 @@
-// What one job costs the steps of its home and its host while 10,000 other jobs wait at that home,
-// against the same with none: in memory, without disk, network and scheduler.
+// Measures the cost of one job in the state machines of its home and its host, with 10,000 other
+// jobs waiting at the home and with none. It runs in memory, without disk, network or scheduler.
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import {
@@ -21,7 +21,7 @@ const rounds = 15
 
 const change = { place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1', array: 1 } as const
 
-/** Held, each with a deadline far away. */
+/** The jobs are held, and each has a distant deadline. */
 function crowded(world: World, home: Site, count: number): void {
   const held = jobWith({ ...change, name: 'other', hold: 1 })
   submitJob(world, home, held)
@@ -36,11 +36,11 @@ function crowded(world: World, home: Site, count: number): void {
   }
 }
 
-/** Seconds of processor time. */
+/** Returns the CPU time in seconds. */
 function oneJob(count: number): number {
   const [world, home, host] = federation(2, [{ jobsOpenMax: 100_000 }])
   crowded(world, home!, count)
-  // A node that runs has had other jobs before.
+  // Warm up, because a running daemon has already processed other jobs.
   submitJob(world, home!, jobWith({ ...change, name: 'first', hold: 1 }))
   pass(world, 1_000)
   const before = process.cpuUsage()

@@ -1,5 +1,5 @@
-// The cost of [failover]: a commit that also renames the leader token, and the time from the death
-// of a leader until its standby is up. Both daemons run on this machine, on a local disk.
+// Measures the cost of [failover]: a commit that also renames the leader token, and the time from a
+// leader's crash until its standby is up. Both daemons run on this machine, on a local disk.
 
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,6 +1,6 @@
-// The IMAGE experiment over two real Slurm clusters of 64 and 36 slots: the federation against the
-// best split made by hand, one array for each cluster, handed in with sbatch. By hand 1,068 and 432
-// tasks would end together after 17 rounds and 12.
+// Runs the IMAGE experiment on two real Slurm clusters with 64 and 36 slots. It compares the
+// federation with the best manual split: one array per cluster, submitted with sbatch. In that
+// split, 1,068 and 432 tasks finish together, after 17 and 12 rounds.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'

@@ -1,7 +1,7 @@
-// The IMAGE experiment with real processes: one array of 1,500 tasks, a home of 64 slots where a
-// task sleeps 3 s and a second site of 36 where it sleeps 4 s. Nobody could be done before 51 s;
-// what these processes take on this machine where nobody manages them, xargs(1) tells.
-// Each task stamps its own start and end by files that its shell makes. Alone on the machine it
+// Runs the IMAGE experiment with real processes: one array of 1,500 tasks, a home with 64 slots
+// where a task sleeps 3 s, and a second site with 36 slots where it sleeps 4 s. The lower bound is
+// 51 s. xargs(1) provides the baseline for the same processes on this machine without a scheduler.
+// Each task records its start and end by creating files. On an idle machine, a task
 // takes 3 s, or 4, from the start of its shell to that one's end: it sleeps for what is left.
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -19,12 +19,15 @@ import type { Figure } from './results.ts'
 const taskSeconds = 3
 export const idealSeconds = idealRounds * taskSeconds
 
-/** By the best split: these and the others end together, after 17 rounds and 12. */
+/**
+ * The fast site's tasks in the best split, in which both sites finish together, after 17 and 12
+ * rounds.
+ */
 export const fastTasks = 1_068
 
 /**
- * What a task needs beside its sleep when it is alone on the machine: its shell, the start of
- * sleep(1), two files.
+ * Measures the overhead of a task on an idle machine: its shell, the start of sleep(1), and two
+ * files.
  */
 function secondsBesideSleep(directory: string): number {
   const stamps = join(directory, 'alone')
@@ -39,8 +42,8 @@ function secondsBesideSleep(directory: string): number {
 }
 
 /**
- * 3 s at speed 1, 4 s at 3/4, `besideSleep` seconds of which are not slept; by hand the arguments
- * are the site, and the task.
+ * Returns a script that takes 3 s at speed 1 and 4 s at speed 3/4, including `besideSleep` seconds
+ * of overhead. In a manual run, its arguments are the site and the task number.
  */
 export function imageScript(stamps: string, besideSleep = 0): string {
   const slept = (seconds: number): string => Math.max(0, seconds - besideSleep).toFixed(4)
@@ -61,7 +64,10 @@ export interface Stamps {
   readonly makespanSeconds: number
 }
 
-/** Waits until every task has stamped its end; looks seldom, for it is on the same processors. */
+/**
+ * Waits until every task has recorded its end. It polls rarely, because it shares the CPUs with the
+ * tasks.
+ */
 export async function stampsOf(directory: string, tasks = imageTasks): Promise<Stamps> {
   const untilMs = performance.now() + 600_000
   while (readdirSync(directory).length < 2 * tasks) {
@@ -82,7 +88,7 @@ export interface ImageSites {
   readonly slow: Partial<SitePlan>
 }
 
-/** A federation of the two sites; what it says about jobs goes as it does for people. */
+/** Starts a federation of the two sites, with the market settings of a production site. */
 export function openImage(
   ctx: ReturnType<typeof benchContext>,
   { fast, slow }: ImageSites,
@@ -147,7 +153,7 @@ async function splitByHand(directory: string, besideSleep: number): Promise<Stam
 }
 
 const embedded = {
-  // What is measured is where tasks go and when; what a sandbox costs has nothing to do with it.
+  // This measures where and when tasks are placed, so the cost of a sandbox is irrelevant.
   set: { 'scheduler.sandbox': '"none"' },
 }
 

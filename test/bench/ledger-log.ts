@@ -1,6 +1,6 @@
-// Writes exported logs of any size for the audit's benches: two sites, contract after contract,
-// each hold asked, held, claimed and accepted, as the ledger's own rules let them in. Entries go
-// straight to tiles, so that memory does not grow with the log.
+// Writes exported logs of any size for the audit benchmarks. Two sites conclude a series of
+// contracts, in which each hold is requested, confirmed, claimed and accepted under the real ledger
+// rules. Entries are written directly to tiles, so that memory does not grow with the log.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -32,9 +32,9 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 
 export interface WrittenLogs {
-  /** In each of the two. */
+  /** The number of entries in each log. */
   readonly entries: number
-  /** Directories: the log of the site that claims, and of the one that pays. */
+  /** The directories with the logs of the claiming site and the paying site. */
   readonly host: string
   readonly home: string
 }
@@ -42,7 +42,9 @@ export interface WrittenLogs {
 const holdsPerContract = 2
 const statementsPerContract = 2 + 4 * holdsPerContract
 
-/** Two logs with the same statements, of at most `entries` each, under `directory`. */
+/**
+ * Writes two logs with the same statements under `directory`, each with at most `entries` entries.
+ */
 export function writeLogs(directory: string, entries: number): WrittenLogs {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 1_000_000_000)
@@ -72,7 +74,7 @@ export function writeLogs(directory: string, entries: number): WrittenLogs {
   return { entries: size, host: join(directory, host.name), home: join(directory, home.name) }
 }
 
-/** One hold's life. */
+/** Issues all statements in the life cycle of one hold. */
 function pay(say: (from: TestSite, to: TestSite, input: StatementInput) => Sid, deal: Deal): void {
   const { home, host } = deal
   const hold = say(home, host, holdInput(deal, 1_000))
@@ -87,7 +89,7 @@ interface Writer {
   end(): void
 }
 
-/** A book whose entries and tree nodes leave for the disk as soon as a tile is full. */
+/** Opens a ledger that writes its entries and tree nodes to disk as soon as a tile is full. */
 function openWriter(directory: string, site: TestSite): Writer {
   const { tables } = site
   const recordsOf = (table: string): Map<string, unknown> => {

@@ -1,5 +1,5 @@
-// What the ledger costs: saying things durably, against the database's own synced batches of the
-// same bytes. (The audit has a bench of its own.)
+// Measures the cost of issuing statements durably, against synced database batches of the same
+// size. The audit has a separate benchmark.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -102,7 +102,7 @@ function hexOf(name: string): string {
   return Buffer.from(keyOf(name).publicKey).toString('hex')
 }
 
-/** Says `count` statements, grouped; every group is on the disk before the next is signed. */
+/** Issues `count` statements in groups. Each group is on disk before the next is signed. */
 async function sayDurably(store: Store, site: Site, count: number): Promise<void> {
   for (let done = 0; done < count; done += groupSize) {
     const view = draft<CoreTables>(site.tables)
@@ -122,7 +122,9 @@ async function sayDurably(store: Store, site: Site, count: number): Promise<void
   }
 }
 
-/** The database's own rate for as many entries of this size, synced in the same groups. */
+/**
+ * Measures the raw database with the same number and size of entries, synced in the same groups.
+ */
 async function rawBatches(directory: string, count: number): Promise<number> {
   const database = new Level(directory, { keyEncoding: 'utf8', valueEncoding: 'utf8' })
   await database.open()

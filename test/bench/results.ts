@@ -1,8 +1,8 @@
-// How a bench measures and prints: repeated rounds in one run, medians, and ratios against a named
-// peer or the physical limit taken in the same run. Absolute numbers of a shared machine mean
-// little; ratios do.
+// Measures and prints benchmark results: repeated rounds, medians, and ratios against a named
+// baseline or the physical limit measured in the same run. On a shared machine, only ratios are
+// meaningful.
 
-/** Seconds that `work` takes, by the wall clock. */
+/** Returns the wall-clock duration of `work` in seconds. */
 export async function seconds(work: () => Promise<void> | void): Promise<number> {
   const begin = process.hrtime.bigint()
   await work()
@@ -20,7 +20,10 @@ export interface Pair {
   readonly peer: number
 }
 
-/** Ours and the peer in turn, A B A B …, so that a drift of the machine hits both. */
+/**
+ * Alternates between gridnode and the baseline (A B A B …), so that changes in machine load affect
+ * both.
+ */
 export async function paired(
   rounds: number,
   ours: () => Promise<number>,
@@ -38,11 +41,11 @@ export interface Figure {
   readonly ours: string
   readonly peerName: string
   readonly peer: string
-  /** Above 1 we are faster, below 1 the peer is. */
+  /** Above 1 gridnode is faster; below 1 the baseline is. */
   readonly ratio: string
 }
 
-/** For rates (more is better): ours over the peer's, round by round. */
+/** For rates (higher is better): gridnode's rate divided by the baseline's, in each round. */
 export function rateFigure(
   name: string,
   peerName: string,
@@ -58,7 +61,7 @@ export function rateFigure(
   )
 }
 
-/** For times (less is better): the peer's over ours, round by round. */
+/** For times (lower is better): the baseline's time divided by gridnode's, in each round. */
 export function timeFigure(name: string, peerName: string, pairs: readonly Pair[]): Figure {
   return figure(
     name,

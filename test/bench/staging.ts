@@ -1,9 +1,10 @@
-// Staging 256 MiB, and 5,000 small files, from one process to another over the real network on
-// loopback, against `cp` on the same disk and, where a server can be started, `scp` over loopback.
+// Measures the staging of 256 MiB, and of 5,000 small files, between two processes over the real
+// network on loopback. The baselines are `cp` on the same disk and, if a server can be started,
+// `scp` over loopback.
 //
-// 256 MiB take as much processor time as with scp, although every byte is hashed and the host keeps
-// a copy in its spool. scp shares its work among four processes and ours among two, so on a busy
-// machine the ratio is worse than on a quiet one.
+// Staging 256 MiB takes as much CPU time as scp, although every byte is hashed and the host keeps a
+// copy in its spool. scp spreads its work over four processes and gridnode over two, so the ratio
+// is worse on a busy machine than on an idle one.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -80,7 +81,7 @@ async function connect(served: Served): Promise<Network> {
   return network
 }
 
-/** Into a fresh store and laid out in a fresh directory, as for a job. */
+/** Fetches the tree into a new store and writes its files to a new directory, as for a job. */
 async function stage(directory: string, served: Served, network: Network): Promise<number> {
   const place = mkdtempSync(join(directory, 'staged-'))
   const store = await openChunkStore({ directory: join(place, 'chunks'), bytesMax: 4 * 2 ** 30 })
@@ -120,7 +121,7 @@ interface Sshd {
 }
 
 /**
- * A server of our own on loopback with keys of its own; undefined where there is none installed.
+ * Starts a private server on loopback with its own keys. Returns undefined if none is installed.
  */
 async function startSshd(directory: string): Promise<Sshd | undefined> {
   const program = '/usr/sbin/sshd'
@@ -183,7 +184,7 @@ async function freePort(): Promise<number> {
 function writeLarge(file: string): void {
   const piece = entropy.randomBytes(2 ** 20)
   const pieces: Uint8Array[] = []
-  // Each MiB differs, or the store would keep one chunk for all.
+  // Each MiB differs, because the store would deduplicate identical chunks.
   for (let at = 0; at < sizeBytes / 2 ** 20; at++) {
     piece[0] = at & 255
     piece[1] = at >> 8

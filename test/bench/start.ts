@@ -1,5 +1,5 @@
-// What it takes to start: processor time of the compiled program, which a busy machine does not
-// change much, against a Node that does nothing.
+// Measures the startup cost of the compiled program against an empty Node.js process. It uses CPU
+// time, which depends little on the machine's load.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,7 +13,7 @@ const rounds = 9
 const ticksPerSecond = 100
 const root = join(import.meta.dirname, '..', '..')
 
-/** Processor seconds of a command that ends. */
+/** Returns the CPU seconds of a command that runs to completion. */
 function secondsOf(argv: readonly string[]): number {
   const script = '"$@" >/dev/null 2>&1; times'
   const { stdout } = spawnSync('sh', ['-c', script, 'sh', ...argv], { encoding: 'utf8' })
@@ -24,7 +24,7 @@ function secondsOf(argv: readonly string[]): number {
   )
 }
 
-/** Processor seconds of a node until it says that the site is up. */
+/** Returns the CPU seconds of a daemon until it reports that the site is up. */
 async function secondsUntilUp(argv: readonly [string, ...string[]]): Promise<number> {
   const [program, ...words] = argv
   const child = spawn(program, words, { stdio: ['ignore', 'pipe', 'ignore'] })

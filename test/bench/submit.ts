@@ -1,6 +1,7 @@
-// From typing the command to the first line of the script at another site: through the auction, the
-// contract, staging and the host's scheduler, against `sbatch` on the same cluster, which has none
-// of these. Once with real Slurm at the host, once with the embedded executor there.
+// Measures the time from the submit command to the first line of the script at another site,
+// including the auction, the contract, staging and the host's scheduler. The baseline is `sbatch`
+// on the same cluster. It runs once with a real Slurm at the host, and once with the embedded
+// executor.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,12 +15,12 @@ import { paired, timeFigure, type Figure } from './results.ts'
 const rounds = 5
 const gridnode = join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
 
-/** Milliseconds since 1970 with a fraction, as `date +%s%N` in a script stamps them. */
+/** Returns fractional milliseconds since 1970, comparable to `date +%s%N` in a script. */
 function now(): number {
   return performance.timeOrigin + performance.now()
 }
 
-/** Runs `submit`, waits for the script's own stamp; seconds between. */
+/** Runs `submit`, and returns the seconds until the script's own timestamp. */
 async function toFirstLine(stamp: string, submit: () => void): Promise<number> {
   rmSync(stamp, { force: true })
   const begin = now()

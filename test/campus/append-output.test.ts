@@ -1,5 +1,5 @@
-// Output files that are appended to: the real Slurm and the real Grid Engine give the expected
-// content, and the batch commands give the same with a job that runs at the other site.
+// Tests appending to output files. The real Slurm and Grid Engine provide the expected content, and
+// the batch commands must produce the same for a job that runs at the other site.
 // full suite only
 // takes 30 s
 

@@ -1,4 +1,5 @@
-// A guest's job on Slurm, from its scheduler account to its invoice, usage record and refund.
+// Follows a guest's job on Slurm from its scheduler account to its invoice, usage record and
+// refund.
 // full suite only
 // takes 25 s
 

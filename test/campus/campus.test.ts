@@ -1,5 +1,5 @@
-// The campus itself: its sites are separate, their schedulers and modules work for ordinary users,
-// and jobs travel between them.
+// Tests the campus itself: its sites are isolated, their schedulers and modules work for ordinary
+// users, and jobs run across sites.
 // full suite only
 // takes 70 s
 
@@ -94,7 +94,7 @@ t('a job runs at each other site under the right account, also after a restart',
   )
 })
 
-t('the commands of gridnode compat take a directory to another site and back', async () => {
+t('the commands of gridnode compat send a directory to another site and copy it back', async () => {
   const ada = campus.site('embedded').user('ada')
   ada.write('work/in', 'hello\n')
   await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'", {
@@ -110,7 +110,7 @@ t(
   async () => {
     const [home, host] = [campus.site('embedded'), campus.site('slurm')]
     const [ada, root] = [home.user('ada'), host.user('root')]
-    // Only the home's lease counts.
+    // Only the home's lease applies.
     await home
       .user('gridnode')
       .run(`sed -i '/^\\[market\\]/a lease = "10s"' $GRIDNODE_DIR/gridnode.toml && gridnode reload`)

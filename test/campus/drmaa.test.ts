@@ -1,5 +1,5 @@
-// DRMAA clients in C and Python, whose jobs run at other sites than the one where they submit.
-// The C program is linked with Grid Engine's own library, which gives the expected results.
+// Tests DRMAA clients in C and Python whose jobs run at other sites. The C program is linked with
+// Grid Engine's own library, which provides the expected results.
 // full suite only
 // takes 60 s
 

@@ -91,7 +91,7 @@ t('[VAR-7] a named variable overrides the login; a missing module is reported', 
   assert.match(ada.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
 })
 
-t('[VAR-2] the stand-in of srun finds a program in the directory', async () => {
+t('[VAR-2] the srun substitute finds a program in the job directory', async () => {
   const ada = campus.site('slurm').user('ada')
   ada.write('here/tool.sh', '#!/bin/sh\necho found\n')
   await ada.run("sbatch -W -t 1 -o log --wrap 'srun tool.sh'", {
@@ -144,15 +144,18 @@ t('[PLATFORM-3] new modules are published, and match as the module system loads 
   }
 })
 
-t('[PLATFORM-5] a job whose module no other site has runs at home, and says why', async () => {
-  const { job, err, ada } = await submit('stays', 'module load gcc/8\necho $GRIDNODE_SITE', '-w')
-  assert.match(err, /the job runs here, .*: the site lacks the module gcc\/8/)
-  assert.equal(await ada.run(`gridnode logs ${job}`), 'embedded.example\n')
-  assert.match(
-    await ada.run(`gridnode why ${job}`),
-    /sge.example .*the site lacks the module gcc\/8/,
-  )
-})
+t(
+  '[PLATFORM-5] a job whose module no other site has runs at home, with an explanation',
+  async () => {
+    const { job, err, ada } = await submit('stays', 'module load gcc/8\necho $GRIDNODE_SITE', '-w')
+    assert.match(err, /the job runs here, .*: the site lacks the module gcc\/8/)
+    assert.equal(await ada.run(`gridnode logs ${job}`), 'embedded.example\n')
+    assert.match(
+      await ada.run(`gridnode why ${job}`),
+      /sge.example .*the site lacks the module gcc\/8/,
+    )
+  },
+)
 
 t(
   '[PLATFORM-4] a CPU feature selects the site, and Slurm receives it as a constraint',

@@ -1,4 +1,4 @@
-// A user learns why a job failed, and at submission why it can never run, by the real commands.
+// Tests that the real commands report why a job failed, and warn at submission if it can never run.
 // full suite only
 // takes 40 s
 
@@ -56,7 +56,7 @@ exit 3
   )
 })
 
-t('a job that lacks memory.csv or walltimes.txt is FAILED, and sacct lists it last', async () => {
+t('a job that does not create a declared output is FAILED, and sacct lists it last', async () => {
   for (const file of ['memory.csv', 'walltimes.txt']) {
     const ran = await ada().attempt(`gridnode submit --wait -t 1m -J lacks --out ${file} -- true`)
     assert.equal(ran.code, 1)

@@ -1,5 +1,5 @@
-// The files of a job at a site with other file systems: their times and links, what is returned by
-// default, and what the owner is told about files that are not.
+// Tests the files of a job at a site with different file systems: their timestamps and links, which
+// files are returned by default, and how the owner is notified of the others.
 // full suite only
 // takes 150 s
 
@@ -30,7 +30,7 @@ function project(name: string, host: 'embedded' | 'sge' = 'embedded') {
   }
 }
 
-t('make rebuilds after an edit, and results keep their order and their stamps', async () => {
+t('make rebuilds after an edit, and results keep the order of their timestamps', async () => {
   const work = project('times', 'sge')
   work.write('Makefile', 'result: params\n\tcp params result\n')
   await work.run('echo old >result; touch -d "1 hour ago" result stamp; echo new >params')
@@ -44,7 +44,7 @@ t('make rebuilds after an edit, and results keep their order and their stamps', 
   assert.ok(statSync(work.path('stamp')).mtimeMs > statSync(work.path('params')).mtimeMs)
 })
 
-t('submit --in and fetch keep times too, also those from the future', async () => {
+t('submit --in and fetch preserve modification times, including future ones', async () => {
   const work = project('submit-times')
   await work.run('touch -d "1 day" z; touch -d "2 days" a; touch -d 2020-01-01 m')
   await work.run(`gridnode submit --sites embedded.example --in . --out '*.txt' --fetch got -- \\
@@ -86,7 +86,7 @@ t('a venv works, and links inside the directory stay links in both directions', 
   assert.ok(lstatSync(work.path('current')).isSymbolicLink())
 })
 
-t('results for a link to scratch arrive in scratch', async () => {
+t('results written through a link to scratch are copied back to scratch', async () => {
   const work = project('linked')
   await work.run('mkdir -p $SCRATCH/r; ln -s $SCRATCH/r results')
   const { code, err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
@@ -95,7 +95,7 @@ t('results for a link to scratch arrive in scratch', async () => {
   assert.match(err, /results also return to \S+\/r\n/)
 })
 
-t('every file that is not copied back is named, also without a waiting command', async () => {
+t('every file that is not copied back is reported, even if no command is waiting', async () => {
   const work = project('dropped')
   work.write('.gridnodeignore', 'checkpoints/\n')
   const id = (

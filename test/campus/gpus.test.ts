@@ -1,4 +1,5 @@
-// GPUs of real schedulers: their number, use and models reach the offers, and jobs find them.
+// Tests GPUs of real schedulers: offers include their number, usage and models, and jobs are
+// matched to them.
 // full suite only
 // takes 40 s
 
@@ -24,7 +25,7 @@ t.before(async (ctx) => {
   })
 })
 
-t('a job runs on the model that it names, among the several of a Slurm site', async () => {
+t('a job runs on the requested GPU model at a Slurm site that has several', async () => {
   const ada = campus.site('sge').user('ada')
   assert.match(await ada.run('gridnode offers slurm.example'), /GPUs +3 free of 3: a100, v100\n/)
   ada.write('work/job.sh', '#!/bin/sh\nhostname\n')
@@ -40,7 +41,7 @@ t('a job runs on the model that it names, among the several of a Slurm site', as
   }
 })
 
-t('Grid Engine offers the GPUs that its own users leave, and runs a job on them', async () => {
+t('Grid Engine offers the GPUs that local users leave idle, and runs a job on them', async () => {
   await campus.site('sge').user('bob').run('qsub -cwd -pe smp 2 -l gpu=1 -b y sleep 3000')
   const ada = campus.site('slurm').user('ada')
   await eventually(

@@ -1,4 +1,4 @@
-// With `guests.cores`, an array runs on the cores that a long task leaves, and never on more.
+// With `guests.cores`, an array runs on the cores that a long task leaves free, and never on more.
 // full suite only
 // takes 30 s
 

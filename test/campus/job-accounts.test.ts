@@ -1,5 +1,5 @@
-// What a task can reach on a site that `gridnode init` has set up: on Slurm through sudo, on Grid
-// Engine under a root daemon, and in the sandbox of the embedded executor.
+// Tests what a task can access at a site that `gridnode init` has set up: on Slurm through sudo, on
+// Grid Engine under a root daemon, and in the sandbox of the embedded executor.
 // full suite only
 // takes 80 s
 
@@ -185,8 +185,8 @@ t('[ACCOUNT-5] nothing of the previous user is left under a reassigned account',
   const site = campus.site('slurm')
   const [admin, root] = [site.user('gridnode'), site.user('root')]
   await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob4"]/')
-  // The stray job of a local user continues until the account is reassigned. The script hides
-  // the path of the scratch directory, so that the job does not take a copy along.
+  // The stray job of a local user continues until the account is reassigned. The script hides the
+  // path of the scratch directory, so that no copy of it is sent with the job.
   const [, out] = await runJob(
     site.user('ada'),
     'slurm',
@@ -236,7 +236,7 @@ t('[ACCOUNT-5] nothing of the previous user is left under a reassigned account',
 })
 
 t(
-  '[ACCOUNT-5] a pool account with a home directory is left alone, and health says so',
+  '[ACCOUNT-5] a pool account with a home directory is left alone, and health reports it',
   async () => {
     const site = campus.site('slurm')
     const root = site.user('root')
@@ -285,7 +285,7 @@ t("an older site's sandbox shows other file systems, but not the backups", async
   assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
 })
 
-t('a task whose directory is missing on the compute node is lost by the site', async () => {
+t('reports a task whose directory is missing on the compute node as lost', async () => {
   const site = campus.site('slurm')
   await site.user('root').run(`for pid in $(pgrep -x slurmd); do
     nsenter --target=$pid --mount mount -t tmpfs none /shared; done`)
@@ -299,7 +299,7 @@ t('a task whose directory is missing on the compute node is lost by the site', a
   await ada.attempt(`gridnode cancel ${job}`)
 })
 
-t('without the sudo rule, health and the job name the cause', async () => {
+t('without the sudo rule, health and the job status report the cause', async () => {
   const site = campus.site('slurm')
   await site.user('root').run('rm /etc/sudoers.d/gridnode')
   await site.restart()

@@ -44,7 +44,7 @@ const waitOptions: Readonly<Record<Flavour, string>> = {
 }
 /** Jobs mostly wait, so the trials of the following scripts start early. */
 const scriptsAhead = 2
-/** A job that no site takes fails instead of waiting for the time limit of the command. */
+/** A job that no site accepts fails instead of waiting for the time limit of the command. */
 const batchOptions = { GRIDNODE_BATCH_OPTIONS: '--start-within=4m' }
 const trials = new Map<JobScript, Promise<Trial>>()
 const table = [['script', ...siteIds]]
@@ -55,7 +55,7 @@ t.before(async (ctx) => {
   campus = await openCampus(ctx, {
     sites: { slurm: { prepare: installSolver }, sge: {}, embedded: {} },
   })
-  // The first command of a user registers a key and says so.
+  // A user's first command registers a key and prints a notice.
   await Promise.all(campus.sites.map((site) => site.user('ada').run('gridnode account')))
 })
 

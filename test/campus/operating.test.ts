@@ -1,5 +1,6 @@
-// Types docs/OPERATING.md word for word on two machines. b.example has Slurm and today's archive.
-// a.example runs the last release, and is upgraded. test/manual/systemctl applies the shipped unit.
+// Runs the commands of docs/OPERATING.md verbatim on two machines. b.example has Slurm and the
+// current archive. a.example runs the last release, and is upgraded. test/manual/systemctl applies
+// the shipped unit.
 // full suite only
 // takes 80 s
 
@@ -23,7 +24,7 @@ import { checkout, latest, programOf } from '../released/versions.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
-const t = suite('OPERATING, word for word')
+const t = suite('commands of OPERATING')
 
 let a: Terminal
 let b: Terminal
@@ -87,7 +88,7 @@ async function installRelease(): Promise<void> {
   )
 }
 
-t('the first steps end in a site that runs jobs under job accounts', async () => {
+t('the first steps set up a site that runs jobs under job accounts', async () => {
   await setUp(b, member)
   const status = await b.quietly('root', 'cat /proc/$(cat /run/gridnode.pid)/status')
   assert.match(status, /^Umask:\s+0077$/m)
@@ -109,7 +110,7 @@ t('a site of the last release is upgraded while its job runs', async () => {
   assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
 })
 
-t('keys, sockets, backups and files of other users are out of reach', () =>
+t('keys, sockets, backups and files of other users are inaccessible', () =>
   upgradeAndProbe(b, member),
 )
 

@@ -82,7 +82,7 @@ t('each task of an array has its own checkpoint', async () => {
   )
 })
 
-t('scripts of the other schedulers requeue themselves in their own way', async () => {
+t('scripts of the other schedulers requeue themselves with their own commands', async () => {
   const scripts = [
     ['grid_engine', 'qsub -sync y -cwd job.sh', '#$ -S /bin/sh', 'exit 99'],
     ['posix', 'qsub -W block=true job.sh', '#PBS -j oe', 'qrerun $PBS_JOBID; sleep 600'],
@@ -117,7 +117,7 @@ t('gridnode submit returns the files of all runs of a requeued script', async ()
   assert.equal(await work.run('ls got'), 'first\nlog\nsecond\n')
 })
 
-t('a task cannot submit jobs or touch other jobs, and can cancel itself', async () => {
+t('a task can cancel itself, but cannot submit jobs or control other jobs', async () => {
   const work = project('refused', 'slurm')
   work.write(
     'job.sh',

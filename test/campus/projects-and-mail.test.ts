@@ -47,7 +47,7 @@ async function mailWith(subject: RegExp): Promise<string> {
   return find()!
 }
 
-t('every spelling of a project pays from it, and is only for its members', async () => {
+t('a project is charged regardless of letter case, and only its members can use it', async () => {
   await Promise.all([
     ada.run('sbatch -W -t 1 -A TG-ABC123 job.sh', batch()),
     ada.run('gridnode submit -w --place remote -t 1m --project Tg-Abc123 work/job.sh'),
@@ -67,7 +67,7 @@ t('every spelling of a project pays from it, and is only for its members', async
   assert.match(refused.err, 'bob is not a member of project TG-ABC123')
 })
 
-t('a mistyped project and an address that gets no mail are named at submission', async () => {
+t('a mistyped project and an address that gets no mail are reported at submission', async () => {
   const { code, err } = await ada.attempt(
     'sbatch -H -J held -A tg-abc132 --mail-type=END ' +
       '--mail-user=ada@uni.example,ada@cs.uni.example job.sh',

@@ -1,5 +1,5 @@
-// The order of the home's queue, and recalls of tasks that a real Slurm does not start. The users
-// submit at `embedded`, which runs none of their tasks; `sge` is the idle site.
+// Tests the order of the home's queue, and recalls of tasks that a real Slurm does not start. The
+// users submit at `embedded`, which runs none of their tasks; `sge` is the idle site.
 // full suite only
 // takes 210 s
 
@@ -149,7 +149,7 @@ function untilPending(job: string, reason: RegExp): Promise<JobDetail> {
 }
 
 // The three cases share one test, because two of them wait two minutes until tasks are overdue.
-t('[RECALL-1] tasks behind a reservation, MaxJobs or a long job run elsewhere', async () => {
+t('[RECALL-1] tasks blocked by a reservation, MaxJobs or a long job run elsewhere', async () => {
   await setIdleSite('drain')
   await asRoot(`scontrol create reservation reservationname=maintenance users=root \\
     starttime=now+60minutes duration=60 nodes=ALL flags=maint,ignore_jobs`)

@@ -1,4 +1,4 @@
-// Jobs that use software and files outside their directory, at sites that have none of them.
+// Tests jobs that use software and files outside their directory, at sites that have none of them.
 // full suite only
 // takes 90 s
 
@@ -143,7 +143,7 @@ t(
 )
 
 t(
-  'a job that needs restricted data or software of the site runs at home, and says why',
+  'a job that needs restricted data or site software runs at home, with an explanation',
   async () => {
     const work = project('home')
     const here = 'echo $GRIDNODE_SITE'
@@ -174,7 +174,7 @@ t('[INHERIT-7] tasks lose no line that a helper script appends to a new file', a
   assert.equal(await work.run('ls counts*'), 'counts.txt\n')
 })
 
-t('--share sends what the scan cannot see or may not send', async () => {
+t('--share sends files that the scan misses or may not send', async () => {
   const work = project('listed', 'embedded')
   work.write(
     'job.sh',

@@ -221,7 +221,7 @@ ${/run as root:\n([^]*)\nnext:/.exec(printed)![1]}
   return site
 }
 
-/** The options of setpriv that stand for the unit and the drop-in of each set-up. */
+/** The setpriv options that emulate the unit and the drop-in of each setup. */
 function unitLimits(mode: SiteOptions['accounts'], gid: number): string[] {
   if (mode === 'sudo') return []
   return [

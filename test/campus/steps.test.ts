@@ -31,7 +31,7 @@ async function runJob(
 
 const asRank = 'echo "$(hostname) $PWD $(cat input)"'
 
-t("[VAR-5] srun: the job's directory, files and id, however it is called", async () => {
+t("[VAR-5] every form of srun gets the job's directory, files and id", async () => {
   const read = await runJob('srun', {
     input: 'data\n',
     'sub/input': 'below\n',

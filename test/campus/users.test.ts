@@ -65,7 +65,7 @@ t('a second user sees the queue, but no contents, and inherits no files', async 
   assert.ok(!bob.read('work/seen').includes('result'))
 })
 
-t('whole group names decide who may submit to a project or get a quote for it', async () => {
+t('only an exact group name authorizes submissions and quotes for a project', async () => {
   for (const command of ['submit --project Physics', 'quote --project physics']) {
     const { err } = await bob.attempt(`gridnode ${command} -- true`)
     assert.match(err, 'bob is not a member of project physics')

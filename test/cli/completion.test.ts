@@ -1,4 +1,5 @@
-// Tests completion in real shells, and the manual pages: all options of all commands must be there.
+// Tests completion in real shells, and the manual pages. Both must cover all options of all
+// commands.
 
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -10,7 +11,7 @@ import { fixtureNode, run } from './fixture-node.ts'
 
 const t = suite('completion')
 
-/** The completion of a shell in a file. */
+/** Writes the completion script of a shell to a file. */
 async function scriptFor(ctx: Context, shell: string): Promise<string> {
   const printed = await run(ctx, ['completion', shell])
   assert.equal([printed.code, printed.err], [0, ''])
@@ -19,7 +20,7 @@ async function scriptFor(ctx: Context, shell: string): Promise<string> {
   return path
 }
 
-/** A gridnode is in the PATH that knows two jobs. */
+/** Runs a shell whose PATH has a stub gridnode that lists two jobs. */
 function shell(ctx: Context, name: string, args: readonly string[]): string {
   const programs = ctx.tmp()
   const jobs = '3f2a91c0b7d4\\tcount: $(x), done\\n41bb02c9d1aa\\tsweep, active\\n'
@@ -41,7 +42,7 @@ function shell(ctx: Context, name: string, args: readonly string[]): string {
   return ran.stdout
 }
 
-t('bash completes commands, options and first words, and leaves the rest to files', async (ctx) => {
+t('bash completes commands, options and first arguments, and otherwise file names', async (ctx) => {
   const script = await scriptFor(ctx, 'bash')
   const lines = [
     'try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _gridnode; echo "${COMPREPLY[*]}"; }',
@@ -77,7 +78,7 @@ t('bash completes commands, options and first words, and leaves the rest to file
   ])
 })
 
-t('fish completes them, with what they are', async (ctx) => {
+t('fish completes commands, options and jobs, with descriptions', async (ctx) => {
   const script = await scriptFor(ctx, 'fish')
   const ask = (line: string): string =>
     shell(ctx, 'fish', ['-c', `source $argv[1]; complete -C ${JSON.stringify(line)}`, script])
@@ -89,10 +90,10 @@ t('fish completes them, with what they are', async (ctx) => {
   assert.equal(ask('gridnode why 41'), '41bb02c9d1aa\tsweep, active\n')
 })
 
-t('zsh completes them at a terminal', async (ctx) => {
+t('zsh completes commands and options on a terminal', async (ctx) => {
   const script = await scriptFor(ctx, 'zsh')
   const typed = join(ctx.tmp(), 'typed')
-  // Each read waits for what it names, which comes from the completion alone.
+  // Each read waits for text that only the completion can produce.
   writeFileSync(
     typed,
     `zmodload zsh/zpty
@@ -114,7 +115,7 @@ echo done
   assert.equal(shell(ctx, 'zsh', ['-f', typed]), 'done\n')
 })
 
-t('the newest jobs are told; without a node there is nothing to say', async (ctx) => {
+t('complete lists the newest jobs, and prints nothing without a daemon', async (ctx) => {
   const jobs = [{ job: '3f2a91c0b7d4', name: 'a\tb', state: 'done' }]
   const { directory, stop } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: jobs } })
   const env = { GRIDNODE_DIR: directory }
@@ -124,22 +125,25 @@ t('the newest jobs are told; without a node there is nothing to say', async (ctx
   assert.equal(await run(ctx, ['complete'], { env }), { code: 0, out: '', err: '' })
 })
 
-t('man pages have every command and option, and no text in them is an order', async (ctx) => {
-  const folder = join(ctx.tmp(), 'man pages')
-  assert.equal((await run(ctx, ['man', folder])).code, 0)
-  for (const { name, options, command } of await commandSyntax(commandTable)) {
-    if (!command) continue
-    const page = readFileSync(join(folder, 'man1', `gridnode-${name}.1`), 'utf8')
-    for (const option of Object.keys(options)) {
-      assert.ok(page.includes(`\\-\\-${option.replaceAll('-', '\\-')}`), `${name} --${option}`)
+t(
+  'man pages cover every command and option, and no text is read as a roff request',
+  async (ctx) => {
+    const folder = join(ctx.tmp(), 'man pages')
+    assert.equal((await run(ctx, ['man', folder])).code, 0)
+    for (const { name, options, command } of await commandSyntax(commandTable)) {
+      if (!command) continue
+      const page = readFileSync(join(folder, 'man1', `gridnode-${name}.1`), 'utf8')
+      for (const option of Object.keys(options)) {
+        assert.ok(page.includes(`\\-\\-${option.replaceAll('-', '\\-')}`), `${name} --${option}`)
+      }
     }
-  }
-  const known = /^\.(TH|SH|TP|PP|B|BR|nf|fi)( |$)/
-  for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    if (!/\.\d$/.test(path)) continue
-    const orders = readFileSync(join(folder, path), 'utf8')
-      .split('\n')
-      .filter((line) => /^[.']/.test(line) && !known.test(line))
-    assert.equal(orders, [], path)
-  }
-})
+    const known = /^\.(TH|SH|TP|PP|B|BR|nf|fi)( |$)/
+    for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+      if (!/\.\d$/.test(path)) continue
+      const orders = readFileSync(join(folder, path), 'utf8')
+        .split('\n')
+        .filter((line) => /^[.']/.test(line) && !known.test(line))
+      assert.equal(orders, [], path)
+    }
+  },
+)

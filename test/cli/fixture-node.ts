@@ -1,5 +1,5 @@
-// A small HTTP server on a unix socket that answers with fixtures of the API's types, and a
-// terminal that records its output. The tests of the commands run against them. With
+// Provides a small HTTP server on a Unix socket that responds with fixtures of the API's types, and
+// a terminal that records its output. The command tests run against them. With
 // GRIDNODE_TEST_REMOTE=1 the server uses TLS, and its directory is a remote site.
 
 import { createHash } from 'node:crypto'
@@ -30,7 +30,7 @@ export interface Asked {
 export type Answer =
   | { readonly status?: number; readonly json: unknown }
   | { readonly status?: number; readonly bytes: Uint8Array | string }
-  /** Writes by hand; must end the response, or cut it. */
+  /** Writes the response directly, and must end or destroy it. */
   | { readonly write: (response: ServerResponse) => void }
 
 export type Routes = Readonly<Record<string, Answer | ((asked: Asked) => Answer)>>
@@ -42,7 +42,10 @@ export interface FixtureNode {
   stop(): Promise<void>
 }
 
-/** Routes are named `GET /v1/jobs`; chunks and what is not there are answered without one. */
+/**
+ * Routes have names such as `GET /v1/jobs`. Chunk requests and unknown paths are handled without a
+ * route.
+ */
 export async function fixtureNode(
   ctx: Context,
   routes: Routes,
@@ -141,7 +144,7 @@ async function answer(
   response.end(bytes)
 }
 
-/** Chunks are kept as the real node keeps them: only under their own hash. */
+/** Like the real daemon, store a chunk only under its own hash. */
 function chunkAnswer(asked: Asked, chunks: Map<string, Buffer>): Answer {
   if (asked.method === 'POST' && asked.path === '/v1/chunks/missing') {
     const { hashes } = JSON.parse(asked.text) as { hashes: string[] }
@@ -167,7 +170,7 @@ export function refused(status: number, code: string, message: string): Answer {
   return { status, json: { error: { code, message } } }
 }
 
-/** Lines of JSON, then the end. */
+/** Returns a finite response of JSON lines. */
 export function lines(...values: readonly unknown[]): Answer {
   return { bytes: values.map((value) => `${JSON.stringify(value)}\n`).join('') }
 }
@@ -181,13 +184,16 @@ export interface Ran {
 export interface RunOptions {
   readonly cwd?: string
   readonly env?: Readonly<Record<string, string | undefined>>
-  /** Columns of a terminal; without, output goes to a pipe. */
+  /** The terminal width. If omitted, output goes to a pipe. */
   readonly columns?: number
   readonly colours?: boolean
   readonly nowEpochMs?: number
   /** What is typed at the terminal, with its line ends. */
   readonly typed?: string
-  /** Called with the interrupt of the running command, when it takes one. */
+  /**
+   * Called with a function that interrupts the running command, once the command handles
+   * interrupts.
+   */
   readonly interrupt?: (press: () => void) => void
   /** The same for a command that also handles SIGTERM. */
   readonly stop?: (press: () => void) => void
@@ -209,10 +215,10 @@ function keyboardWith(typed: string): Keyboard {
   }
 }
 
-/** A moment all fixtures are relative to: 2026-03-01 12:00:00 UTC. */
+/** The reference time of all fixtures: 2026-03-01 12:00:00 UTC. */
 export const fixtureEpochMs = Date.UTC(2026, 2, 1, 12, 0, 0)
 
-/** Runs a command line in this process. Colours are stripped unless asked for. */
+/** Runs a command line in this process. Colors are stripped unless requested. */
 export async function run(
   ctx: Context,
   args: readonly string[],

@@ -1,4 +1,4 @@
-// Answers of a node, typed by its API: a federation of three sites, and jobs in several states.
+// Daemon responses with the API's types: a federation of three sites, and jobs in several states.
 
 import type {
   JobDetail,

@@ -1,4 +1,5 @@
-// Input that is too large, or has invisible characters, is refused quickly and with its cause.
+// Tests that oversized input, or input with invisible characters, is rejected quickly and with the
+// cause.
 
 import { truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -25,7 +26,7 @@ function configFaults(more: string): string {
   }
 }
 
-t('a huge script, input or expression is refused before it is read', async (ctx) => {
+t('a huge script, input or expression is rejected before it is read', async (ctx) => {
   const info = { json: { spoolBytesMax: 20 * 2 ** 30 } }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/info': info })
   const huge = join(ctx.tmp(), 'data')
@@ -44,7 +45,7 @@ t('a huge script, input or expression is refused before it is read', async (ctx)
   assert.equal(readAtMost('/dev/zero', 1_024), { tooLarge: 'more than 1 KiB' })
 })
 
-t('a config beyond a limit names the limit, in a short message', () => {
+t('a config that exceeds a limit is rejected with a short message naming the limit', () => {
   assert.match(
     configFaults(`[project.p]\npeople = [${repeated(20_000, (at) => `"u${at}",`)}]\n`),
     'at most 10000 users, got 20000',
@@ -60,13 +61,13 @@ t('a config beyond a limit names the limit, in a short message', () => {
   assert.equal(many.split('\n').length, 21)
 })
 
-t('a name with a dot is said to need quotes', () => {
+t('the error for a name with a dot explains that it needs quotes', () => {
   for (const text of ['[credit.limits]\nb.example = "5 cr"\n', '[person.ada.lovelace]\n']) {
     assert.match(configFaults(text), 'a name that contains a dot must be quoted')
   }
 })
 
-t('a script with a byte order mark or CR line ends is refused with the fix', () => {
+t('a script with a byte order mark or CR line ends is rejected with the fix', () => {
   const fault = (script: string): string => {
     const read = readDirectives(script)
     return read.ok ? '' : read.refusal.faults[0]!.detail
@@ -92,7 +93,7 @@ t('job-defaults may have any line ends', () => {
   }
 })
 
-t('a file system without locks is not taken for a second daemon', () => {
+t('a file system without locks is not mistaken for a second daemon', () => {
   const failure = (text: string): string =>
     storeError(
       Object.assign(new Error(`IO error: lock db/LOCK: ${text}`), { code: 'LEVEL_LOCKED' }),

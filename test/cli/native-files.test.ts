@@ -63,7 +63,7 @@ t('need no newer system libraries than those of RHEL 8, or have a fallback', () 
   }
 })
 
-t('libsodium does need a newer glibc, and the check notices', () => {
+t('the check detects that libsodium needs a newer glibc', () => {
   const file = 'node_modules/sodium-native/prebuilds/linux-x64/sodium-native.node'
   assert.ok(versionsNeeded(file).filter(isTooNew).includes('GLIBC_2.33'))
 })

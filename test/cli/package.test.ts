@@ -1,5 +1,5 @@
-// Tests the program as users install it: from the packed file and from git, into folders with a
-// blank in their names, outside of any checkout. Each installation runs the demo.
+// Tests the program as users install it: from the package file and from git, into folders with a
+// space in their names, outside any checkout. Each installation runs the demo.
 // takes 170 s
 // full suite only
 
@@ -29,14 +29,17 @@ interface Place {
   readonly uid?: number
 }
 
-/** How this machine reaches its package registry: through a proxy, with certificates of its own. */
+/**
+ * The variables with which this machine reaches its package registry: a proxy and custom
+ * certificates.
+ */
 const network = Object.fromEntries(
   Object.entries(process.env).filter(([name]) =>
     /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|\w+_proxy|npm_config_(registry|cafile|cache))$/i.test(name),
   ),
 )
 
-/** Runs it to its end, without what this test was started with; gives what it has printed. */
+/** Runs a program to completion without this test's environment, and returns its output. */
 function run(program: string, args: readonly string[], place: Place): string {
   const { PATH, HOME } = process.env
   const path = PATH?.split(':')
@@ -55,7 +58,7 @@ function run(program: string, args: readonly string[], place: Place): string {
   return ran.stdout
 }
 
-/** The files of this checkout as they are now, committed in a repository of their own. */
+/** Commits the current files of this checkout to a separate repository. */
 function repositoryOf(ctx: Context): string {
   const folder = join(ctx.tmp(), 'its repository')
   const list = ['ls-files', '-z', '--cached', '--others', '--exclude-standard']
@@ -74,10 +77,13 @@ function repositoryOf(ctx: Context): string {
 function runsTheDemo(text: string, demo: string): void {
   assert.match(text, /10 of 10 tasks done/)
   assert.match(text, /all holds: 3 ledgers/)
-  assert.ok(text.includes(`\n  ${demo} --keep\n`), 'names the commands that work here')
+  assert.ok(
+    text.includes(`\n  ${demo} --keep\n`),
+    'the demo suggests commands that work in this installation',
+  )
 }
 
-t('is installed from the packed file, without scripts, and run by another user', (ctx) => {
+t('installs from the package file without scripts, and runs as another user', (ctx) => {
   const top = ctx.tmp()
   chmodSync(top, 0o755)
   const folder = join(top, 'a folder')
@@ -86,7 +92,7 @@ t('is installed from the packed file, without scripts, and run by another user',
   const file = join(folder, `gridnode-${version}.tgz`)
   const files = run('tar', ['-tzf', file], { cwd: folder }).split('\n')
   const others = files.filter((path) => /\.tsx?$|\/test\/|node_modules/.test(path))
-  assert.equal(others, [], 'only what runs')
+  assert.equal(others, [], 'the package contains only run-time files')
   const page = ['console-page.html', 'icon.svg'].map((name) => `node/console/page/${name}`)
   for (const path of [
     'LICENSE',
@@ -115,11 +121,11 @@ t('is installed from the packed file, without scripts, and run by another user',
   assert.equal(
     readdirSync(home).filter((name) => !name.startsWith('.')),
     [],
-    'nothing is left',
+    'no files are left behind',
   )
 })
 
-t('is installed from git into a project', (ctx) => {
+t('installs from git into a project', (ctx) => {
   const repository = repositoryOf(ctx)
   const project = join(ctx.tmp(), 'a project')
   mkdirSync(project)

@@ -1,5 +1,5 @@
-// Runs the commands against a real node in its own process: a site is made, started, given a job,
-// queried, audited and stopped.
+// Runs the commands against a real daemon in its own process: a site is created, started, given a
+// job, queried, audited and stopped.
 // takes 30 s
 
 import { spawn, type ChildProcess } from 'node:child_process'
@@ -85,7 +85,7 @@ async function startedSite(ctx: Context): Promise<Started> {
 
 const site = suite('a real site')
 
-site('runs a job from its files to its results, and its ledger verifies', async (ctx) => {
+site('runs a job from inputs to results, and its ledger verifies', async (ctx) => {
   const { alice, node } = await startedSite(ctx)
   mkdirSync(join(alice.cwd, 'texts'))
   writeFileSync(join(alice.cwd, 'texts/0'), 'one two three\n')
@@ -134,7 +134,7 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   assert.equal((await alice.run('status')).code, 3)
 })
 
-site('passes on how jobs fail, cancels them, and refuses a second start', async (ctx) => {
+site('reports job failures, cancels jobs, and rejects a second start', async (ctx) => {
   const { alice, node } = await startedSite(ctx)
   const [failed, second, again] = await Promise.all([
     alice.run('submit', '--wait', '--', 'sh', '-c', 'echo no >&2; exit 9'),
@@ -161,7 +161,7 @@ site('passes on how jobs fail, cancels them, and refuses a second start', async 
   assert.equal((await node.ended).code, 0)
 })
 
-site('is made with keys of the config as a shell hands them over', async (ctx) => {
+site('init --set accepts config values with or without TOML quotes', async (ctx) => {
   const alice = person(ctx)
   const set = [
     'market.window=200ms',
@@ -185,7 +185,7 @@ site('is made with keys of the config as a shell hands them over', async (ctx) =
   )
 })
 
-site('keeps its keys to itself', async (ctx) => {
+site('init makes the data directory and keys accessible only to their owner', async (ctx) => {
   const alice = person(ctx)
   assert.equal((await alice.run('init', '--found', 'trial', 'a.example')).code, 0)
   const mode = (path: string): number => statSync(join(alice.directory, path)).mode & 0o777

@@ -1,4 +1,5 @@
-// Links between the documents lead somewhere, and the readme has the commands on its first screen.
+// Checks that links between the documents resolve, and that the README has the commands on its
+// first screen.
 
 import { existsSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
@@ -7,13 +8,13 @@ import { documents, read, root } from './pages.ts'
 
 const t = suite('all documents')
 
-/** As the usual renderers make it of a heading. */
+/** Returns the anchor that common renderers generate for a heading. */
 function anchorOf(heading: string): string {
   return heading.replace(/^#+ /, '').toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, '')
     .replaceAll(' ', '-')
 }
 
-t('local links lead somewhere', () => {
+t('local links resolve', () => {
   for (const path of documents()) {
     const text = read(path).replaceAll(/^```[^]*?^```|`[^`\n]*`/gm, '')
     for (const [, target = ''] of text.matchAll(/\]\(([^)\s]+)\)/g)) {
@@ -28,7 +29,7 @@ t('local links lead somewhere', () => {
   }
 })
 
-t('what administrators read links only to what an installed package has', () => {
+t("the administrator's pages link only to files in the installed package", () => {
   const pages = ['START', 'USING', 'OPERATING', 'USERS', 'ACCOUNTING', 'deploy/README']
   for (const path of pages.map((name) => `docs/${name}.md`)) {
     for (const [, target = ''] of read(path).matchAll(/\]\(([^)\s#]+)/g)) {
@@ -39,7 +40,7 @@ t('what administrators read links only to what an installed package has', () => 
   }
 })
 
-t('the first screen of the readme says how to install, run and test it', () => {
+t('the first screen of the README explains how to install, run and test', () => {
   const screen = read('README.md').split('\n').slice(0, 24)
   for (const command of ['npm start', 'npm test', 'gridnode submit']) {
     assert.ok(screen.some((line) => line.startsWith(`    ${command} `)), command)
@@ -55,7 +56,7 @@ t('DECISIONS has at most 18 KB', () => {
   )
 })
 
-t('the list of changes has the version of the program as its newest release', () => {
+t("the newest release in the changelog is the program's version", () => {
   const { version } = JSON.parse(read('package.json')) as { version: string }
   assert.equal(/^## (?!Unreleased$)(.*)$/m.exec(read('docs/CHANGELOG.md'))?.[1], version)
 })

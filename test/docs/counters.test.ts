@@ -1,4 +1,4 @@
-// Each counter of the node has its line in the table of counters, and no other has.
+// Checks that the table of counters lists exactly the daemon's counters.
 
 import { counterGroups } from '../../protocol/api/counter-table.ts'
 import { suite } from '../harness.ts'
@@ -6,10 +6,13 @@ import { filesBelow, read, same } from './pages.ts'
 
 const t = suite('counters')
 
-/** The name at the start, or one with _ further on; the $ of a name that a reason ends. */
+/**
+ * Matches a name at the start, or a later one that contains `_`. It captures the `$` of a name that
+ * ends in a reason code.
+ */
 const names = /(?:^['`](?=[a-z])|['`](?=[a-z]+_))([a-z_]+)(\$)?/g
 
-t('each one that is counted is described, and no other', () => {
+t('exactly the counters that the code uses are documented', () => {
   const counted: string[] = []
   for (const source of filesBelow('protocol/machine', '.ts').map(read)) {
     for (const [, said = ''] of source.matchAll(/\bcount\(turn, ([^\n]*)/g)) {

@@ -1,4 +1,4 @@
-// The unit for systemd and each of its drop-ins are what systemd understands.
+// Checks that systemd accepts the unit and each of its drop-ins.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,10 +9,10 @@ import { read, root } from './pages.ts'
 const t = suite('docs/deploy')
 const folder = 'docs/deploy/systemd'
 
-t('systemd understands the unit, alone and with each drop-in', (ctx) => {
+t('systemd accepts the unit, alone and with each drop-in', (ctx) => {
   const unit = join(ctx.tmp(), 'gridnode.service')
   const dropIns = `${unit}.d`
-  // It looks for the program, too.
+  // systemd also checks that the program exists.
   writeFileSync(unit, read(`${folder}/gridnode.service`)
     .replaceAll('/usr/local/bin/gridnode', '/bin/true'))
   const others = readdirSync(join(root, folder)).filter((name) => name.endsWith('.conf'))
@@ -25,7 +25,7 @@ t('systemd understands the unit, alone and with each drop-in', (ctx) => {
     if ((ran.error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT') {
       ctx.skip('no systemd-analyze here')
     }
-    // This one is for versions that know the key.
+    // Only newer versions of systemd support this key.
     const said = ran.stderr.split('\n').filter((line) =>
       line !== '' && !line.includes("Unknown key 'DelegateSubgroup'"))
     assert.equal([name, ran.status, said], [name, 0, []])

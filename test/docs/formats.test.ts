@@ -1,4 +1,4 @@
-// The table of fields in LEDGER has those of all statements, and their bounds.
+// Checks that the field table in LEDGER lists the fields and limits of all statements.
 
 import type { Value } from '../../protocol/base/encoding.ts'
 import { seal } from '../../protocol/base/envelope.ts'
@@ -18,10 +18,10 @@ const detailOf = (outcome: Outcome<unknown, unknown>): string | undefined =>
   outcome.ok ? undefined : (outcome.refusal as { detail?: string }).detail ?? 'refused'
 const sealed = (kind: string, body: Value): string => seal(kind, body, signer).note
 
-t('each has the fields and bounds of its reader', () => {
+t("the documented fields and limits of each statement match its parser", () => {
   const place = ledger.get('@place') ?? []
   const lines = [...read('docs/LEDGER.md').matchAll(/^([a-z]+)(?:\/([a-z]+))? ([-*>]) /gm)]
-  assert.ok(lines.length > 25, 'lines of statements')
+  assert.ok(lines.length > 25, 'the table lists the statements')
   for (const [, kind = '', form, to] of lines) {
     const name = form === undefined ? kind : `${kind}/${form}`
     const addressee = { name: 'to', type: to === '*' ? '=*' : 'site', isOptional: false }
@@ -32,7 +32,7 @@ t('each has the fields and bounds of its reader', () => {
   }
 })
 
-t('the verifiers read the table of LEDGER', () => {
+t('the independent verifiers embed the field table of LEDGER', () => {
   const table = /<!-- formats: statements -->\n+```\n([^]*?)```/.exec(read('docs/LEDGER.md'))?.[1]
   const lines = table?.replaceAll(/\n +(?=\|)/g, '').replaceAll(/\n +/g, ' ')
   assert.ok(lines)

@@ -1,4 +1,5 @@
-// LEDGER lists the statements and invariants of the code, and its examples are the code's bytes.
+// Checks that LEDGER lists the statements and invariants of the code, and that its examples match
+// the code's output.
 
 import { assert, suite } from '../harness.ts'
 import { ledgerExamples } from '../ledger-examples.ts'
@@ -8,14 +9,14 @@ const ledger = read('docs/LEDGER.md')
 
 const t = suite('LEDGER')
 
-t('the examples are the bytes that the code makes', () => {
+t("the examples match the code's output byte for byte", () => {
   const examples = read('test/vectors/ledger/examples.md')
   for (const { kind, note } of ledgerExamples()) {
     assert.ok(examples.includes(`## ${kind}\n\n\`\`\`\n${note}\`\`\`\n`), `the example of ${kind}`)
   }
 })
 
-t('the statements and the invariants are those of the code', () => {
+t('the documented statements and invariants match the code', () => {
   const source = read('protocol/rules/ledger/statement.ts')
   const bodies = source.slice(source.indexOf('const bodies'), source.indexOf('/** The name under'))
   const kinds = [...bodies.matchAll(/^ {2}([a-z]+): (?:record|union)/gm)]

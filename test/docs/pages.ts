@@ -1,4 +1,4 @@
-// The documents as texts, and what tests look for in them: sections, tables, equal lists.
+// Reads the documents for tests, extracts their sections and tables, and compares lists.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -21,7 +21,10 @@ export function documents(): string[] {
   return ran.stdout.split('\n').filter((path) => path !== '' && existsSync(join(root, path)))
 }
 
-/** The lines below a heading that `holds` says is meant, up to the next one of its level. */
+/**
+ * Returns the lines from the heading that satisfies `holds` up to the next heading of the same
+ * level.
+ */
 export function section(text: string, holds: (heading: string) => boolean): string {
   const lines = text.split('\n')
   const start = lines.findIndex((line) => /^#+ /.test(line) && holds(line))
@@ -32,7 +35,7 @@ export function section(text: string, holds: (heading: string) => boolean): stri
   return lines.slice(start, end < 0 ? undefined : end).join('\n')
 }
 
-/** What stands indented: commands, and lines of a config. */
+/** Returns the indented blocks: commands and config lines. */
 export function blocksOf(text: string): string[] {
   return [...text.matchAll(/(?:^ {4}.*\n|^\n(?= {4}))+/gm)]
     .map(([block]) => `${block.replace(/^ {4}/gm, '').trim()}\n`)

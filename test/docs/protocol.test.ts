@@ -1,5 +1,5 @@
-// PROTOCOL, LEDGER and the readmes of folders state each rule that the code names, once and with
-// its bounds.
+// Checks that PROTOCOL, LEDGER and the directory READMEs state each rule that the code cites, once
+// and with its limits.
 
 import { limits } from '../../protocol/base/limits.ts'
 import { tariffsOnDemandMax, tariffsStoredMax } from '../../protocol/machine/host/prices.ts'
@@ -19,7 +19,7 @@ const pages = [
 
 const t = suite('PROTOCOL')
 
-t('every rule id of the code is stated, and every stated one is used', () => {
+t('every rule id in the code is documented, and every documented one is used', () => {
   const used = new Set<string>()
   for (const folder of ['protocol', 'node', 'cli', 'test']) {
     for (const path of filesBelow(folder, '.ts')) {
@@ -32,12 +32,12 @@ t('every rule id of the code is stated, and every stated one is used', () => {
   const stated = [...pages.map(read).join('\n').matchAll(/\*\*\[([A-Z]+-\d+)\]\*\*/g)]
     .map(([, id = '']) => id)
   assert.equal(stated.length, new Set(stated).size, 'each rule is stated once')
-  // Laws are about the whole; no single place decides them.
+  // Laws apply to the whole system, so no single place in the code enforces them.
   for (const id of stated) if (id.startsWith('LAW-')) used.add(id)
   same(stated, used, 'stated rules and used ones')
 })
 
-/** The numbers that a rule states, where the code has them in one place. */
+/** The limits that each rule states, if the code defines them in one place. */
 const bounds: Readonly<Record<string, readonly number[]>> = {
   'LINK-1': [limits.linkedToAll],
   'PEER-5': [limits.sitesMax],
@@ -63,7 +63,7 @@ const bounds: Readonly<Record<string, readonly number[]>> = {
   'LEDGER-7': [openClaimsMax],
 }
 
-t('the rules state the bounds of the code', () => {
+t('the limits in the rules match the code', () => {
   const rules = pages.map(read).join('\n').split(/(?=\*\*\[[A-Z]+-\d+\]\*\*)/)
   for (const [id, numbers] of Object.entries(bounds)) {
     const text = rules.find((rule) => rule.startsWith(`**[${id}]**`)) ?? ''

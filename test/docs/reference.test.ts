@@ -1,4 +1,4 @@
-// The generated pages of docs/reference/ are those that the program's tables give now.
+// Checks that the generated pages of docs/reference/ are up to date with the program's tables.
 
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ for (const [name, make] of Object.entries(referencePages)) {
   })
 }
 
-t('no page is left that the program made and makes no more', () => {
+t('no obsolete generated page remains', () => {
   const made = readdirSync(join(root, 'docs/reference')).filter((name) =>
     /`npm run docs` (makes|generates) /.test(read(`docs/reference/${name}`)))
   assert.equal(made.toSorted(), Object.keys(referencePages).toSorted())

@@ -1,4 +1,4 @@
-// The commands of docs/START.md, typed into one shell in an empty folder as they stand there.
+// Runs the commands of docs/START.md verbatim in one shell, starting in an empty folder.
 // takes 10 s
 
 import { spawn } from 'node:child_process'
@@ -13,16 +13,16 @@ const t = suite('START')
 const blocks = [...read('docs/START.md').matchAll(/^```sh\n([^]*?)^```$/gm)]
   .map(([, commands = '']) => commands)
 
-t('leads from an empty folder to a job at a second site and a verified invoice', async (ctx) => {
+t('the steps lead from an empty folder to a job at a second site and a verified invoice', async (ctx) => {
   const shell = shellIn(ctx)
   let price = ''
   for (const commands of blocks) {
     const output = await shell(commands)
     if (commands.startsWith('gridnode submit')) {
-      // A tenth for each task, and what their time costs: next to nothing where nobody else works.
+      // Each task costs 0.1 cr plus its run time, which is negligible on an idle machine.
       price = /done: 6 of 6 tasks done at b\.example, (\d\.\d\d)/.exec(output)?.[1] ?? output
       assert.ok(Number(price) >= 0.6 && Number(price) <= 1.1, price)
-      // A reader takes a moment to read; the last signature may take one, too.
+      // The last statement may still be in transit. A reader would not type this fast.
       await eventually(async () => (await shell('gridnode ledger')).includes(`-${price}`))
     }
     if (commands.includes('verify')) assert.match(output, 'all holds: 2 ledgers')
@@ -32,13 +32,13 @@ t('leads from an empty folder to a job at a second site and a verified invoice',
   }
 })
 
-/** Types commands, and gives what was printed until the shell takes the next ones. */
+/** Sends commands to the shell, and returns their output once the shell is ready for more. */
 function shellIn(ctx: Context): (commands: string) => Promise<string> {
   const folder = ctx.tmp()
   const home = ctx.tmp()
   mkdirSync(join(home, '.config'))
   const { XDG_CONFIG_HOME: _config, GRIDNODE_DIR: _directory, ...env } = process.env
-  // Job control, as in a shell that somebody types into.
+  // Enable job control, as in an interactive shell.
   const shell = spawn('bash', ['-m'], {
     cwd: folder, env: { ...env, HOME: home, PATH: `${dirname(program)}:${env['PATH']}` },
   })

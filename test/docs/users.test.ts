@@ -1,5 +1,6 @@
-// Each example of a config in docs/USERS.md counts below the file that init writes, typed as it
-// stands there. Real sites share a project by it in test/e2e/allocation.test.ts.
+// Checks that each config example in docs/USERS.md takes effect when it is appended verbatim to the
+// file that init writes. test/e2e/allocation.test.ts uses the page to share a project between real
+// sites.
 
 import { configChanges } from '../../node/config/changes.ts'
 import { parseConfig } from '../../node/config/config.ts'
@@ -10,7 +11,7 @@ import { blocksOf, read } from './pages.ts'
 const t = suite('USERS')
 const machine = { cores: 4, memoryBytes: 2 ** 32 }
 
-t('its lines of a config count as they stand there', () => {
+t('the config examples take effect as written', () => {
   const examples = blocksOf(read('docs/USERS.md').replace('5f3c…', '5f'.repeat(32)))
     .filter((block) => block.startsWith('['))
   assert.ok(examples.length >= 5)
@@ -18,7 +19,7 @@ t('its lines of a config count as they stand there', () => {
     site: 'b.example', listen: ['/ip4/127.0.0.1/tcp/7700'], scheduler: 'embedded',
   }, machine)
   for (const example of examples) {
-    // The page says that these keys go into the section that init has begun.
+    // The page states that these keys belong in the section that init has created.
     const text = example.startsWith('[accounts]')
       ? written.replace('[accounts]\n', `${example}\n`) : `${written}\n${example}`
     parseConfig(text, 'gridnode.toml', machine)

@@ -1,4 +1,4 @@
-// The pages that people read name only commands and options that there are.
+// Checks that the manual mentions only commands and options that exist.
 
 import { spellingsOf } from '../../cli/base/arguments.ts'
 import { resolveCommand, sharedOptions } from '../../cli/base/command.ts'
@@ -10,7 +10,7 @@ import { directiveNames } from '../../protocol/scripts/options/option-table.ts'
 
 const t = suite('commands in the manual')
 
-/** What stands in code, up to where the shell goes on with something else. */
+/** Returns the gridnode commands in code spans and blocks, each up to the next shell operator. */
 function commandsIn(text: string): string[] {
   const code = [...text.matchAll(/^(?: {4}|\$ )(?:\$ )?(gridnode .*)$|`(gridnode [^`]+)`/gm)]
   return code.map(([, line, span]) => (line ?? span)!.split(/ [#|&>]| 2>|…|\.\.\./)[0]!.trim())
@@ -20,7 +20,7 @@ const manual = ['USING', 'OPERATING', 'ACCOUNTING', 'USERS'].map((name) => `docs
 for (const path of ['README.md', ...manual]) {
   t(path, async () => {
     const commands = commandsIn(read(path))
-    assert.ok(commands.length > 0, 'there are some')
+    assert.ok(commands.length > 0, 'the page contains commands')
     for (const command of commands) {
       const [, name = '', ...words] = command.split(/\s+/)
       if (name === 'demo' || !/^[a-z]/.test(name)) continue
@@ -38,7 +38,7 @@ for (const path of ['README.md', ...manual]) {
   })
 }
 
-t('`gridnode help directives` has every option of a #GRID line', () => {
+t('`gridnode help directives` lists every option of a #GRID line', () => {
   const { text } = helpPages['directives']!
   for (const name of directiveNames) assert.match(text, new RegExp(`--${name}\\s`), name)
 })

@@ -1,5 +1,5 @@
-// Jobs of other sites' users under local accounts: real accounts that the test makes, a node that
-// is root, the map of the host and the export list of the home. Needs root and bubblewrap.
+// Tests jobs of other sites' users under local accounts, with real accounts that the test creates,
+// a root daemon, the host's account map and the home's export list. Requires root and bubblewrap.
 // full suite only
 // takes 30 s
 
@@ -67,7 +67,7 @@ umask
 ls -ld .gridnode/script | cut -c1-10
 `
 
-t('a job runs under the account that the map gives to its owner', async (ctx) => {
+t('a job runs under the account to which its owner is mapped', async (ctx) => {
   const here = at(ctx)
   const home = here.site('a.example')
   const job = await submit(home, {
@@ -80,12 +80,12 @@ t('a job runs under the account that the map gives to its owner', async (ctx) =>
   assert.equal(detail.state, 'done', detail.note)
   assert.match(await logOf(home, job), `${ada}\n`)
   assert.match(await logOf(home, job), '-rwx------')
-  // Nothing of it stays at the host.
+  // None of the job's files remain at the host.
   const spool = join(here.site('b.example').directory, 'spool')
   await eventually(() => !existsSync(spool) || readdirSync(spool).length === 0)
 })
 
-t('an account of the pool has one owner at a time', async (ctx) => {
+t('a pool account is assigned to one user at a time', async (ctx) => {
   const home = at(ctx).site('a.example')
   const users = ['bob', 'cat', 'dan'].map((name) => newUser(name)) as [User, User, User]
   const submitAs = (user: User, script: string): Promise<string> =>
@@ -100,7 +100,7 @@ t('an account of the pool has one owner at a time', async (ctx) => {
   const jobs = await Promise.all(users.slice(0, 2).map((user) => submitAs(user, endless)))
   const used = await Promise.all(jobs.map(accountOf))
   assert.equal(used.toSorted(), [first, second].toSorted())
-  // Both accounts are in use, and nobody else gets one.
+  // Both accounts are in use, so no other user gets one.
   const third = await submitAs(users[2], '#!/bin/sh\nid -un\n')
   await eventually(async () => {
     const { rounds } = await whyOf(home, third)
@@ -111,31 +111,34 @@ t('an account of the pool has one owner at a time', async (ctx) => {
   assert.ok(used.includes(await accountOf(third)))
 })
 
-t('who has no account there, or may not go there, is told so', async (ctx) => {
-  const home = at(ctx).site('a.example')
-  for (const [user, detail] of [
-    ['eve', 'eve of a.example has no account at this site'],
-    ['nobody-known', 'nobody-known of a.example has no account at this site'],
-    ['mallory', "export rules do not allow this user's jobs at the site"],
-  ] as const) {
-    const owner = newUser(user)
-    const job = await submit(home, {
-      script: who,
-      user: owner,
-      options: { sites: ['b.example' as never] },
-    })
-    const row = await eventually(async () =>
-      (await whyOf(home, job)).rounds
-        .flatMap((round) => round.rows)
-        .find(({ site, reason }) => site === 'b.example' && reason === 'account'),
-    )
-    assert.match(row.detail ?? '', detail)
-    await cancel(home, job, owner)
-    assert.equal((await ended(home, job)).sites, [])
-  }
-})
+t(
+  'a user without an account at the host, or excluded by export rules, gets the reason',
+  async (ctx) => {
+    const home = at(ctx).site('a.example')
+    for (const [user, detail] of [
+      ['eve', 'eve of a.example has no account at this site'],
+      ['nobody-known', 'nobody-known of a.example has no account at this site'],
+      ['mallory', "export rules do not allow this user's jobs at the site"],
+    ] as const) {
+      const owner = newUser(user)
+      const job = await submit(home, {
+        script: who,
+        user: owner,
+        options: { sites: ['b.example' as never] },
+      })
+      const row = await eventually(async () =>
+        (await whyOf(home, job)).rounds
+          .flatMap((round) => round.rows)
+          .find(({ site, reason }) => site === 'b.example' && reason === 'account'),
+      )
+      assert.match(row.detail ?? '', detail)
+      await cancel(home, job, owner)
+      assert.equal((await ended(home, job)).sites, [])
+    }
+  },
+)
 
-t('the books hold', async (ctx) => {
+t('all ledgers verify', async (ctx) => {
   const { findings } = (await verifyLedgers(at(ctx))) as unknown as {
     findings?: readonly unknown[]
   }

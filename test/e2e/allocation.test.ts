@@ -1,5 +1,6 @@
-// An allocation among real sites that give credit only to its authority: it is spent under a
-// quorum of witnesses, at a host that replays the payer's log, and not while the quorum is away.
+// Tests an allocation among real sites that grant credit only to its authority. It is spent under a
+// quorum of witnesses, at a host that replays the payer's log, and cannot be spent while the quorum
+// is unreachable.
 // full suite only
 // takes 150 s
 
@@ -45,7 +46,7 @@ const job = {
   script: '#!/bin/sh\nsleep 1\necho "ran at $GRIDNODE_SITE"\n',
 }
 
-t('only the founder sets the policy, only an authority grants', async () => {
+t('only the founder sets the policy, and only an authority grants allocations', async () => {
   const policy = { witnesses: [...names], quorum: 3, authorities: ['a.example'] }
   await assert.rejects(
     home().client.post('/v1/federation/policy', policy),
@@ -79,14 +80,14 @@ t('only the founder sets the policy, only an authority grants', async () => {
   }
 })
 
-/** What the jobs so far have cost is known. */
+/** Waits until no credit is held, so that the cost of the previous jobs is final. */
 async function nothingHeld(): Promise<void> {
   await eventually(async () => (await view(home())).grants[0]?.held === '0', {
     what: 'nothing of the allocation is held any more',
   })
 }
 
-t('a job on an allocation runs where its home has no credit; the books hold', async () => {
+t('a job on an allocation runs where its home has no credit, and the ledgers verify', async () => {
   const options = { allocation: 'physics', place: 'remote' } as const
   const id = await submit(home(), { ...job, tasks: '1-4', options })
   const detail = await ended(home(), id)
@@ -95,21 +96,21 @@ t('a job on an allocation runs where its home has no credit; the books hold', as
   await nothingHeld()
   const [grant] = (await view(home())).grants
   assert.equal(grant?.spent, (await jobOf(home(), id)).spent)
-  assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation has paid')
+  assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation is charged')
   const report = await verifyLedgers(federation)
   assert.equal(
     report.pairs.filter(({ agreed }) => agreed > 0n),
     [],
-    'nobody owes anything',
+    'no site has a debt',
   )
 })
 
-t('who has no such allocation is told so at once', async () => {
+t('a job that names an unknown allocation is rejected at submission', async () => {
   const options = { allocation: 'chemistry' }
   await assert.rejects(submit(home(), { ...job, options }), /no active allocation chemistry/)
 })
 
-t('one of four witnesses may be away; without a second one nothing is spent', async () => {
+t('spending continues with one of four witnesses down, and stops with two down', async () => {
   const options = { allocation: 'physics', place: 'remote' } as const
   const [first, second] = ['c.example', 'd.example'].map((name) => federation.site(name))
   await first!.kill()
@@ -134,8 +135,8 @@ t('one of four witnesses may be away; without a second one nothing is spent', as
   await first!.start()
 })
 
-t('people of two homes spend a project of a third site, and go on while that is away', async () => {
-  // As the manual says it.
+t("users of two homes spend a third site's project, even while that site is down", async () => {
+  // Use the config from the manual.
   const manual = section(read('docs/USERS.md'), (heading) => heading.includes('several sites'))
   const [, ofAuthority = '', ofOthers = ''] = blocksOf(manual)
   for (const { name, directory, client } of federation.sites) {
@@ -147,7 +148,7 @@ t('people of two homes spend a project of a third site, and go on while that is 
     const at = federation.site(site)
     const options = { project: 'climate', place: 'remote' } as const
     const work = { ...job, user: newUser(user), options }
-    // Until the authority has said who belongs to it.
+    // Retry until the authority has published the project's members.
     const id = await eventually(() => submit(at, work))
     assert.equal((await ended(at, id)).state, 'done')
   }

@@ -1,5 +1,5 @@
-// A directory in which a user works with the batch commands of a flavour, as a person or a workflow
-// manager does: nothing but the commands is in its path.
+// Provides a directory in which a user or a workflow manager runs the batch commands of one flavor.
+// Its PATH contains only those commands.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
@@ -18,7 +18,9 @@ export interface Ran {
   readonly err: string
 }
 
-/** Makes the directory `name` in `folder`, for a user of the node whose data lies in `node`. */
+/**
+ * Creates the directory `name` in `folder`, for a user of the site whose data directory is `node`.
+ */
 export function place(
   folder: string,
   name: string,
@@ -73,7 +75,7 @@ export function attempt({ directory, env }: Place, words: readonly string[], inp
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }
 
-/** Of a long run; the node goes on meanwhile. */
+/** Runs a long command asynchronously, so that the daemon continues meanwhile. */
 export async function follow({ directory, env }: Place, words: readonly string[]): Promise<Ran> {
   const [command = '', ...args] = words
   const child = spawn(command, args, { cwd: directory, env, stdio: ['ignore', 'pipe', 'pipe'] })

@@ -1,5 +1,5 @@
-// The command line in a process of its own, as a person runs it: what it wrote and how it ended.
-// Bound: nine minutes, after which the process is killed; its code is null then.
+// Runs the command line in a separate process, as a user would, and returns its output and exit
+// code. The process is killed after nine minutes, and its code is then null.
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ export interface Ran {
 interface Around {
   readonly env?: Readonly<Record<string, string>>
   readonly cwd?: string
-  /** What it reads from its standard input, which then ends. */
+  /** The complete standard input of the command. */
   readonly input?: string
   readonly timeoutMs?: number
 }
@@ -39,7 +39,7 @@ export async function run(
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))
   child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text))
   child.stdin.on('error', () => {
-    /* It ended before it read its input. */
+    /* The command exited before it read its input. */
   })
   child.stdin.end(input)
   const code = await new Promise<number | null>((resolve, reject) => {
@@ -48,19 +48,19 @@ export async function run(
   return { code, out, err }
 }
 
-/** `gridnode WORDS…`, as whoever runs the tests. */
+/** Runs `gridnode WORDS…` as the user who runs the tests. */
 export function gridnode(...words: readonly string[]): Promise<Ran> {
   return run(program, words)
 }
 
 export interface As {
   readonly user: string
-  /** The keys of all users of a test are here, and their commands start here. */
+  /** Contains the keys of all users of a test, and is the working directory of their commands. */
   readonly folder: string
   readonly input?: string
 }
 
-/** The command at a site, as a user who has a key of their own. */
+/** Runs the command at a site, as a user with a separate key. */
 export function gridnodeAs(
   at: Site,
   [name = '', ...rest]: readonly string[],

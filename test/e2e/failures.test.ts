@@ -1,5 +1,5 @@
-// What goes wrong on the way, among real sites: peers that fall silent, refuse, fill up or die for
-// good; outputs that are not there; requests and frames that make no sense.
+// Tests failures among real sites: peers that stop responding, refuse, run out of space or fail
+// permanently; missing outputs; and malformed requests and frames.
 // takes 300 s
 
 import { spawnSync } from 'node:child_process'
@@ -52,7 +52,7 @@ t.before(async (ctx) => {
   })
 })
 
-/** What a test has changed, stopped or killed is as it was, also after a failure. */
+/** Restores everything that a test has changed, stopped or killed, even after a failure. */
 t.before.each(async () => {
   for (const one of federation.sites) await one.bringUp()
   await waitForLinks(federation)
@@ -71,7 +71,9 @@ function inputOf(mebibytes: number): { path: string; name: string } {
   return { path, name: 'input' }
 }
 
-/** Its links stay, and nothing comes from it until what this returns is called. */
+/**
+ * Freezes a site until the returned function is called. Its links stay open, but it sends nothing.
+ */
 function silence(ctx: Context, one: Site): () => void {
   const pid = one.pid()
   const goOn = (): void => void process.kill(pid, 'SIGCONT')
@@ -85,35 +87,42 @@ async function rowsOf(job: string, round = 1): Promise<Map<string, WhyRow>> {
   return new Map(found?.rows.map((row) => [row.site.slice(0, 1), row]))
 }
 
-t('two submits at once: the same note is one job, two notes are two', async () => {
-  const same = await prepare({ script: trivial })
-  const other = await prepare({ script: trivial })
-  const post = (note: string) => home().client.post<SubmitResponse>('/v1/jobs', note)
-  const [one, two, three] = await Promise.all([post(same.note), post(same.note), post(other.note)])
-  assert.equal(one!.job, two!.job)
-  assert.equal(one!.already, !two!.already)
-  assert.ok(three!.job !== one!.job)
-  for (const { job } of [one!, three!]) assert.equal((await ended(home(), job)).state, 'done')
-})
+t(
+  'concurrent submissions create one job for the same note, and two for different notes',
+  async () => {
+    const same = await prepare({ script: trivial })
+    const other = await prepare({ script: trivial })
+    const post = (note: string) => home().client.post<SubmitResponse>('/v1/jobs', note)
+    const [one, two, three] = await Promise.all([
+      post(same.note),
+      post(same.note),
+      post(other.note),
+    ])
+    assert.equal(one!.job, two!.job)
+    assert.equal(one!.already, !two!.already)
+    assert.ok(three!.job !== one!.job)
+    for (const { job } of [one!, three!]) assert.equal((await ended(home(), job)).state, 'done')
+  },
+)
 
-t('two homes want one slot at once: both jobs are done, one after the other', async () => {
+t('two homes compete for one slot, and their jobs run one after the other', async () => {
   const work = { script: '#!/bin/sh\nsleep 0.5\n', ...on('d') }
   const jobs = await Promise.all([submit(home(), work), submit(site('b'), work)])
   const [first, second] = await Promise.all([ended(home(), jobs[0]!), ended(site('b'), jobs[1]!)])
   const spans = [first, second]
     .map(({ taskRows: [row] }) => [row?.startedEpochMs ?? 0, row?.endedEpochMs ?? 0] as const)
     .toSorted((x, y) => x[0] - y[0])
-  assert.ok(spans[0]![1] <= spans[1]![0], 'never two tasks on the one core')
+  assert.ok(spans[0]![1] <= spans[1]![0], 'the single core never runs two tasks')
 })
 
-/** Somebody who does not answer is waited for. */
+/** Shortens the auction window, because the home waits for a peer that does not respond. */
 async function shortWindow(ctx: Context): Promise<void> {
   home().configure(ctx, { 'market.window': '"5s"' })
   await home().bringUp()
   await waitForLinks(federation)
 }
 
-t('a peer silent in the auction is silent there, then late, and keeps no slot', async (ctx) => {
+t('an unresponsive peer is reported as silent, then late, and reserves no slot', async (ctx) => {
   await shortWindow(ctx)
   const goOn = silence(ctx, site('c'))
   const job = await submit(home(), { script: trivial, ...on('b', 'c') })
@@ -121,7 +130,7 @@ t('a peer silent in the auction is silent there, then late, and keeps no slot', 
   const silent = await rowsOf(job)
   goOn()
   assert.equal(silent.get('c')?.verdict, 'silent')
-  // After 20 s of silence the link is given up, and with it what the peer had still to say.
+  // After 20 s of silence the link is closed, and the peer's pending messages are lost.
   await eventually(
     async () =>
       (await rowsOf(job)).get('c')?.verdict === 'late' || home().log().includes('the peer missed'),
@@ -130,7 +139,7 @@ t('a peer silent in the auction is silent there, then late, and keeps no slot', 
   assert.equal([detail.state, detail.sites], ['done', ['b.example']])
 })
 
-t('a peer that dies in the auction does not keep the job from the others', async (ctx) => {
+t('a job runs at another site if a peer dies during the auction', async (ctx) => {
   await shortWindow(ctx)
   const job = await submit(home(), { script: trivial, ...on('b', 'd') })
   await site('d').kill()
@@ -138,9 +147,9 @@ t('a peer that dies in the auction does not keep the job from the others', async
   assert.equal(detail.state, 'done')
 })
 
-t.slow('a winner that refuses: the next best of the same auction has the job', async (ctx) => {
-  // The window stays open for d, who is asked, until c is back; the inputs are too large for d.
-  // A core stays reserved for as long as the bid, if nobody could tell c that it is not wanted.
+t.slow('if the winner refuses, the next best bid of the same auction gets the job', async (ctx) => {
+  // The window stays open for d, which was called, until c is back; the inputs are too large for d.
+  // If c cannot be notified that it lost, its core stays reserved until the bid expires.
   home().configure(ctx, { 'market.window': '"1m"', 'market.bid_validity': '"90s"' })
   for (const one of [site('b'), site('c')]) one.configure(ctx, { 'market.bid_validity': '"90s"' })
   for (const one of [home(), site('b'), site('c')]) await one.bringUp()
@@ -167,18 +176,21 @@ t.slow('a winner that refuses: the next best of the same auction has the job', a
   assert.equal(rows.get('b')?.awardedTasks, 1)
 })
 
-t('a promised output that is not there fails the task by name, the rest comes back', async () => {
-  const job = await submit(home(), {
-    script: '#!/bin/sh\nmkdir out; echo x >out/one\n',
-    outputs: ['out/one', 'out/two', 'log/*'],
-    ...on('b'),
-  })
-  const detail = await ended(home(), job)
-  assert.equal(detail.state, 'failed')
-  assert.match(detail.note, /missing output files: .*out\/two/)
-  assert.match(detail.note, /log\/\*/)
-  assert.equal(String(await resultBytes(home(), job, 'out/one')), 'x\n')
-})
+t(
+  'a missing declared output fails the task and is named, and other files are returned',
+  async () => {
+    const job = await submit(home(), {
+      script: '#!/bin/sh\nmkdir out; echo x >out/one\n',
+      outputs: ['out/one', 'out/two', 'log/*'],
+      ...on('b'),
+    })
+    const detail = await ended(home(), job)
+    assert.equal(detail.state, 'failed')
+    assert.match(detail.note, /missing output files: .*out\/two/)
+    assert.match(detail.note, /log\/\*/)
+    assert.equal(String(await resultBytes(home(), job, 'out/one')), 'x\n')
+  },
+)
 
 t('a host whose spool is full refuses with that reason, and the job goes elsewhere', async () => {
   // The home may still have the offer from when c was draining.
@@ -199,8 +211,8 @@ t('a host whose spool is full refuses with that reason, and the job goes elsewhe
   assert.match(row.detail ?? '', /the inputs require 3/)
 })
 
-t.slow('a host that finds its spool full only when it stages gives the task back', async (ctx) => {
-  // Each fits, both do not: the second is refused after it was awarded, and then goes elsewhere.
+t.slow('a host that finds its spool full during staging returns the task', async (ctx) => {
+  // Each job fits, but not both. The second is refused after its award, and then runs elsewhere.
   site('c').configure(ctx, { 'staging.spool_max': '"6MiB"' })
   await site('c').bringUp()
   await waitForLinks(federation)
@@ -237,7 +249,7 @@ t.slow('a host with a full job directory does not bid, and jobs wait for it', as
   assert.equal((await ended(home(), job)).state, 'done')
 })
 
-t('a home whose spool is full takes no job and keeps nothing of it', async () => {
+t('a home whose spool is full rejects a job and stores none of its data', async () => {
   const { note, upload } = await prepare({ script: trivial, inputs: [inputOf(30)] })
   await assert.rejects(upload(home()), /spool/)
   await assert.rejects(home().client.post('/v1/jobs', note), /missing/)
@@ -245,7 +257,7 @@ t('a home whose spool is full takes no job and keeps nothing of it', async () =>
   assert.equal(jobs, [])
 })
 
-t('results that the home has no room for: the job ends and says so', async () => {
+t('results that exceed the free space of the home wait at the host, with a note', async () => {
   const job = await submit(home(), {
     script: '#!/bin/sh\nhead -c 20000000 /dev/urandom >big\n',
     outputs: ['big'],
@@ -253,14 +265,17 @@ t('results that the home has no room for: the job ends and says so', async () =>
   })
   // The reason is the user's share if earlier tests have left results, and otherwise the spool.
   await untilJob(home(), job, ({ note }) => note.includes('the results wait at b.example: '))
-  // Cancelling is the owner's way out; the host has done its part and is paid.
+  // The owner can only cancel the job. The host has done its work and is paid.
   await cancel(home(), job)
   const detail = await ended(home(), job)
   assert.equal(detail.state, 'cancelled')
   assert.equal(await resultsOf(home(), job), [])
 })
 
-/** It is waited for here, and must not end before the node is killed. */
+/**
+ * Shortens the lease, because the test waits for it. It must not expire before the daemon is
+ * killed.
+ */
 async function shortLeases(ctx: Context): Promise<void> {
   home().configure(ctx, { 'market.lease': '"40s"' })
   await home().bringUp()
@@ -271,55 +286,58 @@ async function leaseOf(job: string): Promise<number> {
   return Math.max(...contracts.map(({ leaseUntilEpochMs = 0 }) => leaseUntilEpochMs))
 }
 
-t.slow('a host gone for good: after the lease its tasks run elsewhere, unpaid', async (ctx) => {
-  await shortLeases(ctx)
-  // Both tasks go there only if nothing of the tests before holds a core.
-  await eventually(async () => {
-    const offers = await home().client.get<OfferRow[]>('/v1/offers')
-    return offers.some((row) => row.site === 'c.example' && row.coresFree === 2)
-  })
-  const side = join(folder, 'twice')
-  const gate = join(folder, 'gate')
-  const job = await submit(home(), {
-    tasks: '1-2',
-    script: `#!/bin/sh
+t.slow(
+  'tasks of a dead host run elsewhere after the lease, and that host is not paid',
+  async (ctx) => {
+    await shortLeases(ctx)
+    // Both tasks are placed there only if no earlier test still occupies a core.
+    await eventually(async () => {
+      const offers = await home().client.get<OfferRow[]>('/v1/offers')
+      return offers.some((row) => row.site === 'c.example' && row.coresFree === 2)
+    })
+    const side = join(folder, 'twice')
+    const gate = join(folder, 'gate')
+    const job = await submit(home(), {
+      tasks: '1-2',
+      script: `#!/bin/sh
 echo "$GRIDNODE_TASK_ID $GRIDNODE_SITE" >>${side}
 if [ "$GRIDNODE_SITE" = c.example ]; then until [ -e ${gate} ]; do sleep 0.1; done; fi
 echo "$GRIDNODE_SITE" >site
 `,
-    outputs: ['site'],
-    options: { policy: 'cheapest', sites: ['b.example', 'c.example'] as SiteName[] },
-  })
-  await untilJob(home(), job, ({ tasks }) => tasks.running === 2)
-  assert.equal((await jobOf(home(), job)).sites, ['c.example'])
-  const lease = await leaseOf(job)
-  await site('c').kill()
-  const detail = await ended(home(), job)
-  const begun = detail.taskRows.map(({ startedEpochMs = 0 }) => startedEpochMs)
-  assert.ok(Math.min(...begun) > lease, 'not before the lease is over')
-  assert.equal([detail.state, detail.tasks.done], ['done', 2])
-  assert.ok(detail.sites.includes('b.example'))
-  assert.equal(String(await resultBytes(home(), job, '1/site')), 'b.example\n')
-  const before = (await ledgerOf(home())).pairs.find((pair) => pair.site === 'c.example')!
-  // It comes back with its tasks still running; they end there, and nobody pays for them.
-  writeFileSync(gate, '')
-  await site('c').start()
-  await waitForLinks(federation)
-  await verifyLedgers(federation)
-  const after = (await ledgerOf(home())).pairs.find((pair) => pair.site === 'c.example')!
-  assert.equal([after.balance, after.heldByThem], [before.balance, '0'])
-  const ran = readFileSync(side, 'utf8').trim().split('\n').toSorted()
-  assert.equal(ran, ['1 b.example', '1 c.example', '2 b.example', '2 c.example'])
-  const { state, taskRows } = await jobOf(home(), job)
-  assert.equal([state, taskRows], [detail.state, detail.taskRows], 'the job ended once')
-  const shown = await gridnode('status', job, '--dir', home().directory)
-  assert.match(shown.out, /lost 2 runs with at least .* while c.example was unreachable/)
-  const guests = await gridnode('guests', '--dir', site('c').directory)
-  assert.match(guests.out, new RegExp(`job ${job}: .* for a.example: the task was placed again`))
-  assert.match(site('c').log(), `discarded guest work of job ${job}`)
-})
+      outputs: ['site'],
+      options: { policy: 'cheapest', sites: ['b.example', 'c.example'] as SiteName[] },
+    })
+    await untilJob(home(), job, ({ tasks }) => tasks.running === 2)
+    assert.equal((await jobOf(home(), job)).sites, ['c.example'])
+    const lease = await leaseOf(job)
+    await site('c').kill()
+    const detail = await ended(home(), job)
+    const begun = detail.taskRows.map(({ startedEpochMs = 0 }) => startedEpochMs)
+    assert.ok(Math.min(...begun) > lease, 'tasks are not rescheduled before the lease expires')
+    assert.equal([detail.state, detail.tasks.done], ['done', 2])
+    assert.ok(detail.sites.includes('b.example'))
+    assert.equal(String(await resultBytes(home(), job, '1/site')), 'b.example\n')
+    const before = (await ledgerOf(home())).pairs.find((pair) => pair.site === 'c.example')!
+    // The host returns with its tasks still running. They finish there, and are not paid.
+    writeFileSync(gate, '')
+    await site('c').start()
+    await waitForLinks(federation)
+    await verifyLedgers(federation)
+    const after = (await ledgerOf(home())).pairs.find((pair) => pair.site === 'c.example')!
+    assert.equal([after.balance, after.heldByThem], [before.balance, '0'])
+    const ran = readFileSync(side, 'utf8').trim().split('\n').toSorted()
+    assert.equal(ran, ['1 b.example', '1 c.example', '2 b.example', '2 c.example'])
+    const { state, taskRows } = await jobOf(home(), job)
+    assert.equal([state, taskRows], [detail.state, detail.taskRows], 'the job ended once')
+    const shown = await gridnode('status', job, '--dir', home().directory)
+    assert.match(shown.out, /lost 2 runs with at least .* while c.example was unreachable/)
+    const guests = await gridnode('guests', '--dir', site('c').directory)
+    assert.match(guests.out, new RegExp(`job ${job}: .* for a.example: the task was placed again`))
+    assert.match(site('c').log(), `discarded guest work of job ${job}`)
+  },
+)
 
-t.slow('a home that was away for longer than the lease finds its tasks again', async (ctx) => {
+t.slow('a home that was down for longer than the lease recovers its tasks', async (ctx) => {
   await shortLeases(ctx)
   const side = join(folder, 'once')
   const gate = join(folder, 'gate-once')
@@ -332,7 +350,7 @@ echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
   await untilJob(home(), job, ({ tasks }) => tasks.running === 3)
   const lease = await leaseOf(job)
   await home().kill()
-  // A report that was on its way may have renewed it once more.
+  // A report in transit may have renewed the lease once more.
   await eventually(() => Date.now() > lease + 5_000)
   await home().start()
   await waitForLinks(federation)
@@ -342,14 +360,14 @@ echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
   assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
 })
 
-t('a second start on the same directory is refused and changes nothing', async () => {
+t('a second start on the same directory is rejected and changes nothing', async () => {
   const second = home().launch()
   assert.equal(await second.ended, 1)
   assert.match(second.output(), /a daemon is already running on .*a\.example: process \d+/)
   assert.equal((await home().client.get<DaemonInfo>('/v1/info')).pid, home().pid())
 })
 
-t('requests that make no sense are refused and change nothing', async () => {
+t('malformed requests are rejected and change nothing', async () => {
   const before = await askedEntriesOf(home())
   const { client } = home()
   await assert.rejects(client.post('/v1/jobs', 'not a note'), /malformed/i)
@@ -368,7 +386,7 @@ t('requests that make no sense are refused and change nothing', async () => {
   assert.equal(await client.get<JobSummary[]>('/v1/jobs', { state: 'open' }), [])
 })
 
-t('all books hold in the end', async () => {
+t('all ledgers verify at the end', async () => {
   await verifyLedgers(federation)
 })
 

@@ -1,5 +1,5 @@
-// A federation of real processes for the tests here: made by the same init, invite and join that
-// people use, with short times, and questions that tests ask of it again and again.
+// Starts a federation of real processes with short timeouts, using the same init, invite and join
+// commands as administrators. Also provides the queries that the end-to-end tests share.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -22,7 +22,7 @@ export interface SitePlan {
   readonly cores?: number
   readonly memoryMib?: number
   readonly scheduler?: SchedulerKind
-  /** Over the federation's. */
+  /** Overrides the federation's settings. */
   readonly set?: Readonly<Record<string, string>>
 }
 
@@ -31,16 +31,16 @@ export interface FederationPlan {
   readonly set?: Readonly<Record<string, string>>
   /** Whether the sites accept remote commands (remote/switch.ts). */
   readonly isRemote?: boolean
-  /** Where each site runs and listens; on 127.0.0.1 of this machine when left out. */
+  /** Where each site runs and listens. The default is 127.0.0.1 on this machine. */
   readonly network?: Network
-  /** Words before the command that starts a node; they become the node themselves. */
+  /** A wrapper for the command that starts a daemon. It must exec the daemon. */
   readonly within?: readonly string[]
 }
 
 export interface Network {
-  /** A multiaddr; what `gridnode init` writes by itself when undefined. */
+  /** A multiaddr. If undefined, `gridnode init` writes its default. */
   listen(site: string): string | undefined
-  /** Words before a command that run it where the site is. */
+  /** A wrapper that runs a command where the site runs. */
   within(site: string): readonly string[]
 }
 
@@ -51,9 +51,9 @@ export interface Federation {
 }
 
 /**
- * An auction is over when all who were asked have answered, so its window is waited for only where
- * somebody is silent; a short one would lose the bids of sites that have little processor time. A
- * lease is waited for only where a host is gone, and outlasts any pause of a node that is not.
+ * An auction ends when all called sites have responded, so the full window elapses only if a site
+ * is silent. A short window would lose the bids of sites that get little CPU time. A lease expires
+ * only if a host is down, and is longer than any pause of a running daemon.
  */
 const quick = {
   'market.window': '"15s"',
@@ -67,7 +67,10 @@ const quick = {
   'log.level': '"debug"',
 }
 
-/** All sites up, each with the offers of all. The first founds, the others join by its token. */
+/**
+ * Resolves when all sites are up and have all offers. The first founds the federation, and the
+ * others join with its token.
+ */
 export async function openFederation(ctx: Context, plan: FederationPlan): Promise<Federation> {
   const { network } = plan
   const directory = ctx.tmp()
@@ -88,7 +91,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
       set: {
         ...quick,
         'accounts.shared': 'true',
-        // Tasks of tests tell what they did in files outside.
+        // Test tasks record what they did in files outside their directory.
         ...((one.scheduler ?? 'embedded') === 'embedded' && {
           'scheduler.sandbox': '"none"',
           'scheduler.sandbox_view': '"all"',
@@ -119,7 +122,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
   return federation
 }
 
-/** A command of the program, where a site is; its output. */
+/** Runs a gridnode command where a site runs, and returns its output. */
 export function runThere(within: readonly string[], words: readonly string[]): string {
   const [command = program, ...others] = [...within, program, ...words]
   const ran = spawnSync(command, others, { encoding: 'utf8', timeout: 300_000 })
@@ -128,7 +131,10 @@ export function runThere(within: readonly string[], words: readonly string[]): s
   throw new Error(`gridnode ${words[0]} ended with ${ran.status}: ${why}\n${ran.stdout}`)
 }
 
-/** Every site that runs is linked to every other, has its offer, and is owed no statement. */
+/**
+ * Waits until every running site is linked to every other, has its offer, and has received all
+ * statements.
+ */
 export async function waitForLinks({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   const up = sites.filter((site) => site.running())
   for (const { name, client, crash } of up) {
@@ -168,22 +174,22 @@ export async function entriesOf(site: Site): Promise<LedgerEntryRow[]> {
   }
 }
 
-/** What nobody has asked for: sites reconcile and sum up their days by themselves. */
+/** The statements that sites issue on their own, such as reconciliations and daily digests. */
 const ownAccord = ['reconcile', 'digest', 'snapshot']
 
-/** Statements that came of something that was asked of the site or of another one. */
+/** Returns the statements that resulted from a request to this site or to another. */
 export async function askedEntriesOf(site: Site): Promise<LedgerEntryRow[]> {
   return (await entriesOf(site)).filter(({ kind }) => !ownAccord.includes(kind))
 }
 
 const endStates = ['done', 'failed', 'cancelled', 'expired']
 
-/** The job's last word. */
+/** Waits for the job to end, and returns its final status. */
 export function ended(site: Site, job: string): Promise<JobDetail> {
   return untilJob(site, job, ({ state }) => endStates.includes(state))
 }
 
-/** As soon as `holds` is true of the job. */
+/** Resolves as soon as the job satisfies `holds`. */
 export async function untilJob(
   site: Site,
   job: string,
@@ -206,7 +212,7 @@ export async function untilJob(
   }
 }
 
-/** Nothing is held or claimed any more at any site, and everything that was said has arrived. */
+/** Waits until no site has an open hold or claim, and all statements have been delivered. */
 export async function settled({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   for (const site of sites.filter((one) => one.running())) {
     await eventually(
@@ -235,8 +241,8 @@ export async function verifyLedgers(federation: Federation): Promise<VerifyRepor
 let exports = 0
 
 /**
- * Exports every ledger into a directory and has `verify` read it, until nothing is wrong. A
- * statement may go from one site to another between their exports: then all are made again.
+ * Exports every ledger into a directory and runs `verify` on it, until it passes. If a statement is
+ * delivered between the exports of two sites, all exports are repeated.
  */
 export async function untilExportsHold(
   federation: Pick<Federation, 'sites' | 'directory'>,
@@ -261,7 +267,7 @@ export async function untilExportsHold(
   )
 }
 
-/** What one side says the other owes is what the other says it owes. */
+/** Both sites of each pair report the same balance. */
 export async function balancesAgree({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   const said = new Map<string, bigint>()
   for (const site of sites.filter((one) => one.running())) {

@@ -1,5 +1,5 @@
-// A federation of real nodes in which each is linked to four neighbours of seven others, as in a
-// large one: work goes to a site with which there is no link, and people find it from a third.
+// Tests a federation of real daemons in which each links to only four of the seven others, as in a
+// large federation. A job runs at a site without a link, and users find it from a third site.
 // full suite only
 // takes 160 s
 
@@ -31,8 +31,8 @@ async function stateOf(at: Site, letter: string): Promise<PeerRow['state'] | und
 }
 
 /**
- * Each of them is seen in that state, not all at one moment: a link on demand may be made at any
- * time, to reconcile two ledgers or to show the head of a log.
+ * Waits until each peer has been in that state, not necessarily at the same time. An on-demand link
+ * may open at any time, to reconcile two ledgers or to send the head of a log.
  */
 async function areSeen(at: string, letters: string, state: PeerRow['state']): Promise<void> {
   for (const letter of letters) {
@@ -42,7 +42,7 @@ async function areSeen(at: string, letters: string, state: PeerRow['state']): Pr
   }
 }
 
-/** How often a site has linked to another one. */
+/** Returns how often a site has linked to another one. */
 function linksMade(at: Site, letter: string): number {
   return at
     .log()
@@ -52,10 +52,10 @@ function linksMade(at: Site, letter: string): number {
     ).length
 }
 
-t('[LINK-1] each stays linked to its neighbours, and to nobody else', async () => {
+t('[LINK-1] each site stays linked only to its neighbors', async () => {
   await areSeen('a', 'bcgh', 'up')
   await areSeen('d', 'bcef', 'up')
-  // While they joined one after the other their neighbours were others.
+  // They had different neighbors while the sites were joining one by one.
   await areSeen('a', 'def', 'idle')
   await areSeen('d', 'agh', 'idle')
 })
@@ -72,7 +72,7 @@ t('[LINK-2] a job runs at a site to which there was no link', async () => {
   await eventually(() => linksMade(site('a'), 'e') > before, { what: 'a link was made for it' })
 })
 
-t('an owner finds a job from a node that has no link to its home', async (ctx) => {
+t("an owner finds a job from a site that has no link to the job's home", async (ctx) => {
   const as = { user: 'ada', folder: ctx.tmp() }
   const words = ['submit', '--json', '--budget', '9000', '--walltime', '10m', '--sites']
   const handed = await gridnodeAs(site('d'), [...words, 'd.example', '--', 'echo', 'found'], as)
@@ -85,9 +85,9 @@ t('an owner finds a job from a node that has no link to its home', async (ctx) =
   assert.match(seen.out, 'done')
 })
 
-t('[LINK-3] who is away is found out, and the job goes elsewhere', async () => {
+t('[LINK-3] an unreachable site is detected, and the job runs elsewhere', async () => {
   await site('f').kill()
-  // A link that had stood would break without a new one being tried.
+  // An existing link would break without a new connection attempt.
   await areSeen('b', 'f', 'idle')
   const job = await submit(site('b'), {
     script: '#!/bin/sh\necho "at $GRIDNODE_SITE"\n',
@@ -95,14 +95,14 @@ t('[LINK-3] who is away is found out, and the job goes elsewhere', async () => {
   })
   assert.equal((await ended(site('b'), job)).state, 'done')
   assert.equal(await logOf(site('b'), job), 'at e.example\n')
-  // It counts as away only for seconds, but why it was given up stays.
+  // The site is marked unreachable only for seconds, but the auction keeps the reason.
   const { rounds } = await whyOf(site('b'), job)
   const row = rounds.flatMap(({ rows }) => rows).find((one) => one.site === 'f.example')
   assert.equal([row?.verdict, row?.reason], ['unfit', 'unreachable'])
   await site('f').start()
 })
 
-t('all ledgers hold', async () => {
+t('all ledgers verify', async () => {
   const report = await verifyLedgers(federation)
   assert.ok(report.pairs.length > 0)
 })

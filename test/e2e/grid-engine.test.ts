@@ -1,5 +1,6 @@
-// A federation whose second site hands its jobs to a real Grid Engine: a job walks there and back,
-// is held and cancelled there, the node goes away and comes back while Grid Engine goes on.
+// Tests a federation whose second site submits its jobs to a real Grid Engine. A job runs there and
+// returns its results, jobs are held and cancelled there, and the daemon restarts while Grid Engine
+// keeps running.
 // full suite only
 // takes 50 s
 
@@ -66,7 +67,7 @@ const home = () => federation.site('a.example')
 const host = () => federation.site('g.example')
 const there = { options: { sites: ['g.example'] as SiteName[] } }
 
-t('an array runs through Grid Engine and comes back, paid and verified', async () => {
+t('an array runs on Grid Engine, returns its results, and is paid and verified', async () => {
   mkdirSync(join(folder, 'texts'))
   for (const task of [1, 2, 3, 4, 5, 6]) {
     writeFileSync(join(folder, 'texts', String(task)), 'word '.repeat(task))
@@ -93,13 +94,13 @@ sleep 1
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 5_000_000n, 'a second of each task is paid')
 })
 
-t('a task that fails under Grid Engine brings its exit code home', async () => {
+t('the exit code of a task that fails on Grid Engine is reported to the home', async () => {
   const job = await submit(home(), { script: '#!/bin/sh\nexit 99\n', ...there })
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.taskRows[0]?.exitCode], ['failed', 99])
 })
 
-t('a cancelled job is gone from Grid Engine', async () => {
+t('a cancelled job is removed from Grid Engine', async () => {
   const job = await submit(home(), {
     tasks: '0-5',
     script: '#!/bin/sh\nwhile :; do sleep 1; done\n',
@@ -114,7 +115,7 @@ t('a cancelled job is gone from Grid Engine', async () => {
   await eventually(async () => (await cluster.command(['qstat', '-u', '*'])).trim() === '')
 })
 
-t('a command and a shell beside a task in Grid Engine, and nothing left of them', async (ctx) => {
+t('exec and shell run next to a Grid Engine task, and leave no process behind', async (ctx) => {
   const script = join(folder, 'wait.sh')
   writeFileSync(script, serverScript)
   const port = String(await freePort())
@@ -141,7 +142,7 @@ t('a command and a shell beside a task in Grid Engine, and nothing left of them'
   }
   await checkHalfClose(await startForward(ctx, home().program, [job, port], env).port())
   await checkCopies(ctx, job, env)
-  // No other run of these tests has the same.
+  // The value is unique to this test run.
   const nap = `sleep 4${process.pid}`
   const stays = gridnodeAs(home(), ['exec', job, '--', 'setsid', '-w', ...nap.split(' ')], ada)
   const isThere = (): boolean => spawnSync('pgrep', ['-fx', nap]).status === 0
@@ -151,7 +152,7 @@ t('a command and a shell beside a task in Grid Engine, and nothing left of them'
   await eventually(() => !isThere())
 })
 
-t('Grid Engine goes on while the node is away, and nothing runs twice', async () => {
+t('Grid Engine tasks continue while the daemon is down, and run once', async () => {
   const [side, over, gate] = ['side', 'over', 'gate'].map((name) => join(folder, name)) as [
     string,
     string,

@@ -11,7 +11,7 @@ import { openFederation } from './federation.ts'
 
 const t = suite('health of a running site')
 
-t('config, backup, drain, mail and versions', async (ctx) => {
+t('health checks the config, backup, drain state, mail and versions', async (ctx) => {
   const {
     sites: [first],
   } = await openFederation(ctx, {

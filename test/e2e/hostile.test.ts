@@ -1,5 +1,5 @@
-// A member that does not keep the rules: a process with the keys of a real site says what a test
-// says. All of it changes counters at most, and the others go on working.
+// Tests a member that violates the protocol: a process with the keys of a real site sends messages
+// that the test crafts. They change only counters, and the other sites keep working.
 // takes 18 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -49,7 +49,7 @@ const home = () => federation.site('a.example')
 const host = () => federation.site('b.example')
 const member = () => federation.site('m.example')
 
-/** Speaks to `target` with the network key of m.example, whose own process is stopped. */
+/** Connects to `target` with the network key of m.example, whose own process is stopped. */
 async function impersonate(ctx: Context, target: Site): Promise<Network> {
   const { network } = readKeys(member().directory, ['network'])
   const observer = target === home() ? host() : home()
@@ -87,7 +87,7 @@ async function impersonate(ctx: Context, target: Site): Promise<Network> {
 
 const hex = (bytes: number): string => randomBytes(bytes).toString('hex')
 
-/** Frames of every kind that make no sense, or make sense and are not m.example's to say. */
+/** Frames of every kind that are malformed, or that m.example is not authorized to send. */
 function nonsense(tranche: string, contract: string, note: string): string[] {
   const task = {
     task: 0,
@@ -139,7 +139,7 @@ function nonsense(tranche: string, contract: string, note: string): string[] {
   ]
 }
 
-t('frames that make no sense, or are not its to send, change nothing but counters', async (ctx) => {
+t('malformed and unauthorized frames change only counters', async (ctx) => {
   const gate = join(ctx.tmp(), 'gate')
   const job = await submit(home(), {
     script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done; echo ok\n`,
@@ -175,7 +175,7 @@ t('frames that make no sense, or are not its to send, change nothing but counter
       },
       { what: 'the malformed frames are counted' },
     )
-    assert.equal(await books(), before, 'no statement came in')
+    assert.equal(await books(), before, 'no statement was logged')
     await hostile.stop()
   }
   assert.equal((await jobOf(home(), job)).tasks.running, 1)
@@ -186,7 +186,7 @@ t('frames that make no sense, or are not its to send, change nothing but counter
   await verifyLedgers(federation)
 })
 
-/** It may neither look at a task of others nor have one chunk of theirs. */
+/** It can neither inspect the tasks of other sites nor fetch any of their chunks. */
 async function refusedToAsk(
   hostile: Network,
   to: SiteName,
@@ -198,7 +198,7 @@ async function refusedToAsk(
   assert.match(await hostile.request(to, 'no question', { timeoutMs: 120_000 }), /"refused"/)
   for (const scope of [`in/${contract}`, `out/${tranche}/0`, '../../keys', 'in/', '']) {
     const header = encodeRequest({ scope, hashes: [parseHash(hex(32))!] })
-    // The head of one frame that says no, or nothing.
+    // The response is at most the header of one refusal frame.
     assert.ok((await bytesOf(hostile.fetch(to, header, signal))) <= 36)
   }
   assert.equal(await bytesOf(hostile.fetch(to, 'no header', signal)), -1)
@@ -215,7 +215,7 @@ async function noteOf(site: Site, index: number): Promise<string> {
   return Buffer.from((bundle.ok ? bundle.value : [])[index]!).toString()
 }
 
-/** How many bytes come, -1 for an error. */
+/** Returns the number of bytes received, or -1 on an error. */
 async function bytesOf(stream: AsyncIterable<Uint8Array>): Promise<number> {
   let bytes = 0
   try {

@@ -1,5 +1,5 @@
-// Into a task that runs: its files, a command, a shell on a terminal; from a third node, with the
-// host's sandbox and without, by the owner alone.
+// Tests access to a running task: its files, a command, and a shell on a terminal. Only the owner
+// has access, also from a third site, with and without the host's sandbox.
 // full suite only
 // takes 20 s
 
@@ -44,7 +44,7 @@ async function done(at: Site, ...words: string[]): Promise<string> {
   return out
 }
 
-/** One that waits until it is told to end. */
+/** Starts a task that runs until the test creates the file `go`. */
 async function running(where: string): Promise<string> {
   const path = join(folder, `wait-${where}.sh`)
   writeFileSync(
@@ -62,7 +62,7 @@ async function running(where: string): Promise<string> {
 }
 
 for (const host of ['b.example', 'c.example']) {
-  t(`files, a command and a shell at ${host}, from a third node`, async () => {
+  t(`peek, exec and shell reach a running task at ${host}, from a third node`, async () => {
     const job = await running(host)
     const third = site(host.startsWith('b') ? 'c' : 'b')
     await eventually(async () => (await done(third, 'peek', job)).includes('link'))
@@ -91,13 +91,13 @@ for (const host of ['b.example', 'c.example']) {
     const shell = await gridnode(third, ['shell', job], { input: 'tty; exit 3\n' })
     assert.match(shell.out, '/dev/pts/')
     assert.equal(shell.code, 3)
-    // It may end with the task.
+    // The command may be killed when the task ends.
     await gridnode(third, ['exec', job, '--', 'touch', 'go'])
     assert.equal((await ended(site('a'), job)).state, 'done')
   })
 }
 
-t('nobody but the owner is let in, and told no more than that there is no such job', async () => {
+t('only the owner can enter a task, and other users get job not found', async () => {
   const job = await running('b.example')
   for (const words of [
     ['peek', job],
@@ -116,8 +116,8 @@ t('nobody but the owner is let in, and told no more than that there is no such j
   assert.match(late.err, /is not running/)
 })
 
-t('a process that is let in ends with the task', async () => {
-  // No other run of these tests has the same.
+t('a process started inside a task ends with the task', async () => {
+  // The value is unique to this test run.
   const nap = `sleep 4${process.pid}`
   const job = await running(canSandbox ? 'c.example' : 'b.example')
   const stays = gridnode(site('a'), ['exec', job, '--', ...nap.split(' ')])

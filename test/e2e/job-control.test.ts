@@ -1,5 +1,5 @@
-// What an owner asks of a job after it was handed in, among real processes and by the command line:
-// from the home and from a third node, two at once, and with the host killed in between.
+// Tests the control of submitted jobs through the command line and real daemons: from the home and
+// from a third site, with concurrent commands, and with a host that is killed during a command.
 // takes 40 s
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -68,11 +68,11 @@ async function submit(script: string, ...options: string[]): Promise<string> {
 
 const states = ({ taskRows }: JobDetail): TaskRow['state'][] => taskRows.map(({ state }) => state)
 
-t('a job is held, seen, altered and released from a third node', async () => {
+t('a job is held, queried, altered and released from a third site', async () => {
   const script = 'echo "$GRIDNODE_SITE"; mkdir -p made/empty'
   const job = await submit(script, '--out', 'made', '--hold', '--sites', 'b.example')
   assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held until released by its owner')
-  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction was held')
+  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction has taken place')
   await done(site('c'), 'alter', '--rename', 'other', '--walltime', '10m', job)
   assert.match(await done(site('c'), 'status', '--home', 'a.example'), 'other')
   await done(site('c'), 'release', job)
@@ -83,22 +83,25 @@ t('a job is held, seen, altered and released from a third node', async () => {
   assert.ok(existsSync(join(folder, 'fetched', 'made', 'empty')))
 })
 
-t('others are not told whether there is such a job; an operator of the home is', async () => {
-  const job = await submit('sleep 800', '--sites', 'b.example')
-  for (const at of [site('c'), site('b')]) {
-    const other = await gridnode(at, ['status', job], 'eve')
-    const unknown = await gridnode(at, ['status', 'ffffffffffff'], 'eve')
-    assert.equal([other.code, other.out, unknown.code], [1, '', 1])
-    assert.equal(other.err.replaceAll(job, 'ID'), unknown.err.replaceAll('ffffffffffff', 'ID'))
-    assert.equal((await gridnode(at, ['cancel', `${job}@a.example`], 'eve')).code, 1)
-  }
-  assert.equal((await gridnode(home(), ['hold', job], 'eve')).code, 1)
-  assert.equal((await gridnode(home(), ['cancel', '--operator', job], 'eve')).code, 0)
-  assert.equal((await ended(home(), job)).state, 'cancelled')
-})
+t(
+  "a job's existence is hidden from other users, but not from an operator of the home",
+  async () => {
+    const job = await submit('sleep 800', '--sites', 'b.example')
+    for (const at of [site('c'), site('b')]) {
+      const other = await gridnode(at, ['status', job], 'eve')
+      const unknown = await gridnode(at, ['status', 'ffffffffffff'], 'eve')
+      assert.equal([other.code, other.out, unknown.code], [1, '', 1])
+      assert.equal(other.err.replaceAll(job, 'ID'), unknown.err.replaceAll('ffffffffffff', 'ID'))
+      assert.equal((await gridnode(at, ['cancel', `${job}@a.example`], 'eve')).code, 1)
+    }
+    assert.equal((await gridnode(home(), ['hold', job], 'eve')).code, 1)
+    assert.equal((await gridnode(home(), ['cancel', '--operator', job], 'eve')).code, 0)
+    assert.equal((await ended(home(), job)).state, 'cancelled')
+  },
+)
 
 t.slow(
-  'a host sees whose jobs run there, and ends one with a reason that its owner reads',
+  'a host lists its guest jobs, and cancels one with a reason that the owner sees',
   async () => {
     const job = await submit('sleep 800', '--sites', 'b.example', '--name', 'long')
     await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
@@ -126,7 +129,10 @@ t.slow(
   },
 )
 
-/** A job for b that is in time if it starts within `seconds`; undefined if it was refused. */
+/**
+ * Submits a job for b that meets its deadline if it starts within `seconds`. Returns undefined if
+ * it is rejected.
+ */
 async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
   const deadline = `now+${600 + reserveMs / 1_000 + seconds}`
   const { code, out } = await gridnode(home(), [
@@ -147,7 +153,7 @@ async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
 }
 
 t.slow(
-  '[LATE-2] what no site can do in time is refused, or ends as soon as that is clear',
+  '[LATE-2] a job that cannot meet its deadline is rejected, or ends once that is known',
   async () => {
     const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
     await untilJob(home(), others, ({ tasks }) => tasks.running === 2)
@@ -158,7 +164,7 @@ t.slow(
       refused.err.replaceAll(/\s+/g, ' '),
       /needs 1h at the fastest site, but the deadline .* is in/,
     )
-    // A slow machine needs more time to spare, to hand the job in and to hear the bid.
+    // A slow machine needs more slack to submit the job and to receive the bid.
     let last = await endedWithSpare(6)
     for (const seconds of [24, 96]) {
       if (!last?.note.includes('the earliest bid')) last = await endedWithSpare(seconds)
@@ -173,35 +179,38 @@ t.slow(
   },
 )
 
-t.slow('an operator whom the home names acts from another site, and is recorded', async () => {
-  const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
-  const asked = ['release', '--operator', `${job}@a.example`]
-  const stranger = await gridnode(site('c'), asked, 'eve')
-  assert.equal(stranger.code, 1)
-  const line = /eve = "[0-9a-f]{64}"/.exec(stranger.err.replaceAll(/\s+/g, ' '))?.[0]
-  assert.ok(line, stranger.err)
-  const none = ['release', '--operator', 'ffffffffffff@a.example']
-  const unknown = await gridnode(site('c'), none, 'eve')
-  assert.equal(unknown.err, stranger.err, 'whatever jobs there are')
+t.slow(
+  'an operator of the home controls a job from another site, and this is recorded',
+  async () => {
+    const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
+    const asked = ['release', '--operator', `${job}@a.example`]
+    const stranger = await gridnode(site('c'), asked, 'eve')
+    assert.equal(stranger.code, 1)
+    const line = /eve = "[0-9a-f]{64}"/.exec(stranger.err.replaceAll(/\s+/g, ' '))?.[0]
+    assert.ok(line, stranger.err)
+    const none = ['release', '--operator', 'ffffffffffff@a.example']
+    const unknown = await gridnode(site('c'), none, 'eve')
+    assert.equal(unknown.err, stranger.err, 'the error does not reveal whether the job exists')
 
-  const config = join(home().directory, 'gridnode.toml')
-  const before = readFileSync(config, 'utf8')
-  writeFileSync(config, before.replace(/^\[operators\]$/m, `[operators]\n${line}`))
-  assert.match(await done(home(), 'reload'), 'operators.eve')
-  const owner = await gridnode(site('c'), ['release', job], 'eve')
-  assert.equal(owner.code, 1, 'not without saying so')
-  const released = await gridnode(site('c'), ['release', '--operator', job], 'eve')
-  assert.equal([released.code, released.err], [0, ''])
-  assert.match(await done(site('b'), 'status', job), /release by operator eve/)
-  assert.equal((await gridnode(site('b'), ['cancel', '--operator', job], 'eve')).code, 0)
-  assert.equal((await ended(home(), job)).state, 'cancelled')
+    const config = join(home().directory, 'gridnode.toml')
+    const before = readFileSync(config, 'utf8')
+    writeFileSync(config, before.replace(/^\[operators\]$/m, `[operators]\n${line}`))
+    assert.match(await done(home(), 'reload'), 'operators.eve')
+    const owner = await gridnode(site('c'), ['release', job], 'eve')
+    assert.equal(owner.code, 1, 'an operator must pass --operator')
+    const released = await gridnode(site('c'), ['release', '--operator', job], 'eve')
+    assert.equal([released.code, released.err], [0, ''])
+    assert.match(await done(site('b'), 'status', job), /release by operator eve/)
+    assert.equal((await gridnode(site('b'), ['cancel', '--operator', job], 'eve')).code, 0)
+    assert.equal((await ended(home(), job)).state, 'cancelled')
 
-  writeFileSync(config, before)
-  await done(home(), 'reload')
-  assert.equal((await gridnode(site('c'), ['status', job], 'eve')).code, 1)
-})
+    writeFileSync(config, before)
+    await done(home(), 'reload')
+    assert.equal((await gridnode(site('c'), ['status', job], 'eve')).code, 1)
+  },
+)
 
-t('a script traps a signal; it is suspended and resumed; two verbs at once', async () => {
+t('a job receives a signal and a concurrent suspend, and is then resumed', async () => {
   const mark = join(folder, 'trapped')
   const script = `trap 'echo trapped >>${mark}' USR1
     echo up >>${mark}
@@ -224,7 +233,7 @@ t('a script traps a signal; it is suspended and resumed; two verbs at once', asy
   )
 })
 
-t.slow('tasks in the queue of a host are held there, others of the array cancelled', async () => {
+t.slow('array tasks queued at a host are held there, and other tasks are cancelled', async () => {
   const gate = join(folder, 'gate')
   const script = `until [ -e ${gate} ]; do sleep 0.1; done`
   const job = await submit(script, '--array', '0-5', '--sites', 'b.example')
@@ -246,7 +255,7 @@ t.slow('tasks in the queue of a host are held there, others of the array cancell
   assert.equal([last.tasks.done, last.tasks.cancelled], [5, 1])
 })
 
-t('requeued, a task begins anew; moved, it begins elsewhere; what ran is paid', async () => {
+t('a requeued task restarts, a moved task restarts elsewhere, and each run is paid', async () => {
   const mark = join(folder, 'begun')
   const job = await submit(`echo "$GRIDNODE_SITE" >>${mark}; sleep 800`, '--place', 'remote')
   const begun = (): string[] =>
@@ -265,37 +274,43 @@ t('requeued, a task begins anew; moved, it begins elsewhere; what ran is paid', 
   await verifyLedgers(federation)
 })
 
-t.slow('a host killed while it is asked does it once it is back', async () => {
-  const go = join(folder, 'go')
-  const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`
-  const job = await submit(script, '--sites', 'b.example')
-  await untilJob(home(), job, (detail) => states(detail).includes('running'))
-  const asked = gridnode(site('c'), ['suspend', '--wait', '300', job])
-  await site('b').kill()
-  await site('b').start()
-  await waitForLinks(federation)
-  const { out } = await asked
-  const { asked: orders } = await jobOf(home(), job)
-  const state = orders?.find(({ verb }) => verb === 'suspend')?.sites[0]?.state
-  if (state === 'done') await done(site('c'), 'resume', job)
-  else assert.equal(state, 'void', out)
-  writeFileSync(go, '')
-  const last = await ended(home(), job)
-  assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 4])
-})
+t.slow(
+  'a control command is applied or voided if its host is killed, and the job continues',
+  async () => {
+    const go = join(folder, 'go')
+    const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`
+    const job = await submit(script, '--sites', 'b.example')
+    await untilJob(home(), job, (detail) => states(detail).includes('running'))
+    const asked = gridnode(site('c'), ['suspend', '--wait', '300', job])
+    await site('b').kill()
+    await site('b').start()
+    await waitForLinks(federation)
+    const { out } = await asked
+    const { asked: orders } = await jobOf(home(), job)
+    const state = orders?.find(({ verb }) => verb === 'suspend')?.sites[0]?.state
+    if (state === 'done') await done(site('c'), 'resume', job)
+    else assert.equal(state, 'void', out)
+    writeFileSync(go, '')
+    const last = await ended(home(), job)
+    assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 4])
+  },
+)
 
-t.slow('a job waits for one that ran elsewhere, and ends when that can never be', async () => {
-  const parent = await submit('exit 0', '--sites', 'b.example', '--hold')
-  const bad = await submit('exit 9', '--sites', 'c.example', '--hold')
-  const child = await submit('echo child', '--after', `afterok:${parent}`)
-  const orphan = await submit('echo orphan', '--after', `afterok:${bad}`)
-  assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to succeed`)
-  await done(home(), 'release', parent, bad)
-  assert.equal((await ended(home(), child)).state, 'done')
-  const last = await ended(home(), orphan)
-  assert.equal(last.state, 'cancelled')
-  assert.match(
-    last.note,
-    `dependency afterok:${bad} can never be satisfied: the job's final state is failed`,
-  )
-})
+t.slow(
+  'a job waits for a remote parent, and is cancelled if the dependency can never be met',
+  async () => {
+    const parent = await submit('exit 0', '--sites', 'b.example', '--hold')
+    const bad = await submit('exit 9', '--sites', 'c.example', '--hold')
+    const child = await submit('echo child', '--after', `afterok:${parent}`)
+    const orphan = await submit('echo orphan', '--after', `afterok:${bad}`)
+    assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to succeed`)
+    await done(home(), 'release', parent, bad)
+    assert.equal((await ended(home(), child)).state, 'done')
+    const last = await ended(home(), orphan)
+    assert.equal(last.state, 'cancelled')
+    assert.match(
+      last.note,
+      `dependency afterok:${bad} can never be satisfied: the job's final state is failed`,
+    )
+  },
+)

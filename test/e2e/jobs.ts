@@ -1,5 +1,5 @@
-// Jobs as a user makes them: a key of the test's own, inputs snapshotted and handed over, the
-// document signed; and what a test wants to know of their results.
+// Submits jobs as a user does: with a test key, uploaded input snapshots and a signed document.
+// Also provides queries for their results.
 
 import { createHash } from 'node:crypto'
 import type { LiveLine } from '../../cli/base/progress.ts'
@@ -29,7 +29,7 @@ export const tester = newUser()
 
 export interface Work {
   readonly script: string
-  /** Such as `0-9`; a single job when left out. */
+  /** A range such as `0-9`. The default is a single task. */
   readonly tasks?: string
   readonly atOnce?: number
   /** Paths of files and directories, with the name in the job's directory. */
@@ -51,7 +51,7 @@ const noLine: LiveLine = { show: () => undefined, print: () => undefined, clear:
 export interface Prepared {
   readonly note: string
   readonly snapshot: { readonly treeHash: string; readonly sizeBytes: number }
-  /** Hands over what the node lacks of the inputs. */
+  /** Uploads the input chunks that the daemon lacks. */
   upload(site: Site): Promise<number>
 }
 

@@ -1,6 +1,6 @@
-// People who hand in jobs at several homes without a pause, whatever happens to the nodes: each
-// repeats a request until it is answered. Every task notes outside, in one line, that it ran; every
-// answered job is remembered, with what must come of it.
+// Simulates users who continuously submit jobs at several homes, whatever happens to the daemons.
+// Each user repeats a request until it gets a response. Every task records its run as one line in a
+// file outside the job, and every acknowledged job is stored with its expected outcome.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,21 +14,21 @@ import { cancel, prepare, resultBytes, sha256 } from './jobs.ts'
 import type { Site } from './site.ts'
 
 export interface LoadOptions {
-  /** For inputs and for the lines. */
+  /** The directory for the inputs and the run records. */
   readonly folder: string
   readonly homes: readonly Site[]
   readonly seed: number
-  /** Jobs that each home has open at once. */
+  /** The number of jobs that each home keeps open. */
   readonly openMax: number
-  /** Aborted when nobody wants an answer any more. */
+  /** Aborted when responses are no longer needed. */
   readonly signal: AbortSignal
 }
 
 export interface Load {
   readonly answered: readonly Answered[]
-  /** Hands in nothing more; resolves when every request has been answered. */
+  /** Stops submitting, and resolves when every request has received a response. */
   stop(): Promise<void>
-  /** What ran. */
+  /** Returns the recorded task runs. */
   runs(): Run[]
 }
 
@@ -47,7 +47,7 @@ export interface Run {
 }
 
 const tasksMax = 5
-/** The shortest that a work may take, and how much longer others are; some outlive a cut. */
+/** The run times of short and long tasks. Some tasks outlast a network cut. */
 const shortMs = [50, 1_500] as const
 const longMs = [6_000, 18_000] as const
 const longPermille = 150
@@ -76,7 +76,7 @@ export function openLoad(options: LoadOptions): Load {
     }),
   )
   const all = Promise.all(people)
-  // Whoever waits hears of it; until then it has an owner.
+  // `stop` reports the error. This handler prevents an unhandled rejection until then.
   all.catch(() => undefined)
   return {
     answered,
@@ -101,7 +101,7 @@ interface Person extends LoadOptions {
   readonly lines: string
   readonly goOn: { readonly yes: boolean }
   readonly answered: Answered[]
-  /** Tries, under way. */
+  /** The cancellation attempts in progress. */
   readonly cancels: Promise<unknown>[]
   readonly random: Random
 }
@@ -119,7 +119,7 @@ async function hasRoom({ client }: Site, openMax: number): Promise<boolean> {
   try {
     return (await client.get<JobSummary[]>('/v1/jobs', { state: 'open' })).length < openMax
   } catch {
-    // It is down, or going down.
+    // The daemon is down or shutting down.
     return false
   }
 }
@@ -151,7 +151,7 @@ cp input result
       const { job } = await home.client.post<SubmitResponse>('/v1/jobs', note)
       answered.push({ home, job, tasks, input })
       if (cancelAfterMs < 0) return
-      // A try: the home may be down.
+      // Best effort, because the home may be down.
       cancels.push(
         pause(cancelAfterMs)
           .then(() => cancel(home, job))
@@ -159,14 +159,17 @@ cp input result
       )
       return
     } catch (error) {
-      // Whoever is asked again when it is up gives the same answer to the same request.
+      // After a restart, the daemon returns the same response to a repeated request.
       if (home.running() && !isPassing(error)) throw error
       await pause(againMs)
     }
   }
 }
 
-/** Of a node that is down, starts, or went down in the middle; or of inputs that went with it. */
+/**
+ * Whether the error is transient: the daemon is down, is starting, or crashed during the request or
+ * lost its inputs in a crash.
+ */
 function isPassing(error: unknown): boolean {
   const { code } = error as { readonly code?: string }
   return ['unreachable', 'conflict', 'timeout', 'ECONNRESET', 'EPIPE'].includes(code ?? '')
@@ -177,11 +180,14 @@ export interface Outcomes {
   readonly tasks: number
   /** Jobs by their final state. */
   readonly states: Readonly<Record<string, number>>
-  /** Of those that are neither done nor cancelled. */
+  /** The notes of the jobs that are neither done nor cancelled. */
   readonly notes: readonly string[]
 }
 
-/** Every answered job is over, its done tasks have run and have given their results back. */
+/**
+ * Checks that every acknowledged job has ended, and that its completed tasks ran and returned their
+ * results.
+ */
 export async function outcomesOf(load: Load): Promise<Outcomes> {
   const details = []
   for (const one of load.answered) {
@@ -209,7 +215,10 @@ export async function outcomesOf(load: Load): Promise<Outcomes> {
   return { jobs: details.length, tasks, states, notes }
 }
 
-/** Nobody was paid for more than what ran, and each home's jobs have cost what its ledger says. */
+/**
+ * Checks that no host was paid for more than it ran, and that the cost of each home's jobs matches
+ * its ledger.
+ */
 export async function paidForWhatRan(load: Load): Promise<void> {
   const runs = load.runs()
   for (const home of new Set(load.answered.map((one) => one.home))) {
@@ -226,7 +235,7 @@ export async function paidForWhatRan(load: Load): Promise<void> {
       const hold = String(body['hold'])
       const contract = contractOf.get(hold)
       if (contract === undefined) continue
-      // What was accepted is cumulative.
+      // Accepted amounts are cumulative.
       if (kind === 'accept') accepted.set(hold, BigInt(String(body['amount'])))
       if (kind !== 'usage' || body['final'] !== 1) continue
       claimed.set(contract, (claimed.get(contract) ?? 0) + Number(body['tasks']))
@@ -242,7 +251,7 @@ export async function paidForWhatRan(load: Load): Promise<void> {
   }
 }
 
-/** No line is there twice, and each is of a job that was answered. */
+/** Checks that no run record is duplicated, and that each belongs to an acknowledged job. */
 export function ranOnce(load: Load): void {
   const runs = load.runs()
   const seen = new Set<string>()
@@ -257,6 +266,6 @@ export function ranOnce(load: Load): void {
   assert.equal(
     strange.map(({ line }) => line),
     [],
-    'nothing ran that nobody handed in',
+    'only submitted jobs ran',
   )
 }

@@ -1,11 +1,11 @@
-// Five real sites, each in a network namespace of its own, under jobs without a pause: lines are
-// cut for longer than a lease, packets of one direction are dropped, nodes are killed (-9) at
-// random, also while lines are cut. In the end everything heals: every answered job is over,
-// nothing ran twice under one contract, all ledgers verify and mirror each other, no hold is open.
+// Runs five real sites under continuous load, each in its own network namespace. Lines are cut for
+// longer than a lease, packets are dropped in one direction, and daemons get SIGKILL at random,
+// also while lines are cut. After recovery, every acknowledged job has ended, no task ran twice
+// under one contract, all ledgers verify and agree, and no hold is open.
 //
-// Scaled: leases are 10 s in place of 10 min, so a cut of 35 s stands for one of half an hour.
+// Time is scaled: leases last 10 s instead of 10 min, so a cut of 35 s represents half an hour.
 //
-//   GRIDNODE_E2E_KILLS=N    so many kills, 20 when left out; a soak has 200
+//   GRIDNODE_E2E_KILLS=N    the number of kills (default 20; a soak test uses 200)
 // full suite only
 // takes 100 s
 
@@ -30,12 +30,12 @@ import { openLoad, outcomesOf, paidForWhatRan, ranOnce, type Load, type Outcomes
 import { requireNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
-const t = suite('in namespaces')
+const t = suite('network faults in namespaces')
 const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 20)
 
 const names = ['a', 'b', 'c', 'd', 'e'].map((letter) => `${letter}.example`)
 const homes = names.slice(0, 4)
-/** Several leases, and longer than a link may be silent before it counts as dead. */
+/** Several leases, and longer than the silence after which a link is considered dead. */
 const cutMs = 35_000
 
 let star: Star
@@ -52,7 +52,7 @@ t.before(async (ctx) => {
     network: star,
     sites: names.map((name) => ({ name, cores: 3 })),
     set: {
-      // As short as the lease: much is to lapse while lines are cut.
+      // As short as the lease, so that many timeouts expire while lines are cut.
       'market.window': '"400ms"',
       'market.bid_validity': '"5s"',
       'market.award_within': '"4s"',
@@ -79,7 +79,10 @@ async function hears(one: Site, other: Site): Promise<boolean> {
   return peers.some((row) => row.site === other.name && row.state === 'up')
 }
 
-/** For `cutMs`, and until both have noticed; then it is as it was, and they find each other. */
+/**
+ * Cuts for `cutMs` and until both sites have noticed, then restores the line and waits until they
+ * reconnect.
+ */
 async function whileCut(
   between: readonly [Site, Site],
   cut: () => void,
@@ -100,35 +103,38 @@ async function whileCut(
   })
 }
 
-t('a line is cut for several leases, a direction of another pair with it', async () => {
-  await eventually(() => load.runs().length >= 10, { what: 'jobs run' })
-  const before = load.runs().length
-  const c = names[2]!
-  const [a, b] = [names[0]!, names[1]!]
-  await Promise.all([
-    whileCut(
-      [site('c'), site('d')],
-      () => star.cutLine(c),
-      () => star.mendLine(c),
-    ),
-    whileCut(
-      [site('a'), site('b')],
-      () => star.drop(a, b),
-      () => star.pass(a, b),
-    ),
-  ])
-  assert.ok(load.runs().length > before, 'the others went on')
-})
+t(
+  'jobs continue while one line, and one direction of another, are cut for several leases',
+  async () => {
+    await eventually(() => load.runs().length >= 10, { what: 'jobs run' })
+    const before = load.runs().length
+    const c = names[2]!
+    const [a, b] = [names[0]!, names[1]!]
+    await Promise.all([
+      whileCut(
+        [site('c'), site('d')],
+        () => star.cutLine(c),
+        () => star.mendLine(c),
+      ),
+      whileCut(
+        [site('a'), site('b')],
+        () => star.drop(a, b),
+        () => star.pass(a, b),
+      ),
+    ])
+    assert.ok(load.runs().length > before, 'the other sites continued to run tasks')
+  },
+)
 
 t(
-  `nodes are killed ${killsWanted} times at random, also while lines are cut`,
+  `daemons are killed ${killsWanted} times at random, also while lines are cut`,
   async () => {
     const kills = openKills()
     const cuts = seededRandom(seed, 'cuts')
     while (counts.kills < killsWanted) {
       drawCut(cuts)
       await kills.stretch()
-      // What is cut may stay so in the next stretch.
+      // A cut may persist into the next round.
       if (cuts.bernoulli(600)) star.mendAll()
     }
     star.mendAll()
@@ -148,9 +154,9 @@ function drawCut(random: Random): void {
 }
 
 interface Kills {
-  /** Some of the nodes, again and again for a while. */
+  /** Kills some of the daemons repeatedly for a while. */
   stretch(): Promise<void>
-  /** Nobody is down any more; throws when a start failed. */
+  /** Resolves when all daemons are up, and throws if a start failed. */
   allUp(): Promise<void>
 }
 
@@ -166,7 +172,8 @@ function openKills(): Kills {
     ways.set(
       victim,
       pause(downMs).then(() => {
-        // A node that is killed before it is up ends by a signal; one that gives up ends with a code.
+        // A daemon that is killed during startup ends with a signal; one that fails to start exits
+        // with a code.
         victim.start().catch((error: unknown) => {
           if (!String(error).includes('ended with -1')) failed.push(error)
         })
@@ -185,7 +192,7 @@ function openKills(): Kills {
         await pause(random.between(50, 700))
         const all = random.bernoulli(60)
         const chosen = random.pick(victims)
-        // Who is down already gives its place to another one.
+        // If the chosen daemon is already down, kill another one.
         const struck = [chosen, ...victims, ...federation.sites].find((one) => one.running())
         await Promise.all((all ? federation.sites : [struck ?? chosen]).map(strike))
         noneFailed()
@@ -205,7 +212,7 @@ function openKills(): Kills {
   }
 }
 
-t('all heals: every job is over, and nothing ran twice under one contract', async () => {
+t('after recovery, every job has ended and no task ran twice under one contract', async () => {
   await load.stop()
   await waitForLinks(federation)
   outcomes = await outcomesOf(load)
@@ -213,7 +220,7 @@ t('all heals: every job is over, and nothing ran twice under one contract', asyn
   assert.ok((outcomes.states['done'] ?? 0) > outcomes.jobs / 2, JSON.stringify(outcomes))
 })
 
-t('all ledgers verify and mirror each other, no hold is open, nothing is left', async () => {
+t('all ledgers verify and agree, no hold is open, and no job files remain', async () => {
   await settled(federation)
   await paidForWhatRan(load)
   const report = await untilExportsHold(
@@ -223,18 +230,18 @@ t('all ledgers verify and mirror each other, no hold is open, nothing is left', 
   assert.equal(
     report.pairs.filter(({ seen }) => seen !== 'both'),
     [],
-    'both sides are there',
+    'both ledgers of each pair are present',
   )
   counts.entries = report.logs.reduce((sum, { entries }) => sum + entries, 0)
   let sum = 0n
   for (const one of federation.sites) {
     for (const { balance } of (await ledgerOf(one)).pairs) sum += BigInt(balance)
   }
-  assert.equal(sum, 0n, 'all balances together')
+  assert.equal(sum, 0n, 'all balances sum to zero')
   for (const one of federation.sites) await clearedUp(one)
 })
 
-/** Directories of jobs and records of tasks are gone. */
+/** Waits until the job directories and task records are deleted. */
 async function clearedUp({ name, directory, log }: Site): Promise<void> {
   const left = (): string[] =>
     ['spool', 'embedded/records'].flatMap((path) =>

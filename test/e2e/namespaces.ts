@@ -1,10 +1,10 @@
-// A network of the test's own, in network namespaces of the kernel: one namespace for each site, a
-// router in the middle, a line from each to it. Lines can be cut, and packets of one direction
-// between two sites dropped, without anybody being told.
+// Builds a private test network from Linux network namespaces: one namespace per site, each with a
+// line to a central router. Lines can be cut, and packets between two sites can be dropped in one
+// direction, without notice to either site.
 //
-// Invariants: nothing is made outside the namespaces, whose names carry the process id, so runs at
-// the same time do not meet; all of them are removed when the test is over, and those of a run
-// that was killed by the next one.
+// Invariants: nothing is created outside the namespaces. Their names contain the process id, so
+// concurrent runs do not collide. They are all removed when the test ends, and the next run removes
+// those of a killed run.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -13,27 +13,27 @@ import type { Context } from '../harness.ts'
 export interface Star {
   /** Where the site listens. */
   listen(site: string): string
-  /** Words before a command that run it where the site is. */
+  /** A wrapper that runs a command in the site's namespace. */
   within(site: string): readonly string[]
-  /** Nothing reaches the site nor leaves it. */
+  /** Blocks all traffic to and from the site. */
   cutLine(site: string): void
   mendLine(site: string): void
-  /** Packets from one to the other vanish; those of the other direction pass. */
+  /** Drops packets from one site to the other, but not in the reverse direction. */
   drop(from: string, to: string): void
   pass(from: string, to: string): void
   /**
-   * Takes the site's IPv4 addresses and gives it one of IPv6, which is the answer. The range is for
-   * documentation (RFC 9637) and routed nowhere else, but libp2p takes it for public.
+   * Replaces the site's IPv4 addresses with an IPv6 address, and returns it. The range is reserved
+   * for documentation (RFC 9637) and is not routed, but libp2p treats it as public.
    */
   makePublic(site: string): string
-  /** All lines, all directions. */
+  /** Restores all lines in both directions. */
   mendAll(): void
 }
 
 const prefix = 'gridnode-test-'
 const port = 7700
 const commandMs = 300_000
-/** Of the range for benchmarks (RFC 2544), routed nowhere else. */
+/** From the benchmarking range (RFC 2544), which is not routed. */
 const netOf = (index: number): string => `198.18.${index + 1}`
 
 function ip(...words: readonly string[]): string {
@@ -43,7 +43,7 @@ function ip(...words: readonly string[]): string {
   throw new Error(`ip ${words.join(' ')} ended with ${ran.status}: ${why}`)
 }
 
-/** Ends the test as skipped where namespaces cannot be made. */
+/** Skips the test if namespaces cannot be created. */
 export function requireNamespaces(ctx: Context): void {
   const name = `${prefix}${process.pid}-probe`
   try {
@@ -52,7 +52,7 @@ export function requireNamespaces(ctx: Context): void {
     ip('-n', name, 'link', 'add', 'one', 'type', 'veth', 'peer', 'name', 'two')
     ip('-n', name, 'rule', 'add', 'iif', 'one', 'to', '198.18.0.0/15', 'blackhole')
   } catch (error) {
-    ctx.skip(`needs root and iproute2, to make network namespaces: ${String(error)}`)
+    ctx.skip(`needs root and iproute2 to create network namespaces: ${String(error)}`)
   }
 }
 
@@ -131,12 +131,12 @@ export function openStar(ctx: Context, sites: readonly string[]): Star {
   return star
 }
 
-/** A namespace goes when the last process in it has ended; its name goes at once. */
+/** A namespace is destroyed when its last process exits, but its name is removed immediately. */
 function removeNamespace(name: string): void {
   ip('netns', 'delete', name)
 }
 
-/** What a run that was killed could not remove. */
+/** Removes the namespaces that a killed run left behind. */
 function removeLeftovers(): void {
   for (const line of ip('netns', 'list').split('\n')) {
     const [name = ''] = line.split(' ')
@@ -145,7 +145,7 @@ function removeLeftovers(): void {
     try {
       removeNamespace(name)
     } catch {
-      // Another run was quicker.
+      // Another run removed it first.
     }
   }
 }

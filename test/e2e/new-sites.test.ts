@@ -1,5 +1,5 @@
-// Jobs of a realistic size between two sites whose prices, credit and limits are as init wrote
-// them.
+// Tests jobs of a realistic size between two sites with the default prices, credit and limits of
+// init.
 // full suite only
 // takes 20 s
 

@@ -335,7 +335,7 @@ t('[NAME-7] no route reveals them to another user, who still sees the queue', as
   assert.ok((await routesRevealing(anonymous, 'eve', 'job.sh')).includes('GET /v1/batch'))
 })
 
-t('a user of another site gets no contents, and is told how to claim a key', (ctx) => {
+t('a user of another site gets no contents, only instructions to claim a key', (ctx) => {
   const env = { ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(ctx.tmp(), 'key') }
   const errorOf = (verb: string, word: string): string =>
     spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })

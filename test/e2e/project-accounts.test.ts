@@ -40,7 +40,7 @@ async function configure(letter: string, lines: string): Promise<void> {
 
 function submitWork(): Promise<string> {
   const options = { project: 'climate', place: 'remote', sites: ['c.example' as SiteName] } as const
-  // Until the authority has said who belongs to the project.
+  // Retry until the authority has published the project's members.
   return eventually(() => submit(site('b'), { script: '#!/bin/sh\nsleep 1\n', user: ada, options }))
 }
 
@@ -54,7 +54,7 @@ t.before(async (ctx) => {
   await configure('b', '[project.climate]\nof = "a.example"')
 })
 
-t('a host refuses a project until it gives the authority credit, then invoices it', async () => {
+t('a host refuses a project until it grants its authority credit, then invoices it', async () => {
   const id = await submitWork()
   await eventually(async () =>
     JSON.stringify(await whyOf(site('b'), id)).includes(

@@ -1,5 +1,5 @@
-// What running sites keep about their logs: receipts that a third party checks, private documents
-// that open what the ledgers say, snapshots, a light audit, and entries that were dropped.
+// Tests what running sites retain about their logs: receipts that a third party verifies, the
+// private documents that ledgers commit to, snapshots, a light audit, and pruning.
 // full suite only
 // takes 80 s
 
@@ -17,9 +17,9 @@ import { ended, entriesOf, openFederation, settled } from './federation.ts'
 import { submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('what running sites keep')
+const t = suite('ledger retention at running sites')
 
-/** The receipt of this site's newest statement of a kind, once it has come. */
+/** Waits for the receipt of this site's newest statement of a kind. */
 async function receiptFor(site: Site, kind: string): Promise<ReceiptResponse> {
   let found: ReceiptResponse | undefined
   await eventually(async () => {
@@ -36,7 +36,7 @@ async function receiptFor(site: Site, kind: string): Promise<ReceiptResponse> {
   return found!
 }
 
-t('receipts, documents, a light audit and a snapshot of a job that was paid', async (ctx) => {
+t('a paid job has receipts and documents, and passes a light audit and a snapshot', async (ctx) => {
   const federation = await openFederation(ctx, {
     sites: [
       { name: 'a.example', cores: 1 },
@@ -135,7 +135,7 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   assert.match(early.err, /bundles of 256/)
 })
 
-t('a running site drops its first entries; what is left verifies, and goes on', async (ctx) => {
+t('a running site prunes its first entries, still verifies, and keeps working', async (ctx) => {
   const federation = await openFederation(ctx, {
     sites: [
       { name: 'a.example', cores: 1, set: { 'ledger.retention': '"0s"' } },
@@ -154,7 +154,7 @@ t('a running site drops its first entries; what is left verifies, and goes on', 
   assert.match((await prune()).err, /there is no snapshot at or above entry 256/)
   assert.equal((await atA('snapshot')).code, 0)
   for (const name of ['one', 'two']) assert.equal((await atA('export', file(name))).code, 0)
-  // The two reconcile by themselves once they have been quiet.
+  // The two sites reconcile automatically after an idle period.
   await eventually(async () => (await prune()).code === 0)
   const first = (): Promise<unknown[]> =>
     a.client.get<unknown[]>('/v1/ledger/entries', { from: 0, limit: 256 })

@@ -1,5 +1,5 @@
-// Two sites on public addresses, without IPv4, as `gridnode init` sets them up. Each tells where it
-// is, and they meet again when both have been away and the clock of one is two hours behind.
+// Tests two sites on public addresses without IPv4, as `gridnode init` sets them up. Each announces
+// its address, and they reconnect after both were down and one clock is two hours behind.
 // takes 14 s
 
 import { writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import type { Site } from './site.ts'
 const t = suite('sites on public addresses')
 const names = ['a.example', 'b.example']
 
-/** Loaded before the program: its clock is behind. */
+/** Preloaded into the daemon to set its clock back. */
 const clockBehind = (milliseconds: number): string => `const RealDate = Date
 globalThis.Date = class extends RealDate {
   constructor(...values) {
@@ -52,13 +52,13 @@ async function rowOf(site: Site, other: string): Promise<PeerRow> {
   return rows.find((row) => row.site === other)!
 }
 
-t('each knows the public address of the other', async () => {
+t('each site learns the public address of the other', async () => {
   const [a, b] = federation.sites as [Site, Site]
   assert.equal((await rowOf(a, b.name)).addresses, [addresses[1]!])
   assert.equal((await rowOf(b, a.name)).addresses, [addresses[0]!])
 })
 
-t('both restart, one with a clock that is two hours behind, and meet again', async () => {
+t('both sites reconnect after a restart, with one clock two hours behind', async () => {
   const [a, b] = federation.sites as [Site, Site]
   for (const site of [a, b]) await site.stop()
   writeFileSync(clockFile, clockBehind(2 * 3_600_000))
@@ -67,7 +67,7 @@ t('both restart, one with a clock that is two hours behind, and meet again', asy
     async () => (await rowOf(a, b.name)).state === 'up' && (await rowOf(b, a.name)).state === 'up',
     { what: 'they are linked' },
   )
-  // Something else may be said of a peer that was linked just now.
+  // A newly linked peer may briefly have a different status message.
   await eventually(async () =>
     /^its clock is \S+ ahead of/.test((await rowOf(b, a.name)).trouble ?? ''),
   )

@@ -1,4 +1,4 @@
-// Queues of a home, the config that is read again, and a site that is drained: with real processes.
+// Tests a home's queues, config reloads and draining, with real processes.
 // full suite only
 // takes 20 s
 
@@ -51,7 +51,7 @@ tasks_per_job = 2
 jobs_per_user = 1
 `
 
-t('queues that are added while the node runs bind its users at once', async (ctx) => {
+t('queues that are added while the daemon runs apply to its users immediately', async (ctx) => {
   const path = configPath(home())
   const before = readFileSync(path, 'utf8')
   const bare = before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n')
@@ -81,7 +81,7 @@ t('queues that are added while the node runs bind its users at once', async (ctx
   assert.equal((await ended(home(), first)).state, 'done')
 })
 
-t('a user has no more tasks under way than the queue allows, and all get done', async () => {
+t("a user's active tasks stay within the queue's limit, and all of them finish", async () => {
   const job = await submit(home(), { script: nap, tasks: '1-4' })
   let most = 0
   await untilJob(home(), job, ({ state, tasks }) => {
@@ -91,7 +91,7 @@ t('a user has no more tasks under way than the queue allows, and all get done', 
   assert.equal(most, 1)
 })
 
-t('a config with a fault is refused with its line, and nothing changes', async () => {
+t('an invalid config is rejected with the line number, and nothing changes', async () => {
   const path = configPath(home())
   const good = readFileSync(path, 'utf8')
   writeFileSync(path, good.replace('tasks_per_user = 1', 'tasks_per_user = "many"'))
@@ -104,7 +104,7 @@ t('a config with a fault is refused with its line, and nothing changes', async (
   assert.equal(await reload(home()), { live: [], restart: [] })
 })
 
-t('what others are told follows the config that is read again', async () => {
+t('the settings that the daemon publishes follow a config reload', async () => {
   const path = configPath(home())
   const good = readFileSync(path, 'utf8')
   const tellsOwners = async (): Promise<boolean> =>
@@ -135,7 +135,7 @@ while read -r line; do
 done
 `
 
-t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', async (ctx) => {
+t("[BIDDER-2] a pricing program sets a site's bids, and its failure is tolerated", async (ctx) => {
   const site = federation.site('b.example')
   const [path, program] = [configPath(site), join(ctx.tmp(), 'bid')]
   const before = readFileSync(path, 'utf8')
@@ -158,13 +158,13 @@ t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', asy
       )
     )
   })
-  // Without the program the load decides again.
+  // Without the program, the load determines the price again.
   writeFileSync(path, before)
   await reload(site)
   assert.equal((await ended(home(), second)).state, 'done')
 })
 
-t('a site that is drained takes nothing, over a restart, until it is taken back', async () => {
+t('a drained site accepts no work, even after a restart, until it is resumed', async () => {
   const site = federation.site('b.example')
   const isTold = async (): Promise<boolean> =>
     (await site.client.get<HealthResponse>('/v1/health')).findings.some(

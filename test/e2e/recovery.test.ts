@@ -1,8 +1,8 @@
-// kill -9 of a home or a host at many points of the walk, a restart each time, and then: the job
-// has ended once, every task has run once, it is paid once, no hold is open, nothing is left
-// behind.
+// Kills a home or a host with SIGKILL at many points in a job's life cycle, and restarts it each
+// time. Afterwards the job has ended once, every task has run once and is paid once, no hold is
+// open, and no files remain.
 //
-//   GRIDNODE_E2E_ROUNDS=N   so many rounds of random kills instead of one
+//   GRIDNODE_E2E_ROUNDS=N   the number of rounds of random kills (default 1)
 // takes 270 s
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -57,9 +57,10 @@ interface Walk {
 let walks = 0
 
 /**
- * Every task notes outside that it ran, and gives its input back.
+ * Every task records its run in a file outside the job, and returns its input as a result.
  *
- * @param points where somebody is killed; only a transfer that is to be cut needs several chunks
+ * @param points where a daemon is killed; only a transfer that will be interrupted needs several
+ * chunks
  */
 async function beginWalk(points?: readonly string[], from: Site = home()): Promise<Walk> {
   const own = join(folder, String(walks++))
@@ -101,7 +102,7 @@ async function endWalk({ home: from, job, input, side }: Walk): Promise<JobDetai
   return detail
 }
 
-/** All that was claimed for the job in the end: each remote task once, and paid as claimed. */
+/** Checks the job's final claims: each remote task is claimed once, and paid as claimed. */
 async function paidOnce(from: Site, job: string): Promise<void> {
   const detail = await jobOf(from, job)
   const remote = detail.contracts.filter(({ site }) => site !== from.name)
@@ -113,7 +114,7 @@ async function paidOnce(from: Site, job: string): Promise<void> {
   const holds = of('hold').filter(({ body }) => contracts.includes(String(body['contract'])))
   const ours = ({ body }: LedgerEntryRow): boolean => holds.some(({ sid }) => sid === body['hold'])
   const usages = of('usage').filter((entry) => entry.body['final'] === 1 && ours(entry))
-  // What was accepted is cumulative; what came to nothing is done without a word.
+  // Accepted amounts are cumulative, and a claim of zero needs no acceptance.
   const paid = new Map(
     of('accept')
       .filter(ours)
@@ -124,11 +125,11 @@ async function paidOnce(from: Site, job: string): Promise<void> {
   assert.equal(tasks, taskCount - atHome, 'each remote task is paid once')
   const claimed = usages.reduce((sum, { body }) => sum + BigInt(String(body['amount'])), 0n)
   const amount = [...paid.values()].reduce((sum, one) => sum + one, 0n)
-  assert.equal(amount, claimed, 'what was claimed is paid')
-  assert.equal(BigInt(detail.spent), amount, 'the job says what the ledger says')
+  assert.equal(amount, claimed, 'the paid amount equals the claimed amount')
+  assert.equal(BigInt(detail.spent), amount, "the job's cost matches the ledger")
 }
 
-/** Directories of jobs and records of tasks are gone at every site. */
+/** Waits until the job directories and task records are deleted at every site. */
 async function nothingLeft(): Promise<void> {
   for (const { name, directory, log } of federation.sites) {
     const left = (): string[] =>
@@ -143,7 +144,7 @@ async function nothingLeft(): Promise<void> {
   }
 }
 
-/** Resolves when the job has come to the point, or has ended without being seen there. */
+/** Resolves when the job has reached the point, or has ended without being observed there. */
 type Point = (walk: Walk) => Promise<unknown>
 
 const over = (detail: JobDetail): boolean => detail.endedEpochMs !== undefined
@@ -178,7 +179,7 @@ async function killAndStart(sites: readonly Site[]): Promise<void> {
 const names = Object.keys(points)
 for (const [index, first] of sampled([...names.entries()], 4)) {
   const second = names[Math.min(index + 1, names.length - 1)]!
-  t(`the home is killed when ${first}, a host when ${second}`, async () => {
+  t(`a job completes once if the home is killed when ${first}, a host when ${second}`, async () => {
     const walk = await beginWalk([first, second])
     await points[first]!(walk)
     await killAndStart([home()])
@@ -189,7 +190,7 @@ for (const [index, first] of sampled([...names.entries()], 4)) {
 }
 
 for (const where of ['contracts are awarded', 'tasks run', 'results are on their way']) {
-  t.slow(`everybody is killed when ${where}`, async () => {
+  t.slow(`a job completes once if all daemons are killed when ${where}`, async () => {
     const walk = await beginWalk([where])
     await points[where]!(walk)
     await killAndStart(federation.sites)
@@ -197,7 +198,7 @@ for (const where of ['contracts are awarded', 'tasks run', 'results are on their
   })
 }
 
-t.slow('a stop in good order ends no running task, and the next start finds it again', async () => {
+t.slow('running tasks survive a graceful stop, and the next start recovers them', async () => {
   const side = join(folder, 'going-on')
   const gate = join(folder, 'gate')
   const job = await submit(home(), {
@@ -210,7 +211,8 @@ echo "$$ ends" >>${side}
   })
   await untilJob(home(), job, ({ tasks }) => tasks.running === 3)
   assert.equal((await jobOf(home(), job)).sites.includes(home().name), true)
-  // Somebody who follows a task's output or waits for the job does not keep the node from stopping.
+  // A client that follows a task's output or waits for the job does not block the daemon's
+  // shutdown.
   const cut = [
     logOf(home(), job, { task: 1, follow: 1 }),
     points['the job has ended']!({ home: home(), job, input: Buffer.alloc(0), side }),
@@ -235,7 +237,7 @@ echo "$$ ends" >>${side}
 })
 
 t.slow(
-  'killed at random moments, again and again',
+  'jobs complete once when daemons are killed repeatedly at random times',
   async () => {
     const random = seededRandom(seed, 'moments')
     for (let round = 0; round < rounds; round++) {
@@ -253,6 +255,6 @@ t.slow(
   { timeoutSeconds: 600 + rounds * 60 },
 )
 
-t('all books hold in the end', async () => {
+t('all ledgers verify at the end', async () => {
   await verifyLedgers(federation)
 })

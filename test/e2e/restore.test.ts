@@ -1,7 +1,7 @@
-// A database that was put back from a backup, with real processes: refused at the start, recovered
-// by the command, brought together with the peer, and paid for new work. Then the same with the
-// database lost altogether, from the peer's export, and with a copy that was made while the site
-// ran, at another place. Every ledger verifies.
+// Tests a database that was restored from a backup, with real processes. It is rejected at startup,
+// recovered by the command and synchronized with the peer, and the site is then paid for new work.
+// The same is tested for a lost database that is rebuilt from the peer's export, and for a copy of
+// a running site that starts in another location. Every ledger verifies.
 // full suite only
 // takes 50 s
 
@@ -44,7 +44,7 @@ t.before(async (ctx) => {
 const home = () => federation.site('a.example')
 const host = () => federation.site('b.example')
 
-/** A job that leaves home, done and paid. */
+/** Runs a job at the other site, and waits until it is done and paid. */
 async function paidWork(): Promise<void> {
   const before = await balance(host())
   const job = await submit(home(), {
@@ -63,7 +63,7 @@ async function balance(site: Site): Promise<bigint> {
   return BigInt(pair?.balance ?? 0)
 }
 
-/** Both logs hold the same of the pair, and both may speak. */
+/** Waits until both logs agree on the pair's balance, and both sites may issue statements. */
 async function together(): Promise<void> {
   await waitForLinks(federation)
   await eventually(
@@ -87,7 +87,7 @@ async function closes(site: Site): Promise<LedgerEntryRow[]> {
   )
 }
 
-t('owners are told, and usage records go out', async () => {
+t('owners are notified, and usage records are exported', async () => {
   const ran = await gridnode(
     'submit',
     '--notify',
@@ -128,33 +128,36 @@ t('owners are told, and usage records go out', async () => {
     )
 })
 
-t('an older database is refused, recovered, and its site is paid again', async () => {
-  await host().stop()
-  const backup = join(folder, 'backup')
-  cpSync(join(host().directory, 'db'), backup, { recursive: true })
-  await host().start()
-  await waitForLinks(federation)
-  await paidWork()
-  const owed = await balance(host())
-  await host().kill()
-  rmSync(join(host().directory, 'db'), { recursive: true })
-  cpSync(backup, join(host().directory, 'db'), { recursive: true })
-  const refused = host().launch()
-  assert.ok((await refused.ended) !== 0, 'it does not start')
-  assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
-  const recovered = await gridnode('ledger', 'recover', '--dir', host().directory)
-  assert.equal(recovered.code, 0, recovered.err)
-  assert.match(recovered.out, /b\.example is now in epoch 2/)
-  await host().start()
-  await together()
-  await eventually(async () => (await balance(host())) === owed, {
-    what: 'nothing that both agreed on is lost',
-  })
-  await paidWork()
-  await verifyLedgers(federation)
-})
+t(
+  'an older database is rejected until it is recovered, and the site is then paid again',
+  async () => {
+    await host().stop()
+    const backup = join(folder, 'backup')
+    cpSync(join(host().directory, 'db'), backup, { recursive: true })
+    await host().start()
+    await waitForLinks(federation)
+    await paidWork()
+    const owed = await balance(host())
+    await host().kill()
+    rmSync(join(host().directory, 'db'), { recursive: true })
+    cpSync(backup, join(host().directory, 'db'), { recursive: true })
+    const refused = host().launch()
+    assert.ok((await refused.ended) !== 0, 'the daemon does not start')
+    assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
+    const recovered = await gridnode('ledger', 'recover', '--dir', host().directory)
+    assert.equal(recovered.code, 0, recovered.err)
+    assert.match(recovered.out, /b\.example is now in epoch 2/)
+    await host().start()
+    await together()
+    await eventually(async () => (await balance(host())) === owed, {
+      what: 'nothing that both agreed on is lost',
+    })
+    await paidWork()
+    await verifyLedgers(federation)
+  },
+)
 
-t('a lost database is built again from the export of the peer', async () => {
+t("a lost database is rebuilt from the peer's export", async () => {
   const owed = await balance(host())
   const directory = join(folder, 'export-of-a')
   await home().client.post<ExportResponse>('/v1/ledger/export', { directory })
@@ -179,26 +182,29 @@ t('a lost database is built again from the export of the peer', async () => {
   await verifyLedgers(federation)
 })
 
-t.slow('new keys after a theft: what was said stays true, new work is paid', async () => {
-  await host().stop()
-  const rotated = await gridnode('ledger', 'rotate', '--dir', host().directory)
-  assert.equal(rotated.code, 0, rotated.err)
-  assert.match(rotated.out, /keys\/e3\.1/)
-  await host().start()
-  await waitForLinks(federation)
-  await paidWork()
-  await verifyLedgers(federation)
-  // Counted anew from the ledger, after all that was lost and brought back.
-  const { total } = await host().client.get<ReportResponse>('/v1/report', {
-    from: '1970-01',
-    until: '9999-12',
-    by: 'month',
-    scope: 'others',
-  })
-  assert.equal(BigInt(total.amount), await balance(host()))
-})
+t.slow(
+  'after stolen keys are replaced, earlier statements stay valid and new work is paid',
+  async () => {
+    await host().stop()
+    const rotated = await gridnode('ledger', 'rotate', '--dir', host().directory)
+    assert.equal(rotated.code, 0, rotated.err)
+    assert.match(rotated.out, /keys\/e3\.1/)
+    await host().start()
+    await waitForLinks(federation)
+    await paidWork()
+    await verifyLedgers(federation)
+    // The report is recomputed from the ledger after all the losses and recoveries.
+    const { total } = await host().client.get<ReportResponse>('/v1/report', {
+      from: '1970-01',
+      until: '9999-12',
+      by: 'month',
+      scope: 'others',
+    })
+    assert.equal(BigInt(total.amount), await balance(host()))
+  },
+)
 
-t.slow('a copy that was made while the site ran comes up at another place', async (ctx) => {
+t.slow('a copy of a running site starts in another location', async (ctx) => {
   const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
   const work = paidWork()
   const copied = await gridnode('backup', copy, '--dir', host().directory)
@@ -206,16 +212,16 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   const again = await gridnode('backup', copy, '--dir', host().directory)
   assert.match(again.err, /copy is not empty/)
   await work
-  // The copy lacks at least this.
+  // The copy lacks at least this work.
   await paidWork()
   const owed = await balance(host())
   await host().kill()
   cpSync(copy, moved, { recursive: true })
   const site = siteAt(ctx, 'b.example', moved)
   const early = site.launch()
-  assert.ok((await early.ended) !== 0, 'it does not start as it is')
+  assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
   assert.match(early.output(), /gridnode ledger recover/)
-  assert.ok(!existsSync(join(moved, 'keys', 'root.key')), 'the root key is in no copy')
+  assert.ok(!existsSync(join(moved, 'keys', 'root.key')), 'the copy does not contain the root key')
   cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
   const recovered = await gridnode('ledger', 'recover', '--dir', moved)
   assert.equal(recovered.code, 0, recovered.err)

@@ -1,5 +1,5 @@
-// The log of a running site as others get it: over HTTP, by `gridnode audit` through another node,
-// and as an export that is continued; before and after a restart.
+// Tests how others read the log of a running site: over HTTP, with `gridnode audit` through another
+// daemon, and as an incremental export, before and after a restart.
 // full suite only
 // takes 30 s
 
@@ -20,7 +20,7 @@ import type { Site } from './site.ts'
 
 const t = suite('the log of a running site')
 
-/** As clients do: who is told to come again does so. A site that has just started says it. */
+/** Retries on status 503, as clients do. A site that has just started responds with it. */
 async function served(url: string): Promise<Response> {
   for (;;) {
     const answer = await fetch(url)
@@ -47,7 +47,7 @@ function marked({ directory }: Site): number {
   return mark.size
 }
 
-t('HTTP, audit and export all show the log that the mark stands for', async (ctx) => {
+t('HTTP, audit and export all return the same committed log', async (ctx) => {
   const port = await freePort()
   const {
     sites: [a, b],

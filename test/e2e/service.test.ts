@@ -1,5 +1,5 @@
-// A site as a service: scripts and systemd are told when it is up, SIGHUP reads the config again,
-// and a port that is taken ends the start before anything else is opened.
+// Tests a site as a service: scripts and systemd are notified when it is up, SIGHUP reloads the
+// config, and a port that is in use aborts the start before anything else is opened.
 // takes 15 s
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -18,7 +18,7 @@ import { endProcess, program } from './site.ts'
 
 const t = suite('service')
 
-/** Writes down what it is told, as systemd's own program would send it. */
+/** A stub that records the notifications that systemd-notify would send. */
 const notifier = `#!/bin/sh
 printf '%s\\n' "$NOTIFY_SOCKET" "$@" >>"$NOTIFY_SOCKET.told"
 `
@@ -63,42 +63,45 @@ type Run = (
   readonly log: string
 }
 
-t('start --wait ends when it is up; systemd is told; SIGHUP reads the config', async (ctx) => {
-  const { directory, run } = siteIn(ctx, 0)
-  const socket = join(ctx.tmp(), 'notify')
-  const started = run(['start', '--wait', '--json'], {
-    NOTIFY_SOCKET: socket,
-    WATCHDOG_USEC: '1000000',
-  })
-  assert.equal(started.code, 0, started.log)
-  const { pid } = JSON.parse(started.out) as { pid: number }
-  ctx.after(() => endProcess(pid, 'SIGKILL'))
-  assert.equal(run(['invite']).code, 0, 'it answers')
-  assert.equal(run(['start', '--wait']).out, `site a.example is up, process ${pid}\n`)
-  const told = (): string =>
-    existsSync(`${socket}.told`) ? readFileSync(`${socket}.told`, 'utf8') : ''
-  await eventually(() => told().startsWith(`${socket}\nREADY=1\nSTATUS=site a.example is up`))
-  await eventually(() =>
-    told().includes('\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites reachable, healthy\n'),
-  )
-  const logHas = (text: string): Promise<unknown> =>
-    eventually(() => run(['version']).log.includes(text))
-  process.kill(pid, 'SIGHUP')
-  await logHas('"config reloaded","live":[],"restart":[]')
-  appendFileSync(join(directory, 'gridnode.toml'), '\nnot toml\n')
-  process.kill(pid, 'SIGHUP')
-  await logHas('invalid config; the previous config remains in effect')
-  process.kill(pid, 'SIGTERM')
-  await eventually(() => !existsSync(`/proc/${pid}`))
-  // What it told before may arrive after it.
-  await eventually(() => told().includes('\nSTOPPING=1\n'))
-  const away = run(['status'])
-  assert.equal(away.code, 3)
-  const command = `gridnode start --dir ${directory.replaceAll(' ', '\\ ')}`
-  assert.ok(away.log.includes(`'${command}'`), 'a command that can be pasted')
-})
+t(
+  'start --wait returns when ready, systemd is notified, and SIGHUP reloads the config',
+  async (ctx) => {
+    const { directory, run } = siteIn(ctx, 0)
+    const socket = join(ctx.tmp(), 'notify')
+    const started = run(['start', '--wait', '--json'], {
+      NOTIFY_SOCKET: socket,
+      WATCHDOG_USEC: '1000000',
+    })
+    assert.equal(started.code, 0, started.log)
+    const { pid } = JSON.parse(started.out) as { pid: number }
+    ctx.after(() => endProcess(pid, 'SIGKILL'))
+    assert.equal(run(['invite']).code, 0, 'it answers')
+    assert.equal(run(['start', '--wait']).out, `site a.example is up, process ${pid}\n`)
+    const told = (): string =>
+      existsSync(`${socket}.told`) ? readFileSync(`${socket}.told`, 'utf8') : ''
+    await eventually(() => told().startsWith(`${socket}\nREADY=1\nSTATUS=site a.example is up`))
+    await eventually(() =>
+      told().includes('\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites reachable, healthy\n'),
+    )
+    const logHas = (text: string): Promise<unknown> =>
+      eventually(() => run(['version']).log.includes(text))
+    process.kill(pid, 'SIGHUP')
+    await logHas('"config reloaded","live":[],"restart":[]')
+    appendFileSync(join(directory, 'gridnode.toml'), '\nnot toml\n')
+    process.kill(pid, 'SIGHUP')
+    await logHas('invalid config; the previous config remains in effect')
+    process.kill(pid, 'SIGTERM')
+    await eventually(() => !existsSync(`/proc/${pid}`))
+    // The daemon's last notification may arrive after its exit.
+    await eventually(() => told().includes('\nSTOPPING=1\n'))
+    const away = run(['status'])
+    assert.equal(away.code, 3)
+    const command = `gridnode start --dir ${directory.replaceAll(' ', '\\ ')}`
+    assert.ok(away.log.includes(`'${command}'`), 'the hint is a command that can be pasted')
+  },
+)
 
-t('a node goes on when its terminal is closed', async (ctx) => {
+t('the daemon continues when its terminal is closed', async (ctx) => {
   const { directory, run } = siteIn(ctx, 0)
   const env = { ...process.env, SHELL: '/bin/sh', PROGRAM: program, SITE: directory }
   const command = 'exec "$PROGRAM" start --dir "$SITE"'
@@ -113,12 +116,12 @@ t('a node goes on when its terminal is closed', async (ctx) => {
   ctx.after(() => endProcess(pid, 'SIGKILL'))
   terminal.kill('SIGKILL')
   await new Promise((resolve) => terminal.once('close', resolve))
-  // Each of them writes a line into the log, which was that terminal.
+  // Each of them writes a line to the log, which was that terminal.
   for (let i = 0; i < 3; i++) assert.equal(run(['reload']).code, 0)
   assert.equal(node()?.pid, pid)
 })
 
-t('a port that is taken is told before the database is opened', async (ctx) => {
+t('a port that is in use is reported before the database is opened', async (ctx) => {
   const server = createServer()
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   ctx.after(() => void server.close())

@@ -1,8 +1,8 @@
-// One real site of a test: its data directory, its process, its API. It can be killed at any moment
-// and started again on the same directory.
+// Manages one real site of a test: its data directory, its process and its API. It can be killed at
+// any moment and restarted on the same directory.
 //
-// Invariant: every process that was started is ended by its own id when the test is over, and so
-// are the tasks of its embedded executor, which would otherwise go on without it.
+// Invariant: when the test ends, every process that was started is killed by its pid. So are the
+// tasks of the embedded executor, which would otherwise outlive the daemon.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { openRawClient, type RawClient } from '../raw-client.ts'
 export interface Site {
   readonly name: string
   readonly directory: string
-  /** What starts its node, and the commands of its users. */
+  /** The program that starts the daemon and runs the users' commands. */
   readonly program: string
   readonly client: RawClient
   /** Everything that the site's processes have logged so far. */
@@ -25,20 +25,22 @@ export interface Site {
   running(): boolean
   /** For `unless` of a wait: describes an exit that neither `kill` nor `stop` has caused. */
   readonly crash: () => string | undefined
-  /** Resolves when the API answers. */
+  /** Resolves when the API responds. */
   start(): Promise<void>
-  /** SIGKILL; resolves when the process is gone. */
+  /** Sends SIGKILL, and resolves when the process has exited. */
   kill(): Promise<void>
-  /** SIGTERM; resolves with the exit code. */
+  /** Sends SIGTERM, and resolves with the exit code. */
   stop(): Promise<number | null>
-  /** The process that runs now. */
+  /** The id of the current process. */
   pid(): number
   /**
-   * Gives keys of the config, such as `market.window`, another value until the test is over. They
-   * count when the site is brought up.
+   * Overrides config keys, such as `market.window`, until the test ends. The new values take effect
+   * when the site is next brought up.
    */
   configure(ctx: Context, set: Readonly<Record<string, string>>): void
-  /** Started if it does not run, and under the config as it is now; again if that needs it. */
+  /**
+   * Ensures that the daemon runs with the current config, and starts or restarts it if necessary.
+   */
   bringUp(): Promise<void>
   /** Starts a process on the directory without waiting for anything. */
   launch(): Launched
@@ -50,12 +52,14 @@ export interface Launched {
   readonly ended: Promise<number | null>
 }
 
-/** Becomes the node by exec, so that its pid is the node's. The runner hands over a built one. */
+/**
+ * Execs the daemon, so that its pid is the daemon's. The test runner supplies a compiled program.
+ */
 export const program =
   process.env['GRIDNODE_TEST_PROGRAM'] ?? join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
 
 /**
- * @param within words before the command that starts the node; they become it by exec
+ * @param within a wrapper for the command that starts the daemon; it must exec the daemon
  * @param own another version of the program
  */
 export function siteAt(
@@ -71,7 +75,7 @@ export function siteAt(
     own === program
       ? checkingResponses(openRawClient(directory), (one) => violations.add(one))
       : openRawClient(directory)
-  ctx.after(() => assert.equal([...violations], [], 'responses that do not fit their schema'))
+  ctx.after(() => assert.equal([...violations], [], 'responses that do not match their schema'))
   let current: Launched | undefined
   let log = ''
   const launch = (): Launched => {
@@ -155,7 +159,7 @@ export function setKey(file: string, path: string, value: string): void {
   writeFileSync(file, lines.join('\n'))
 }
 
-/** Ends what the embedded executor of a site that is gone has left running. */
+/** Kills the tasks that the embedded executor of a stopped site has left running. */
 export function endTasks(directory: string): void {
   const records = join(directory, 'embedded', 'records')
   if (!existsSync(records)) return
@@ -168,7 +172,7 @@ export function endTasks(directory: string): void {
   }
 }
 
-/** It may have ended by itself just now. */
+/** The process may have just exited. */
 export function endProcess(pid: number, signal: 'SIGKILL' | 'SIGTERM'): void {
   try {
     process.kill(pid, signal)

@@ -1,4 +1,4 @@
-// A site whose Slurm lets a user have four jobs in the queue runs a larger array all the same.
+// Tests that a site runs a large array even if its Slurm allows only four queued jobs per user.
 // takes 20 s
 
 import { userInfo } from 'node:os'
@@ -7,9 +7,9 @@ import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slur
 import { ended, openFederation, type Federation } from './federation.ts'
 import { submit } from './jobs.ts'
 
-const t = suite('a site with Slurm that limits its users')
+const t = suite('a site with per-user limits in Slurm')
 const options = {
-  // For more tasks at once than may be in the queue.
+  // Enough CPUs for more concurrent tasks than the queue limit allows.
   nodes: [{ name: 'n1', cpus: 8 }],
   accounting: true,
   configuration: ['AccountingStorageEnforce=associations,limits'],
@@ -43,10 +43,10 @@ t.before(async (ctx) => {
   })
 })
 
-t('an array of 12 where 4 may be in the queue ends done', async () => {
+t('an array of 12 tasks completes with a limit of 4 queued jobs', async () => {
   const site = federation.site('s.example')
   const job = await submit(site, { tasks: '1-12', script: '#!/bin/sh\nsleep 1\n' })
   const detail = await ended(site, job)
   assert.equal([detail.state, detail.tasks.done, detail.tasks.failed], ['done', 12, 0])
-  assert.ok(site.log().includes('MaxSubmitJob'), 'the limit was met')
+  assert.ok(site.log().includes('MaxSubmitJob'), 'the limit was reached')
 })

@@ -1,6 +1,6 @@
-// A federation whose second site hands its jobs to a real Slurm: a job walks there and back, the
-// node goes away and comes back while Slurm goes on, the controller goes away while the node goes
-// on.
+// Tests a federation whose second site submits its jobs to a real Slurm. A job runs there and
+// returns its results, the daemon restarts while Slurm keeps running, and the controller stops
+// while the daemon keeps running.
 // full suite only
 // takes 40 s
 
@@ -54,7 +54,7 @@ t.before(async (ctx) => {
         },
       },
     ],
-    // A short lease would only measure how patient the test is.
+    // With a short lease, the outcome would depend on the timing of the test.
     set: { 'market.lease': '"2m"' },
   })
 })
@@ -68,7 +68,7 @@ async function spooled(): Promise<string[]> {
   return lines.split('\n').filter((line) => line !== '')
 }
 
-t('an array runs through Slurm and comes back, paid and verified', async () => {
+t('an array runs on Slurm, returns its results, and is paid and verified', async () => {
   mkdirSync(join(folder, 'texts'))
   for (const task of [1, 2, 3, 4, 5, 6]) {
     writeFileSync(join(folder, 'texts', String(task)), 'word '.repeat(task))
@@ -91,14 +91,14 @@ sleep 1
     assert.equal(String(await resultBytes(home(), job, `${task}/count`)).trim(), String(task))
     assert.match(await logOf(home(), job, { task }), /^\d+\n$/)
   }
-  // Tagged: Slurm's own record of completed jobs carries what the node found them by.
+  // Slurm's record of completed jobs contains the tag by which the daemon found them.
   const [contract] = detail.contracts
   assert.equal(contract?.tasks, 6)
   await verifyLedgers(federation)
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 5_000_000n, 'a second of each task is paid')
 })
 
-t('a task at the price of a partition runs there', async () => {
+t("a task that is charged a partition's price runs in that partition", async () => {
   const script = '#!/bin/sh\necho "$SLURM_JOB_PARTITION"; sleep 1\n'
   const job = await submit(home(), { script, cores: 2, ...there })
   assert.equal((await ended(home(), job)).state, 'done')
@@ -108,13 +108,13 @@ t('a task at the price of a partition runs there', async () => {
   assert.ok(BigInt((await jobOf(home(), job)).spent) >= 4_000_000n)
 })
 
-t('a task that fails under Slurm brings its exit code home', async () => {
+t('the exit code of a task that fails on Slurm is reported to the home', async () => {
   const job = await submit(home(), { script: '#!/bin/sh\nexit 42\n', ...there })
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.taskRows[0]?.exitCode], ['failed', 42])
 })
 
-t('a cancelled job is gone from Slurm', async () => {
+t('a cancelled job is removed from Slurm', async () => {
   const job = await submit(home(), {
     tasks: '0-5',
     script: '#!/bin/sh\nwhile :; do sleep 1; done\n',
@@ -129,7 +129,7 @@ t('a cancelled job is gone from Slurm', async () => {
   await eventually(async () => (await spooled()).length === 0)
 })
 
-t('Slurm goes on while the node is away, and nothing runs twice', async () => {
+t('Slurm tasks continue while the daemon is down, and run once', async () => {
   const [side, over, gate] = [join(folder, 'side'), join(folder, 'over'), join(folder, 'gate-away')]
   const job = await submit(home(), {
     tasks: '0-7',
@@ -152,7 +152,7 @@ echo >>${over}
   assert.equal(ran, ['0', '1', '2', '3', '4', '5', '6', '7'])
 })
 
-t('a node that is killed while it submits finds what it submitted', async () => {
+t('a daemon that is killed during a submission finds the job after its restart', async () => {
   const side = join(folder, 'submits')
   for (const moment of ['contracts', 'queue'] as const) {
     writeFileSync(side, '')
@@ -171,7 +171,7 @@ t('a node that is killed while it submits finds what it submitted', async () => 
   }
 })
 
-t('a controller that is away for a while ends no job and takes no new one', async () => {
+t('while the controller is down, running jobs survive and no new job is accepted', async () => {
   const gate = join(folder, 'gate')
   const job = await submit(home(), {
     script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.2; done\necho through\n`,
@@ -202,7 +202,7 @@ t('a controller that is away for a while ends no job and takes no new one', asyn
   assert.equal((await ended(home(), other)).state, 'done')
 })
 
-t('[CHILD-2] a job of sbatch submits jobs to its home instead of to Slurm', async (ctx) => {
+t('[CHILD-2] an sbatch job submits jobs to its home instead of to Slurm', async (ctx) => {
   const [cwd, own] = [ctx.tmp(), ctx.tmp()]
   const small = '#GRID --budget 200\n#SBATCH -t 2 --mem 400M'
   writeFileSync(join(cwd, 'child.sh'), `#!/bin/sh\n${small}\necho "$GRIDNODE_HOME" >made\n`)
@@ -229,7 +229,7 @@ t('[CHILD-2] a job of sbatch submits jobs to its home instead of to Slurm', asyn
 })
 
 t(
-  'PORT-1 forward and shell pass any bytes through srun, without waiting for a line',
+  '[PORT-1] forward and shell pass arbitrary bytes through srun, without line buffering',
   async (ctx) => {
     const port = String(await freePort())
     const user = { user: 'ada', folder }
@@ -257,7 +257,7 @@ t(
   },
 )
 
-t('all books hold in the end and nothing is left in the spool', async () => {
+t('all ledgers verify at the end, and the spool is empty', async () => {
   await verifyLedgers(federation)
   const spool = join(host().directory, 'spool')
   await eventually(() => !existsSync(spool) || readdirSync(spool).length === 0)

@@ -1,5 +1,5 @@
-// Whose a key is, at a site whose socket a group of people may open: real accounts of this machine
-// prove it by their login, and by an SSH key from elsewhere. Needs root.
+// Tests how users prove ownership of a key at a site whose socket is open to a group. Real accounts
+// of this machine prove it by their login, or by an SSH key from another machine. Requires root.
 // full suite only
 // takes 20 s
 
@@ -78,7 +78,7 @@ t.before(async (ctx) => {
   })
   site = federation.sites[0]!
   open(federation.directory)
-  // People pass through the data directory, and its socket belongs to their group.
+  // Users can traverse the data directory, and its socket belongs to their group.
   await site.stop()
   appendFileSync(
     join(site.directory, 'gridnode.toml'),
@@ -94,7 +94,7 @@ beyond = "slow"
   await site.start()
 })
 
-/** Others may pass through it. */
+/** Other accounts may traverse it. */
 function open(folder: string): string {
   chmodSync(folder, 0o711)
   return folder
@@ -124,7 +124,7 @@ function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
 
 const script = '#!/bin/sh\necho mine\n'
 
-t('the first command proves a key by the login, and nobody takes another name', () => {
+t("the first command registers a key by the login, and cannot claim another user's name", () => {
   const [own, other] = accounts as [Account, Account]
   for (const { home } of accounts) writeFileSync(join(home, 'job.sh'), script)
   const first = as(own, ['submit', 'job.sh'])
@@ -138,7 +138,7 @@ t('the first command proves a key by the login, and nobody takes another name', 
   assert.match(taken.err, `the user name is ${ada}, but this account is ${eve}; unset`)
 })
 
-t('all keys of a person control the same jobs; one that was taken back controls none', () => {
+t('all keys of a user control the same jobs, and a revoked key controls none', () => {
   const [own, other] = accounts as [Account, Account]
   const job = as(own, ['submit', '--queue', 'normal', '--hold', 'job.sh'])
   assert.equal(job.code, 0, job.err)
@@ -166,7 +166,7 @@ t('all keys of a person control the same jobs; one that was taken back controls 
   assert.match(old.err, 'was revoked')
 })
 
-/** Whether the private key in that file is the one of a public key. */
+/** Whether the private key in that file matches a public key. */
 function readKeyOf(path: string, key: string): boolean {
   const ran = as(accounts[0]!, ['account', '--json'], { GRIDNODE_USER_KEY: path })
   const own = as(accounts[0]!, ['account'], { GRIDNODE_USER_KEY: path }).out
@@ -174,7 +174,7 @@ function readKeyOf(path: string, key: string): boolean {
   return new RegExp(`^${key.slice(0, 8)} .*current key`, 'm').test(own)
 }
 
-t('a person sees what is left, and only its people name a project', () => {
+t('a user sees the remaining allowance, and only members can use a project', () => {
   const [, other] = accounts as [Account, Account]
   const own = { ...accounts[0]!, env: { GRIDNODE_USER_KEY: join(accounts[0]!.home, 'second.key') } }
   const shown = as(own, ['account'], own.env)
@@ -186,7 +186,7 @@ t('a person sees what is left, and only its people name a project', () => {
   assert.match(refused.err, `${eve} is not a member of project physics`)
 })
 
-t('a file that another could have written proves nothing', async () => {
+t('a file that another account could have written is not accepted as proof', async () => {
   const [own] = accounts as [Account]
   const uid = Number(spawnSync('id', ['-u', own.name], { encoding: 'utf8' }).stdout)
   const folder = join(site.directory, 'people')
@@ -216,7 +216,7 @@ t('a file that another could have written proves nothing', async () => {
   }
 })
 
-t('an SSH key that the site knows vouches for a key from elsewhere', () => {
+t('a registered SSH key vouches for a key from another machine', () => {
   const [, own] = accounts as [Account, Account]
   const key = join(own.home, 'id')
   const words = ['-q', '-t', 'ed25519', '-N', '', '-C', 'eve@laptop', '-f', key]
@@ -237,7 +237,7 @@ t('an SSH key that the site knows vouches for a key from elsewhere', () => {
   assert.ok(readFileSync(`${key}.pub`, 'utf8').includes('ssh-ed25519'))
 })
 
-t('the administrator sees who is known, and forgets a name', async () => {
+t('the administrator lists the registered users, and removes one', async () => {
   const [own] = accounts as [Account]
   const people = as({ name: 'root', home: own.home }, ['people'])
   assert.match(people.out, new RegExp(`^${ada} `, 'm'))

@@ -1,5 +1,6 @@
-// The whole walk among three real sites: inputs and results byte for byte, work at more than one
-// site, the books equal at both ends and verified offline, and what a person is told on the way.
+// Tests the full life cycle of jobs among three real sites: inputs and results are intact, tasks
+// run at several sites, the ledgers agree and verify offline, and the user sees the expected
+// status.
 // takes 30 s
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -45,7 +46,7 @@ t.before(async (ctx) => {
 
 const a = () => federation.site('a.example')
 
-t('an array with inputs: everything arrives and comes back byte for byte', async () => {
+t('the inputs and results of an array are transferred byte for byte', async () => {
   const job = await submit(a(), {
     tasks: '0-9',
     inputs: [
@@ -89,12 +90,12 @@ sleep 1
   await verifyLedgers(federation)
   const settled = await jobOf(a(), job)
   const owed = (await ledgerOf(a())).pairs.reduce((sum, { balance }) => sum - BigInt(balance), 0n)
-  assert.equal(BigInt(settled.spent), owed, 'what the job cost is what its home owes')
+  assert.equal(BigInt(settled.spent), owed, "the job's cost equals its home's debt")
   assert.ok(owed > 0n)
   assert.equal(settled.held, '0')
 })
 
-t('why: every site has its bid or its reason', async () => {
+t('why shows a bid or a refusal reason for every site', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 2, memoryMib: 1_500 })
   await ended(a(), job)
   const [round] = (await whyOf(a(), job)).rounds
@@ -112,7 +113,7 @@ t('why: every site has its bid or its reason', async () => {
   assert.equal(bids.find((bid) => bid.awardedTasks === 1)?.rank, 1)
 })
 
-t('a job that is to stay at home runs at home and owes nothing', async () => {
+t('a job that is restricted to its home runs there and creates no debt', async () => {
   const before = await askedEntriesOf(a())
   const job = await submit(a(), {
     script: '#!/bin/sh\necho "$GRIDNODE_SITE" >site\n',
@@ -142,7 +143,7 @@ t('[ATTACH-2] small results arrive with their reports', async () => {
   assert.equal((await attached()) - before, 3)
 })
 
-t('a job that nobody can run says why, waits, and can be cancelled', async () => {
+t('a job that no site can run reports why, waits, and can be cancelled', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
   const waiting = await untilJob(a(), job, ({ note }) => note.includes('no eligible site'))
   assert.equal(waiting.state, 'waiting')
@@ -161,7 +162,7 @@ t('a job that nobody can run says why, waits, and can be cancelled', async () =>
   assert.equal((await ended(a(), job)).tasks.cancelled, 1)
 })
 
-t('a job that nobody can run expires when its patience is over', async () => {
+t('a job that no site can run expires after its maximum wait', async () => {
   const job = await submit(a(), {
     script: '#!/bin/sh\ntrue\n',
     startWithinSeconds: 1,
@@ -172,7 +173,7 @@ t('a job that nobody can run expires when its patience is over', async () => {
   assert.match(detail.note, /no task could be placed for 1 s.*has a requirement that no site meets/)
 })
 
-t('the output of a running task is seen as it appears', async (ctx) => {
+t('the output of a running task is streamed as it is written', async (ctx) => {
   const gate = join(ctx.tmp(), 'go')
   const job = await submit(a(), {
     script: `#!/bin/sh
@@ -188,7 +189,7 @@ echo first; until [ -e ${gate} ]; do sleep 0.1; done; echo second; exit 3\n`,
   assert.equal(await logOf(a(), job), 'first\nsecond\n')
 })
 
-t('only the owner cancels; what ran until then is paid, the rest is free again', async (ctx) => {
+t('only the owner can cancel; the time used is paid, and the rest is released', async (ctx) => {
   const beats = join(ctx.tmp(), 'beats')
   const job = await submit(a(), {
     tasks: '0-6',
@@ -203,7 +204,7 @@ while :; do echo "$GRIDNODE_TASK_ID" >>${beats}; sleep 0.2; done
   await assert.rejects(cancel(a(), job, newUser()), /belongs to tester/)
   await assert.rejects(cancel(a(), job, newUser('other')), /belongs to tester/)
   assert.equal((await jobOf(a(), job)).state, 'active')
-  // At least two seconds of the three cores, so that there is something to pay.
+  // Let the three cores run for at least two seconds, so that there is a charge.
   await eventually(async () =>
     (await jobOf(a(), job)).taskRows.every(
       ({ startedEpochMs }) => Date.now() - (startedEpochMs ?? Infinity) > 2_000,
@@ -216,9 +217,10 @@ while :; do echo "$GRIDNODE_TASK_ID" >>${beats}; sleep 0.2; done
   const atEnd = lines()
   const report = await verifyLedgers(federation)
   assert.ok(report.pairs.length > 0)
-  assert.equal(lines(), atEnd, 'nothing runs any more')
+  assert.equal(lines(), atEnd, 'no task is still running')
   const { spent, held } = await jobOf(a(), job)
   assert.equal(held, '0')
-  // A credit is a core's second: more than two seconds of three cores, far less than the caps.
+  // A core-second costs one credit. The charge exceeds two seconds on three cores, and is far below
+  // the caps.
   assert.ok(BigInt(spent) >= 6_000_000n && BigInt(spent) < 1_500_000_000n, `spent ${spent}`)
 })

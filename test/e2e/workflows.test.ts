@@ -1,6 +1,6 @@
-// Workflow managers of Debian, unmodified, run real workflows over a federation by the batch
-// commands that they already call. Every task works in its own copy of the directory, under the
-// directory's own path, at more than one site; one of them has a real Slurm.
+// Runs real workflows over a federation with Debian's unmodified workflow managers, through the
+// batch commands that they already call. Every task works in its own copy of the directory, at the
+// original path. Tasks run at several sites, one of which has a real Slurm.
 // full suite only
 // takes 100 s
 
@@ -66,11 +66,11 @@ t.before(async (ctx) => {
 
 const home = () => federation.sites[0]!
 
-/** A directory of its own, with the commands of a flavour first in the path. */
+/** Returns a separate directory, with the commands of one flavor first in the PATH. */
 const place = (name: string, flavour: string) =>
   openPlace(folder, name, { node: home().directory, flavour })
 
-/** Prints where each task of a directory's jobs ran; gives the sites. */
+/** Prints where each task of a directory's jobs ran, and returns the sites. */
 async function sitesOf(what: string, directory: string): Promise<Set<string>> {
   const rows = (await home().client.get<readonly BatchRow[]>('/v1/batch', { state: 'all' }))
     .filter(({ seenAt }) => seenAt === directory)
@@ -82,7 +82,7 @@ async function sitesOf(what: string, directory: string): Promise<Set<string>> {
   return new Set(rows.flatMap((row) => row.taskRows.map(({ site }) => site)))
 }
 
-t('a directory goes along and what the tasks changed comes back', async (ctx) => {
+t("the directory is sent with the job, and the tasks' changes are copied back", async (ctx) => {
   need(ctx, 'bwrap')
   const here = place('plain', 'slurm')
   const { directory } = here
@@ -108,7 +108,7 @@ rm -f gone
 echo "$1" >both
 `,
   )
-  // It begins at once: what is written from now on is not sent after it.
+  // Without the helper, the job starts immediately, and files written later are not sent.
   const alone = { ...here, env: { ...here.env, GRIDNODE_BATCH_HELPER: 'off' } }
   const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
   assert.equal(
@@ -132,7 +132,7 @@ echo "$1" >both
     assert.equal([text(`result.${n}`), text(`out/${id}_${n}.log`)], [`task ${n}\n`, 'one\n'])
   }
   assert.equal(text('ids.2'), `${id}\n`)
-  // None had the directory itself.
+  // No task ran in the original directory.
   const { dev, ino } = statSync(directory)
   assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
   assert.equal(
@@ -143,7 +143,7 @@ echo "$1" >both
   assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
 })
 
-t('what a job leaves comes back though nobody asks', async (ctx) => {
+t("a job's files are copied back even if no command queries the job", async (ctx) => {
   need(ctx, 'bwrap')
   const here = place('unasked', 'slurm')
   run(here, ['sbatch', '--wrap', 'echo made >made'])
@@ -151,7 +151,7 @@ t('what a job leaves comes back though nobody asks', async (ctx) => {
   await eventually(() => existsSync(made) && readFileSync(made, 'utf8') === 'made\n')
 })
 
-t('what the batch standard asks of a job is done', async (ctx) => {
+t('the POSIX batch commands hold, alter and signal a job', async (ctx) => {
   need(ctx, 'bwrap')
   const here = place('posix', 'posix')
   writeFileSync(
@@ -173,7 +173,7 @@ while :; do sleep 0.2; done
   assert.equal(run(here, ['qselect', '-s', 'H']), `${id}\n`)
   run(here, ['qrls', id])
   await eventually(() => fact('job_state') === 'R')
-  // A signal that came before the trap is set would end it.
+  // A signal that arrived before the trap is set would kill the script.
   const rows = await home().client.get<readonly BatchRow[]>('/v1/batch', { state: 'all' })
   const { job } = rows.find(({ seenAt }) => seenAt === here.directory)!
   await eventually(async () => (await logOf(home(), job)) === 'ready\n')
@@ -188,7 +188,7 @@ while :; do sleep 0.2; done
   await eventually(() => /Exit_status = 271/.test(run(here, ['qstat', '-x', '-f', waits])))
 })
 
-/** Where every site is busy, one may get all tasks by chance: then it is run once more. */
+/** If every site is busy, one site may happen to get all tasks. The workflow is then run again. */
 async function atSeveral(
   what: string,
   once: (directory: string) => Promise<ReadonlySet<string>>,
@@ -255,7 +255,7 @@ esac
   return sites
 }
 
-t('Snakemake hands in all at once, each job to wait for those before it', async (ctx) => {
+t('Snakemake submits all jobs at once, with dependencies between them', async (ctx) => {
   need(ctx, 'snakemake')
   const here = place('immediate', 'slurm')
   writeFileSync(
@@ -355,7 +355,7 @@ if __name__ == "__main__":
   return sites
 }
 
-// All at once: most of the time each of them waits.
+// The workflows run concurrently, because each mostly waits.
 t(
   'Snakemake 7, and Toil on four batch systems, finish workflows at several sites',
   async (ctx) => {
@@ -373,7 +373,7 @@ t(
   { timeoutSeconds: 1_500 },
 )
 
-t('all books hold in the end', async () => {
+t('all ledgers verify at the end', async () => {
   await verifyLedgers(federation)
   rmSync(join(folder, 'home'), { recursive: true, force: true })
   assert.ok(readdirSync(folder).length > 0)

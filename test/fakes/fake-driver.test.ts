@@ -1,4 +1,4 @@
-// The fake scheduler passes the suite of the real ones, on virtual time.
+// Runs the test suite of the real drivers on the fake scheduler, in virtual time.
 
 import { SchedulerFailure, type Submission } from '../../node/scheduler/driver.ts'
 import { assert, suite } from '../harness.ts'
@@ -55,7 +55,7 @@ const submission: Submission = {
   resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
 }
 
-t('does what it was asked although the answer is lost, and does it once', async () => {
+t('performs a request exactly once even if its response is lost', async () => {
   const cluster = makeCluster({ now: () => 5_000 })
   const driver = new FakeDriver(cluster)
   await driver.start()
@@ -67,7 +67,7 @@ t('does what it was asked although the answer is lost, and does it once', async 
   assert.equal(cluster.starts, ['00000000000000aa.0', '00000000000000aa.1'])
 })
 
-t('loses a task, ends the others at their own time', async () => {
+t('reports a lost task, and the others finish on schedule', async () => {
   let now = 1_000
   const cluster = makeCluster({ now: () => now })
   assert.accepted(cluster.submit(submission))

@@ -1,9 +1,9 @@
-// A scheduler in memory on a clock that is passed in: deterministic, and able to fail as real ones
-// do. The cluster is what outlives the node; a FakeDriver is one node's door to it, so a crash of
-// the node is a new FakeDriver on the same cluster.
+// Implements a deterministic in-memory scheduler with an injected clock, which can fail as real
+// ones do. The cluster outlives the daemon, and a FakeDriver is one daemon's interface to it. A
+// daemon crash is therefore a new FakeDriver on the same cluster.
 //
-// Invariants: nothing happens between calls, `advance` catches up with the clock and every call
-// does it first; at one instant tasks end before tasks start, both in order of submission.
+// Invariants: nothing happens between calls. `advance` catches up with the clock, and every call
+// runs it first. At the same instant, tasks end before tasks start, both in order of submission.
 
 import {
   SchedulerFailure,
@@ -36,7 +36,7 @@ import { checkSubmission, taskEnvironment } from '../../node/scheduler/tranche-s
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { runProgram, type ProgramRun } from './fake-program.ts'
 
-/** Decides what a task would do if it were left alone. */
+/** Determines what a task does if it is not interrupted. */
 export type Program = (
   command: readonly string[],
   environment: Readonly<Record<string, string>>,
@@ -44,26 +44,28 @@ export type Program = (
 ) => ProgramRun
 
 export interface FakeClusterConfig {
-  /** Virtual time; must not go back. */
+  /** The virtual time, which must never decrease. */
   readonly clock: { now(): number }
   readonly cores: number
   readonly memoryBytes: number
   readonly walltimeSecondsMax: number
   readonly queue?: string
   readonly tasksQueuedMax?: number
-  /** A small shell when left out: see fake-program.ts. */
+  /** The default is the small shell in fake-program.ts. */
   readonly program?: Program
 }
 
-/** What goes wrong; a test or the simulator changes it at any time. */
+/** The injected faults. A test or the simulator may change them at any time. */
 export interface FakeFaults {
   /** Nothing reaches the scheduler: each call fails with `unreachable`. */
   unreachable: boolean
-  /** The scheduler does what it is asked, but its answer is lost: the call fails with `timeout`. */
+  /**
+   * The scheduler performs the request, but the response is lost, so the call fails with `timeout`.
+   */
   answersLost: boolean
-  /** Refuses a submission that would otherwise be taken. */
+  /** Rejects a submission that would otherwise be accepted. */
   refuse: ((submission: Submission) => SubmitRefusal | undefined) | undefined
-  /** Awaited before each answer; the simulator delays answers with it. */
+  /** Awaited before each response. The simulator uses it to add delays. */
   delay: (() => Promise<void>) | undefined
 }
 
@@ -82,15 +84,15 @@ export class FakeCluster {
     refuse: undefined,
     delay: undefined,
   }
-  /** How often the scheduler was asked, by verb. */
+  /** The number of scheduler calls, by verb. */
   readonly asked = { capacity: 0, submit: 0, find: 0, query: 0, cancel: 0, control: 0 }
-  /** Every start of a task that ever happened, as `tag.index`: a double run shows here. */
+  /** Every task start, as `tag.index`. A task that ran twice appears twice. */
   readonly starts: string[] = []
   readonly #taskQueue: TaskQueue
-  /** Every signal that came, as `tag.index NAME`. */
+  /** Every signal received, as `tag.index NAME`. */
   readonly signals: string[] = []
   readonly #executions = new Map<Task, Execution>()
-  /** With the time that was left in `endsEpochMs`. */
+  /** `endsEpochMs` holds the remaining time. */
   readonly #stopped = new Map<Task, Execution>()
   readonly #output = new Map<string, { readonly stdout: string; readonly stderr: string }>()
   #sequence = 0
@@ -104,7 +106,7 @@ export class FakeCluster {
     return this.config.queue ?? 'default'
   }
 
-  /** When the next running task ends by itself; undefined when none runs. */
+  /** When the next running task exits. Undefined if no task is running. */
   wakeAt(): number | undefined {
     let earliest: number | undefined
     for (const { endsEpochMs } of this.#executions.values()) {
@@ -113,7 +115,7 @@ export class FakeCluster {
     return earliest
   }
 
-  /** Lets everything happen that is due by the clock; true when something did. */
+  /** Processes all events that are due, and returns whether there were any. */
   advance(): boolean {
     const now = this.config.clock.now()
     let changed = false
@@ -170,7 +172,7 @@ export class FakeCluster {
     this.advance()
   }
 
-  /** Signals that end a process end the task; others are written down. */
+  /** Fatal signals terminate the task; others are only recorded. */
   control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
@@ -207,7 +209,7 @@ export class FakeCluster {
     this.#end(task, { ...execution, how: 'exited', exitCode }, this.config.clock.now())
   }
 
-  /** A suspended task makes no progress, but its walltime runs on. */
+  /** A suspended task makes no progress, but its walltime keeps elapsing. */
   #stopOrGo(task: Task, isSuspended: boolean): void {
     const execution = this.#executions.get(task)
     const { status } = task
@@ -235,7 +237,7 @@ export class FakeCluster {
     })
   }
 
-  /** The node under a running task dies: the task is lost. */
+  /** Simulates the failure of a running task's node, so that the task is lost. */
   loseTask(tag: string, taskIndex: number): void {
     this.advance()
     this.#interrupt(this.#taskQueue.tranches.get(tag)?.tasks.get(taskIndex), 'lost')
@@ -249,7 +251,7 @@ export class FakeCluster {
     if (tranche.unfinished === 0) this.#taskQueue.tranches.delete(tag)
   }
 
-  /** What a task printed, once it has ended. */
+  /** Returns the output of a finished task. */
   output(tag: string, taskIndex: number): { readonly stdout: string; readonly stderr: string } {
     return this.#output.get(`${tag}.${taskIndex}`) ?? { stdout: '', stderr: '' }
   }
@@ -418,7 +420,7 @@ export class FakeDriver implements Driver {
     this.#listeners.push(listener)
   }
 
-  /** Whoever moves the clock calls this when `cluster.advance()` says that something happened. */
+  /** The caller that advances the clock calls this when `cluster.advance()` returns true. */
   hint(): void {
     if (!this.#started) return
     for (const listener of this.#listeners) listener()

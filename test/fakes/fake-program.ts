@@ -1,5 +1,6 @@
-// What a task of the fake scheduler does: a very small shell, enough for the commands of tests, so
-// that one suite can say `sh -c 'echo hello; exit 3'` to a fake and to a real scheduler.
+// Interprets the tasks of the fake scheduler with a minimal shell that covers the commands in
+// tests. One suite can therefore submit `sh -c 'echo hello; exit 3'` to both a fake and a real
+// scheduler.
 
 export interface ProgramRun {
   readonly durationMs: number
@@ -11,9 +12,9 @@ export interface ProgramRun {
 }
 
 /**
- * Understands `sleep N` and `sh -c SCRIPT`, where SCRIPT is statements with `;` between them:
- * `echo WORDS [>&2]` with `$NAME` and double quotes, `sleep N`, `exit N`, `true`, `false`.
- * Anything else ends with 127, as a shell would.
+ * Supports `sleep N` and `sh -c SCRIPT`, where SCRIPT consists of these statements, separated by
+ * `;`: `echo WORDS [>&2]` with `$NAME` and double quotes, `sleep N`, `exit N`, `true` and `false`.
+ * Anything else exits with 127, as in a shell.
  */
 export function runProgram(
   command: readonly string[],

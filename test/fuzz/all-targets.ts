@@ -1,4 +1,4 @@
-// All that is fuzzed.
+// Lists all fuzz targets.
 
 import { apiTargets } from './api-targets.ts'
 import { baseTargets } from './base-targets.ts'

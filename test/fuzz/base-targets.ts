@@ -1,5 +1,5 @@
-// The readers of protocol/base: they never throw, and what they accept is the one text of what
-// they give.
+// Fuzzes the parsers of protocol/base. They never throw, and accept only the canonical encoding of
+// the value that they return.
 
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { openCosignatures, withSignatureLines } from '../../protocol/base/cosignature.ts'
@@ -84,7 +84,7 @@ const texts = (corpus: Corpus): Target[] => [
         value = unpack(input)
         again = pack(value)
       } catch {
-        // A damaged store: any error says so.
+        // Any error is a valid report of a damaged store.
         return
       }
       same(pack(unpack(again)), again)
@@ -164,7 +164,10 @@ const notes = (corpus: Corpus): Target[] => [
       for (const signed of [note, input]) {
         const whole = withSignatureLines(signed, lines)
         if (whole.ok)
-          requireThat(parseNote(whole.value, { bytesMax: 65_536 }).ok, 'a note it can read')
+          requireThat(
+            parseNote(whole.value, { bytesMax: 65_536 }).ok,
+            'the resulting note can be parsed',
+          )
       }
     },
   },
@@ -184,12 +187,15 @@ const small: readonly Target[] = [
       const size = rangesSize(one)
       requireThat(
         rangesSize(subtractRanges(one, two)) + rangesSize(two) === rangesSize(addRanges(one, two)),
-        'left and right make the union',
+        'the left and right ranges add up to the union',
       )
       const { taken, rest } = takeRanges(one, 3)
-      requireThat(rangesSize(taken) === Math.min(3, size), 'as many as asked for')
+      requireThat(
+        rangesSize(taken) === Math.min(3, size),
+        'the requested number of elements is taken',
+      )
       same(formatRanges(addRanges(taken, rest)), input)
-      if (size > 0) requireThat(rangesHave(one, one[0]![0]), 'has its first')
+      if (size > 0) requireThat(rangesHave(one, one[0]![0]), 'a range contains its first element')
     },
   },
   {
@@ -243,7 +249,7 @@ const small: readonly Target[] = [
     check(input) {
       const site = parseSiteName(input)
       if (site !== undefined)
-        requireThat(/^[a-z0-9.-]{1,63}$/.test(site), 'a name of plain characters')
+        requireThat(/^[a-z0-9.-]{1,63}$/.test(site), 'a site name has only plain characters')
       for (const [parse, length] of [
         [parseHash, 64],
         [parseJobId, 12],
@@ -319,12 +325,18 @@ const bytes: readonly Target[] = [
       const raw = Buffer.from(input, 'latin1')
       const [key, signature] = [raw.subarray(0, 32), raw.subarray(32)]
       checkPublicKey(key)
-      requireThat(!verify(key, Buffer.from('never signed'), signature), 'a signature from nowhere')
+      requireThat(
+        !verify(key, Buffer.from('never signed'), signature),
+        'a forged signature is rejected',
+      )
     },
   },
 ]
 
-/** As `same`, for what a document was read from and its typed form gives back. */
+/**
+ * Like `same`, but compares a document's source value with the value that its typed form encodes
+ * to.
+ */
 export function sameValue(again: Value, input: unknown): void {
   same(canonical(again), canonical(input))
 }

@@ -1,5 +1,5 @@
-// Valid inputs, recorded from walks of three sites: what they said to one another, what of it was
-// signed, what happened at each, and how their records stood at some moments.
+// Records valid inputs from simulated runs of three sites: their messages, their signed notes, the
+// events at each site, and snapshots of their records.
 
 import type { Value } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -25,7 +25,7 @@ import { mutateText } from './mutate.ts'
 import type { Pool } from './pool.ts'
 import { walk, type TestEvent } from './traffic.ts'
 
-/** The records of a site at a moment. */
+/** A snapshot of a site's records. */
 export interface Moment {
   readonly site: SiteName
   readonly self: Self
@@ -33,7 +33,7 @@ export interface Moment {
   readonly nowMs: number
 }
 
-/** A message, and how its addressee stood when it came. */
+/** A message, and the state of its recipient when it arrived. */
 export interface Occasion {
   readonly moment: Moment
   readonly from: SiteName
@@ -41,19 +41,19 @@ export interface Occasion {
 }
 
 export interface Corpus {
-  /** Encoded, each kind several times. */
+  /** The encoded messages, with several of each kind. */
   readonly messages: readonly string[]
-  /** Who said each. */
+  /** The sender of each message. */
   readonly authors: ReadonlyMap<string, SiteName>
   readonly events: readonly Event[]
-  /** Signed notes of every kind, jobs of less than 16 KiB among them. */
+  /** Signed notes of every kind, including jobs smaller than 16 KiB. */
   readonly notes: readonly string[]
   readonly heads: readonly string[]
   readonly cosigned: readonly string[]
   readonly proofs: readonly string[]
   readonly evidence: readonly string[]
   readonly books: readonly string[]
-  /** The first ones are those of the occasions, in their order. */
+  /** The first snapshots belong to `occasions`, in the same order. */
   readonly moments: readonly Moment[]
   readonly occasions: readonly Occasion[]
   readonly verifier: Verifier
@@ -62,15 +62,15 @@ export interface Corpus {
   /** The first entries of the first site's log. */
   readonly leaves: readonly string[]
   readonly statements: readonly ParsedStatement[]
-  /** What a host has said of tasks, as it travels. */
+  /** A host's task reports, in their wire format. */
   readonly reports: Value
   verifierOf(site: SiteName): Verifier | undefined
   mutated(text: string, random: Random, pool: Pool): string
-  /** Whose names stand on the notes in it. */
+  /** Returns the names of the signers of the notes in the text. */
   signers(text: string): Set<string>
 }
 
-/** A changed text, whatever it is. */
+/** Mutates any text, whatever its format. */
 export function mutated(text: string, random: Random, pool: Pool): string {
   if (random.bernoulli(600)) return mutateDocument(text, random, pool)
   return mutateText(text, random, [pool.text(random)])
@@ -84,7 +84,7 @@ const perKindOccasionsMax = 8
 
 let recorded: Corpus | undefined
 
-/** Recorded once; the same in every process. */
+/** Recorded once, and identical in every process. */
 export function corpus(): Corpus {
   recorded ??= record()
   return recorded
@@ -163,7 +163,7 @@ export function momentOf(site: Site, nowMs: number): Moment {
   return { site: site.name, self: site.self, tables, nowMs }
 }
 
-/** What a walk without lies and without lost disks does not say. */
+/** Returns the messages that occur only after misbehavior or data loss. */
 function rareMessages(sites: readonly Site[]): Message[] {
   const [one, two] = sites as [Site, Site]
   const notes = entriesOf(one).slice(-8)
@@ -266,7 +266,7 @@ function rareMessages(sites: readonly Site[]): Message[] {
   ]
 }
 
-/** One proof of each kind that the last site could leave. */
+/** Evidence of each kind against the last site. */
 function evidenceOf(sites: readonly Site[]): string[] {
   const liar = sites.at(-1)!
   const signer = liar.self.signer.statement
@@ -376,7 +376,7 @@ function fewOfEach(notes: readonly string[]): string[] {
   })
 }
 
-/** A happening with the time of the moment that it meets. */
+/** Returns the event with the time of the snapshot to which it is applied. */
 export function at(event: Event | TestEvent, nowMs: number): Event {
   return { ...event, at: nowMs } as Event
 }

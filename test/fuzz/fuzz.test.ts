@@ -1,7 +1,6 @@
-// A budget of every target, by count, with the same inputs in every run.
+// Runs a fixed number of cases for every fuzz target, with the same inputs in every run.
 // takes 40 s
-//
-// Others come from `npm run fuzz -- --minutes M --seed N`.
+// Use `npm run fuzz -- --minutes M --seed N` for other inputs.
 
 import { assert, isQuick, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
@@ -9,12 +8,12 @@ import { allTargets } from './all-targets.ts'
 import { bytesKept, bytesKeptAtMost, keptBytesMax } from './memory.ts'
 import { fuzz, saved } from './target.ts'
 
-/** Of the smallest decoder; what costs more gets fewer. */
+/** The number of cases for the cheapest decoder. More expensive targets get fewer. */
 const casesMost = isQuick ? 900 : 3_000
 const casesLeast = 4
 let casesTried = 0
 const targets = allTargets()
-/** At the last full collection. */
+/** The memory retained at the last full collection. */
 let before = bytesKept()
 
 const t = suite('fuzzing')

@@ -1,5 +1,5 @@
-// Requests to the local API that no client makes, byte for byte over its socket: each gets an
-// answer or is cut off, nothing fails inside, and afterwards a good request is answered.
+// Sends malformed requests to the socket of the local API as raw bytes. Each gets a response or a
+// closed connection, no internal error occurs, and a valid request succeeds afterwards.
 
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -39,7 +39,7 @@ async function say(path: string, text: string): Promise<string> {
   return heard
 }
 
-t(`takes ${requests} changed requests and goes on`, async (ctx) => {
+t(`receives ${requests} mutated requests and keeps serving`, async (ctx) => {
   const failures: string[] = []
   const ignore = (): undefined => undefined
   const logger = {

@@ -1,4 +1,4 @@
-// The name of the leader token.
+// Fuzzes the parser of the leader token's name.
 
 import { formatToken, holderProcess, parseToken } from '../../node/site/failover/token-name.ts'
 import { requireThat, same } from './require-that.ts'

@@ -1,11 +1,11 @@
 // The fuzzer's command line:
 //
-//   npm run fuzz -- --minutes M --seed N    every target in turns, for so long
+//   npm run fuzz -- --minutes M --seed N    all targets in turn, for M minutes
 //   --only WORDS                            targets whose name contains one of the words
 //   --replay TARGET=BASE64                  one saved input
-//   --replay TARGET=@FILE                   one that was too long to print
+//   --replay TARGET=@FILE                   a saved input that was too long to print
 //
-// Each failing input is printed in base64, as short as it could be made, with how to replay it.
+// Each failing input is minimized and printed in base64, with the command that replays it.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -31,7 +31,7 @@ function number(text: string): number {
   return Number(text)
 }
 
-/** Longer inputs go to a file. */
+/** Longer inputs are written to a file. */
 const printedMax = 20_000
 const words = values.only?.split(',') ?? ['']
 const targets = allTargets().filter(({ name }) => words.some((word) => name.includes(word)))

@@ -1,4 +1,4 @@
-// What stays in memory once everything that can be let go is gone.
+// Measures the memory that is retained after garbage collection.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -6,15 +6,15 @@ import { runInNewContext } from 'node:vm'
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void
 
-/** Bytes on the heap and outside of it, after a collection. */
+/** Returns the bytes on and off the heap after a collection. */
 export function bytesKept(): number {
-  // Twice: what is outside of the heap goes with the second one.
+  // Collect twice, because off-heap memory is freed only by the second collection.
   collect()
   collect()
   return bytesUsed()
 }
 
-/** An upper bound of `bytesKept` that costs little, because it collects only young objects. */
+/** Returns a cheap upper bound of `bytesKept`, by collecting only young objects. */
 export function bytesKeptAtMost(): number {
   collect({ type: 'minor' })
   return bytesUsed()
@@ -25,5 +25,5 @@ function bytesUsed(): number {
   return heapUsed + external
 }
 
-/** Between two targets no more than this may stay: caches have bounds. */
+/** The most memory that may be retained between two targets, because caches are bounded. */
 export const keptBytesMax = 48 * 1024 * 1024

@@ -1,6 +1,6 @@
-// Changed documents: fields exchanged, left out and added, numbers at their ends, lists repeated,
-// notes of other kinds and sites, and what all members of a federation can do: signed again with
-// the real key, so that nothing but the content is wrong.
+// Mutates documents: it swaps, removes and adds fields, sets numbers to their extremes, repeats
+// lists, and substitutes notes of other kinds and sites. It also signs the result with the real
+// key, as any member could, so that only the content is invalid.
 
 import { isKeyName, signNote, type Signer } from '../../protocol/base/note.ts'
 import type { Random } from '../sim/random.ts'
@@ -66,7 +66,7 @@ interface Place {
   readonly key: string
 }
 
-/** A changed input: JSON, a note, or a text of any other form. */
+/** Mutates an input, which may be JSON, a note, or any other text. */
 export function mutateDocument(text: string, random: Random, pool: Pool): string {
   if (isNote(text) && !/^[[{]/.test(text)) return mutateNote(text, random, pool)
   const lines = text.split('\n')
@@ -79,7 +79,7 @@ export function mutateDocument(text: string, random: Random, pool: Pool): string
   return lines.join('\n')
 }
 
-/** A copy with one to three changes. */
+/** Returns a copy with one to three mutations. */
 export function mutateValue(value: object, random: Random, pool: Pool): unknown {
   const root: Parent = { value: structuredClone(value) }
   for (let left = random.pick([1, 1, 2, 3]); left > 0; left--) {
@@ -141,7 +141,7 @@ function changePlace(place: Place, places: readonly Place[], random: Random, poo
     default: {
       const other = random.pick(places)
       const there = get(other)
-      // What holds the other would hold itself.
+      // Swapping a value with its ancestor would create a cycle.
       if (holds(value, other.parent) || holds(there, parent)) return undefined
       set(place, structuredClone(there))
       return random.bernoulli(500) ? set(other, structuredClone(value)) : undefined
@@ -206,13 +206,13 @@ function changedList(value: readonly unknown[], random: Random, pool: Pool): unk
     default: {
       const most = mutatedCharactersMax / (1 + (JSON.stringify(copy)?.length ?? 0))
       const times = Math.min(random.pick([17, 65, 300, 1_001]), copy.length * Math.ceil(most))
-      // Each its own: a change of one is to be no change of all.
+      // Clone each element, so that mutating one does not mutate all.
       return Array.from({ length: times }, (_, at) => structuredClone(copy[at % copy.length]))
     }
   }
 }
 
-/** The text changed and signed again, or the note itself changed. */
+/** Mutates the text and signs it again, or mutates the note itself. */
 export function mutateNote(note: string, random: Random, pool: Pool): string {
   const split = note.lastIndexOf('\n\n')
   if (split < 0 || random.bernoulli(150)) return mutateText(note, random, [pool.note(random)])
@@ -236,7 +236,7 @@ function changedLines(text: string, random: Random, pool: Pool): string {
   return lines.join('\n')
 }
 
-/** The body of one kind under the name of another. */
+/** Use the body of one kind with the name of another. */
 function otherKind(text: string, random: Random, pool: Pool): string {
   const other = pool.note(random)
   const first = other.slice(0, other.indexOf('\n'))
@@ -248,7 +248,7 @@ function signed(text: string, signer: Signer): string | undefined {
   return fits ? signNote(text, signer) : undefined
 }
 
-/** The real key of one of the sites of tests, or of their user. */
+/** Returns the real key of one of the test sites, or of their user. */
 function signerNamed(name: string, { signers }: Pool): Signer | undefined {
   const [owner = '', gridnode, third = '', fourth] = name.split('/')
   if (gridnode !== 'gridnode' || !signers.has(owner) || !isKeyName(name)) return undefined
@@ -267,7 +267,10 @@ function signerNamed(name: string, { signers }: Pool): Signer | undefined {
 
 const depthMax = 400
 
-/** Undefined for what is not JSON, or nests so deep that a walk through it would end the stack. */
+/**
+ * Returns undefined if the text is not JSON, or is nested so deeply that traversing it would
+ * overflow the stack.
+ */
 function parsed(text: string): unknown {
   if (!/^[[{]/.test(text) || depthOf(text) > depthMax) return undefined
   try {
@@ -287,7 +290,7 @@ function depthOf(text: string): number {
   return deepest
 }
 
-/** As `encode` writes, but of anything: keys sorted, no spaces. */
+/** Like `encode`, but for any value: sorted keys and no spaces. */
 export function canonical(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null'
   if (Array.isArray(value)) return `[${value.map(canonical).join(',')}]`

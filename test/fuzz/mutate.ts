@@ -1,9 +1,10 @@
-// Changed texts: what a broken disk, a bad connection or a stranger makes of a valid input. Bytes
-// travel as texts of the characters 0-255. Everything follows from the stream of chance.
+// Mutates a valid input as a faulty disk, a bad connection or an attacker might. Bytes are
+// represented as strings of the characters 0-255. The result depends only on the seeded random
+// generator.
 
 import type { Random } from '../sim/random.ts'
 
-/** No mutation makes a text longer than this, whatever it started from. */
+/** The maximum length of a mutated text, regardless of the original. */
 export const mutatedCharactersMax = 6 * 1024 * 1024
 
 const tokens = [
@@ -76,7 +77,10 @@ const numbers = [
   '1'.repeat(400),
   'NaN',
 ]
-/** Marks, halves of pairs, look-alikes, what folds or normalises into something else. */
+/**
+ * Combining marks, lone surrogates, look-alikes, and characters that change under case folding or
+ * normalization.
+ */
 const oddCharacters = [
   '\ufeff',
   '\ud800',
@@ -102,7 +106,7 @@ const oddCharacters = [
   '\u001b[2J',
 ]
 
-/** `text` with one to four changes; `others` are inputs that pieces are taken from. */
+/** Returns `text` with one to four mutations. Fragments may be copied from `others`. */
 export function mutateText(text: string, random: Random, others: readonly string[]): string {
   let changed = text
   for (let left = random.pick([1, 1, 1, 2, 3, 4]); left > 0; left--) {
@@ -112,7 +116,7 @@ export function mutateText(text: string, random: Random, others: readonly string
   return changed
 }
 
-/** The same for bytes: nothing but the characters 0-255 comes out. */
+/** The same for bytes: the result contains only the characters 0-255. */
 export function mutateBytes(text: string, random: Random, others: readonly string[]): string {
   const changed = mutateText(text, random, others)
   return /^[\0-\xff]*$/.test(changed) ? changed : Buffer.from(changed).toString('latin1')
@@ -198,7 +202,7 @@ function brokenUtf8(text: string, random: Random): string {
   return bytes.toString(random.bernoulli(500) ? 'utf8' : 'latin1')
 }
 
-/** Something again and again, or nested. */
+/** Repeats or nests a fragment many times. */
 function oversize(text: string, random: Random, at: number): string {
   const times = random.pick([50, 1_000, 20_000, 200_000])
   switch (random.int(5)) {

@@ -1,5 +1,5 @@
-// The readers of node/: frames, transfers, the local API's routes, the config, what schedulers and
-// supervisors print, records and marks on the disk.
+// Fuzzes the parsers of node/: frames, transfers, the routes of the local API, the config, the
+// output of schedulers and supervisors, and records and marks on disk.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -58,7 +58,7 @@ export function nodeTargets(corpus: Corpus): Target[] {
   return [...frames(corpus), ...api(corpus), ...texts, ...files(corpus)]
 }
 
-/** A stream that gives these bytes and ends. */
+/** Returns a stream that yields these bytes and then ends. */
 function pipeOf(bytes: Uint8Array): ReadingPipe {
   let at = 0
   const take = (count: number): Promise<Uint8Array | undefined> => {
@@ -121,7 +121,7 @@ const frames = (corpus: Corpus): Target[] => [
         for (let left = 100; left > 0; left--) {
           const header = await readHeader(pipe, bound)
           if (!header) return
-          requireThat(header.bytes <= bound, 'a length within its bound')
+          requireThat(header.bytes <= bound, 'the length is within its limit')
           if (header.kind === frameKind.error) await readError(pipe, header.bytes)
           textOf(await readBody(pipe, header.bytes))
         }
@@ -185,7 +185,7 @@ const frames = (corpus: Corpus): Target[] => [
         for (const name of ['a', 'b', 'c']) {
           const content = await reader.head(named(name))
           if (typeof content !== 'number') continue
-          requireThat(content <= 4 * 1024 * 1024, 'no more than a chunk')
+          requireThat(content <= 4 * 1024 * 1024, 'the content is at most one chunk')
           await reader.fill(new Uint8Array(content))
         }
         await reader.end()
@@ -205,7 +205,7 @@ const frames = (corpus: Corpus): Target[] => [
       await expecting(
         async () => {
           for await (const piece of log.serve(corpus.moments[0]!.site, input)) {
-            requireThat(piece.length === 1, 'a file that is not there')
+            requireThat(piece.length === 1, 'the response for a missing file is one byte')
           }
         },
         (error) => codeOf(error) === 'malformed',
@@ -214,7 +214,10 @@ const frames = (corpus: Corpus): Target[] => [
   },
 ]
 
-/** What was read, as a value that can be signed: not all that a node is asked is said to others. */
+/**
+ * Converts a parsed request to a value that can be signed. Not every part of a request is sent to
+ * other sites.
+ */
 function plain(value: unknown): unknown {
   if (typeof value === 'boolean') return 0
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
@@ -255,7 +258,7 @@ const queries = [
   'state=open&user=ada&limit=3',
 ]
 
-/** The server takes headers of so many bytes. */
+/** The server accepts headers of up to this many bytes. */
 const urlMax = 16 * 1024
 
 const api = (corpus: Corpus): Target[] => [
@@ -290,7 +293,7 @@ const api = (corpus: Corpus): Target[] => [
   },
 ]
 
-/** JSON can name characters that no text can hold. */
+/** JSON escapes can encode characters that are not valid in a text. */
 function escaped(text: string, random: Random): string {
   const odd = random.pick(['\\ud800', '\\udc00', '\\u0000', '\\u001b', '\\u2028', '\\u0041'])
   if (!random.bernoulli(250)) return text
@@ -333,12 +336,12 @@ const texts: readonly Target[] = [
             : (answer.row ?? '')
       requireThat(
         Buffer.byteLength(words) <= 512 && words.isWellFormed(),
-        'words that a refusal takes',
+        'the reason is valid in a refusal',
       )
       const factor = answer.kind === 'price' ? (answer.factorPermille ?? 1) : 1
       requireThat(
         Number.isSafeInteger(factor) && factor >= 1 && factor <= 1_000_000,
-        'a factor of bids',
+        'the factor is valid in a bid',
       )
     },
   },
@@ -360,7 +363,7 @@ const texts: readonly Target[] = [
     ],
     check(input) {
       for (const { project, month } of readUsageReport(usagePrefix + input)?.months ?? []) {
-        requireThat(!`${project}${month}`.includes('/'), 'parts of a key')
+        requireThat(!`${project}${month}`.includes('/'), 'the parts of a key contain no slash')
       }
     },
   },
@@ -407,7 +410,7 @@ const texts: readonly Target[] = [
         counts(...Object.values(totals), ...(Object.values(node ?? {}) as number[]))
         requireThat(
           reasons.every((reason) => reason.length > 0),
-          'a reason has words',
+          'the reason is not empty',
         )
         for (const { name: __, nodes: sizes = [], ...queue } of queues) {
           counts(...[queue, ...sizes].flatMap((one) => Object.values(one) as number[]))
@@ -471,7 +474,7 @@ const files = (corpus: Corpus): Target[] => [
         () => readMark(path),
         (error) => codeOf(error) === 'CORRUPT',
       )
-      if (mark) requireThat(mark.size === 5, 'only what was written')
+      if (mark) requireThat(mark.size === 5, 'only the mark that was written is accepted')
     },
   },
 ]

@@ -1,16 +1,16 @@
-// What valid inputs are made of, sorted by what it looks like: ids, names, amounts, notes of each
-// kind. A field that is exchanged for another of its kind passes every check of form.
+// Collects the values in valid inputs by their format: ids, names, amounts, and notes of each kind.
+// A field that is replaced with another value of the same format passes every format check.
 
 import type { Random } from '../sim/random.ts'
 
 export interface Pool {
-  /** Another text of the same look, if there is one. */
+  /** Returns another string of the same format, if there is one. */
   like(text: string, random: Random): string
-  /** Any text, number or list that a document has held. */
+  /** Returns any string, number or list that occurred in a document. */
   text(random: Random): string
   number(random: Random): number
   note(random: Random): string
-  /** Whose keys sign changed notes. */
+  /** The sites whose keys sign mutated notes. */
   readonly signers: ReadonlySet<string>
 }
 
@@ -34,7 +34,7 @@ const everybody: ReadonlySet<string> = new Set([
   'ada',
 ])
 
-/** All that stands in `inputs`, which are JSON texts, notes, or neither. */
+/** Collects all values in `inputs`, which may be JSON, notes, or other text. */
 export function poolOf(inputs: readonly string[], signers = everybody): Pool {
   const looks = new Map<string, Set<string>>()
   const numbers = new Set<number>([0])
@@ -52,7 +52,7 @@ export function poolOf(inputs: readonly string[], signers = everybody): Pool {
     try {
       addValue(JSON.parse(text))
     } catch {
-      // Not JSON after all.
+      // The text is not valid JSON.
     }
   }
   const addValue = (value: unknown): void => {

@@ -1,4 +1,4 @@
-// What fuzzing has found, each as the smallest input that showed it.
+// Regression tests for bugs that fuzzing found, each with the smallest input that reproduces it.
 // takes 10 s
 
 import { endpoints } from '../../node/api/endpoints/table.ts'
@@ -18,9 +18,9 @@ import { assert, suite } from '../harness.ts'
 import { identityOf } from '../sim/site/identity.ts'
 import { bytesKept } from './memory.ts'
 
-const t = suite('found by fuzzing')
+const t = suite('fuzzing regressions')
 
-t('a token has one text: no byte order mark, no bytes that are no UTF-8', () => {
+t('rejects a token with a byte order mark or invalid UTF-8', () => {
   const token = formatJoinToken({
     federation: 'ab'.repeat(32) as never,
     name: 'name',
@@ -43,14 +43,14 @@ t('a token has one text: no byte order mark, no bytes that are no UTF-8', () => 
   assert.refused(parseJoinToken(said(bytes)), 'malformed')
 })
 
-t('a script of the largest size is read, whatever its directives are', () => {
+t('parses a script of the maximum size, whatever its directives', () => {
   const scripts = [
     `#GRID${' a'.repeat(500_000)}`,
     `#SBATCH -${'H'.repeat(1_000_000)}`,
     `#GRID${' --in=a'.repeat(140_000)}`,
     `#SBATCH --export=${'a,'.repeat(400_000)}a`,
   ]
-  // In proportion, too, where lines are joined, quotes left open and lists nested.
+  // Parsing is also linear with continued lines, unclosed quotes and nested lists.
   const others = [
     '#PBS -N x\\\n'.repeat(90_000),
     `#PBS ${'"a '.repeat(300_000)}`,
@@ -69,7 +69,7 @@ t('a script of the largest size is read, whatever its directives are', () => {
   }
 })
 
-t('long lists of an option take time in proportion', () => {
+t('parses long option lists in linear time', () => {
   const numbers = Array.from({ length: 100_000 }, (_, at) => 2 * at).join(',')
   assert.equal(assert.accepted(readJobOption('array', numbers)).array?.tasks.length, 100_000)
   const again = Array.from({ length: 50_000 }, () => '0-199998:2').join(',')
@@ -79,7 +79,7 @@ t('long lists of an option take time in proportion', () => {
   assert.ok(treatSbatchOption('export', names.join(',')).ok)
 })
 
-t('what Slurm prints makes no count that is none', () => {
+t("never derives an invalid count from Slurm's output", () => {
   assert.equal(parseIndexes(Array.from({ length: 1_000 }, () => '0-999999').join(',')), null)
   assert.equal(parseIndexes('0-999999:1')?.length, 1_000_000)
   assert.equal(parseNodes('n|p|idle|1/1/1/3|N/A|x|1:00|\n'), undefined)
@@ -88,14 +88,14 @@ t('what Slurm prints makes no count that is none', () => {
   assert.ok(parseExit('3:11111111111111111') <= 255)
 })
 
-t("a supervisor's record holds no exit code or time that a report cannot carry", () => {
+t("a supervisor's record yields only exit codes and times that are valid in a report", () => {
   assert.equal(parseEnd('end exited 256 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd('end exited -7 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd(`end exited 0 ${'9'.repeat(15)}\n\n\ndone\n`, 7), undefined)
   assert.ok(Number.isSafeInteger(parseTimes(`${'9'.repeat(20)}m1s`)))
 })
 
-t('what JSON can say and no statement can hold stops at the door of the local API', () => {
+t('the local API rejects JSON values that a statement cannot encode', () => {
   const words = [
     '{"verb":"dispute","hold":"abcd","contested":"1","reason":"\\ud800","doc":""}',
     '{"verb":"settle","site":"a","amount":"5","payer":"us","reference":"\\udc00"}',
@@ -110,7 +110,7 @@ t('what JSON can say and no statement can hold stops at the door of the local AP
   }
 })
 
-t('what is quoted of a wrong value can be said back', () => {
+t('an error that quotes an invalid value can itself be encoded', () => {
   const shape = union('kind', { a: record({ b: text({ bytesMax: 8 }) }) })
   for (const wrong of [
     { kind: `${'x'.repeat(63)}\u{1f600}` },
@@ -123,7 +123,7 @@ t('what is quoted of a wrong value can be said back', () => {
   }
 })
 
-t('a name that was seen does not keep the note that it stood in', () => {
+t('a cached signer name does not retain the note that contained it', () => {
   const before = bytesKept()
   for (let at = 0; at < 40; at++) {
     const note = `${'x'.repeat(1_000_000)}\n\n— a-name-of-many-${at}.example/gridnode/s1 AAAAAAAA\n`
@@ -132,7 +132,7 @@ t('a name that was seen does not keep the note that it stood in', () => {
   assert.ok(bytesKept() - before < 20_000_000)
 })
 
-t('half of a character in an expression is refused, not met when it is evaluated', () => {
+t('a lone surrogate in an expression is rejected at parse time, not during evaluation', () => {
   for (const text of ['os == "\udfff"', 'size(os) > 9 || os.startsWith("\ud800")']) {
     assert.refused(compileRequirement(text), 'syntax')
   }

@@ -1,6 +1,6 @@
-// What every target demands, said in few words.
+// Provides the assertions that all fuzz targets use.
 
-/** A promise that an input has broken. */
+/** An invariant that an input has violated. */
 export class Breach extends Error {
   override readonly name = 'Breach'
 }
@@ -17,7 +17,7 @@ export function same(again: string | Uint8Array | undefined, input: string | Uin
   throw new Breach(`accepted, but its own text is another:\n${both}`)
 }
 
-/** Errors of this kind, and no others, may leave `work`. */
+/** Asserts that `work` throws only errors of this kind. */
 export function onlyThrows<T>(
   work: () => T,
   isExpected: (error: unknown) => boolean,

@@ -1,4 +1,4 @@
-// The first bytes of a connection to the port, the hello of a link, and the relay protocol.
+// Fuzzes the first bytes of a connection to the port, the hello of a link, and the relay protocol.
 
 import { parseHello } from '../../node/net/routes/hello.ts'
 import { parsePreamble, ticketPreamble } from '../../node/net/routes/preamble.ts'

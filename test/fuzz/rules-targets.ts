@@ -1,5 +1,5 @@
-// The readers of protocol/rules: statements, jobs and their options, what the market says, trees,
-// membership, proofs, private documents, books.
+// Fuzzes the parsers of protocol/rules: statements, jobs and their options, market messages, trees,
+// membership, evidence, private documents and ledger state.
 
 import { fromHex } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
@@ -86,7 +86,9 @@ import type { Target } from './target.ts'
 
 const detailMax = 3_000_000
 
-/** What is refused says why, in a text that quotes no more than came. */
+/**
+ * Asserts that a refusal has a reason, and that its message is bounded by the size of the input.
+ */
 function detailed(read: Outcome<unknown, { readonly reason: string }>, input: string): void {
   if (read.ok) return
   const { reason, ...rest } = read.refusal
@@ -118,9 +120,9 @@ const signed = (corpus: Corpus): Target[] => [
       const read = decodeMessage(input)
       detailed(read, input)
       if (!read.ok) return
-      // Keys that are not known are passed over, and gone then.
+      // Unknown keys are ignored, and are missing from the encoded result.
       const known = encodeMessage(read.value)
-      requireThat(known.length <= input.length, 'nothing is made up')
+      requireThat(known.length <= input.length, 'the encoded message is no longer than the input')
       const again = decodeMessage(known)
       same(again.ok ? encodeMessage(again.value) : again.refusal.detail, known)
     },
@@ -263,7 +265,7 @@ const market = (corpus: Corpus): Target[] => {
         detailed(compiled, input)
         if (!compiled.ok) return
         const { position = 0 } = compiled as { position?: number }
-        requireThat(position <= input.length, 'a position within the text')
+        requireThat(position <= input.length, 'the position is within the text')
         for (const offer of [
           goodOffer(),
           goodOffer({
@@ -274,7 +276,7 @@ const market = (corpus: Corpus): Target[] => {
           }),
         ]) {
           const met = compiled.value(offerAttributes(offer))
-          if (met.ok) requireThat(typeof met.value === 'boolean', 'true or false')
+          if (met.ok) requireThat(typeof met.value === 'boolean', 'the result is a boolean')
           else detailed(met, input)
         }
       },
@@ -376,7 +378,8 @@ const jobs = (corpus: Corpus): Target[] => [
       if (!document.ok) return
       const committed = { doc: trancheCommitment(document.value), tasks: 10 }
       const tasks = trancheTasks(document.value, committed)
-      if (tasks) requireThat(rangesSize(tasks) === 10, 'as many as were paid for')
+      if (tasks)
+        requireThat(rangesSize(tasks) === 10, 'the number of tasks matches the number paid for')
     },
   },
 ]
@@ -418,7 +421,7 @@ const trees: readonly Target[] = [
       const manifest = unpackManifest({ chunks: [chunk], sizeBytes: raw.length }, raw)
       if (!manifest.ok) return void describeStageRefusal(manifest.refusal)
       const again = packTree(manifest.value)
-      requireThat(again.ok, 'what was read can be packed')
+      requireThat(again.ok, 'the parsed value can be packed')
       if (again.ok) same(latin1(again.value.chunks[0]!.bytes), latin1(raw))
     },
   },
@@ -541,7 +544,10 @@ const proofs = (corpus: Corpus): Target[] => [
       detailed(checked, input)
       if (!checked.ok) return
       const signers = corpus.signers(input)
-      requireThat(signers.has(checked.value.accused), 'the accused has signed something of it')
+      requireThat(
+        signers.has(checked.value.accused),
+        'the accused site has signed a part of the evidence',
+      )
     },
   },
   {

@@ -1,5 +1,5 @@
-// Scripts and command lines of the schedulers, and the patterns of their output files: whatever is
-// in them is read or refused, in bounds.
+// Fuzzes the scripts and command lines of the schedulers, and the patterns of their output files.
+// Any input is either parsed or rejected, within limits.
 
 import { limits } from '../../protocol/base/limits.ts'
 import { dialects } from '../../protocol/rules/jobs/job.ts'
@@ -57,7 +57,10 @@ export const scriptTargets: readonly Target[] = [
           for (const count of [cores, memoryMib, walltimeSeconds]) {
             requireThat(Number.isSafeInteger(count) && count >= 1, `a count: ${count}`)
           }
-          requireThat(chunks === undefined || layoutError(chunks) === undefined, 'chunks that fit')
+          requireThat(
+            chunks === undefined || layoutError(chunks) === undefined,
+            'the chunks form a valid layout',
+          )
           continue
         }
         requireThat(read.refusal.faults.length > 0, 'a fault')
@@ -82,7 +85,11 @@ export const scriptTargets: readonly Target[] = [
       const args = input.split(' ').slice(0, 2_000)
       for (const dialect of dialects) {
         const read = readArguments(dialect, args)
-        if (read.ok) requireThat(read.value.operands.length <= args.length, 'no more words')
+        if (read.ok)
+          requireThat(
+            read.value.operands.length <= args.length,
+            'there are no more operands than arguments',
+          )
         else requireThat(read.refusal.faults.length > 0, 'a fault')
       }
     },
@@ -115,7 +122,10 @@ export const scriptTargets: readonly Target[] = [
         )
         const inside = (path = 'x'): boolean =>
           !path.startsWith('/') && !path.split('/').includes('..') && path !== ''
-        requireThat(inside(paths.out) && inside(paths.error), 'a path inside')
+        requireThat(
+          inside(paths.out) && inside(paths.error),
+          "the paths are inside the job's directory",
+        )
       }
     },
   },

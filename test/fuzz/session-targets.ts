@@ -1,4 +1,4 @@
-// The frames of streamed sessions, and the replies of the process that forwards a port.
+// Fuzzes the frames of streamed sessions, and the replies of the process that forwards a port.
 
 import { PassThrough } from 'node:stream'
 import { parsePortEnd, parsePortReply, readFrames } from '../../node/web/session.ts'
@@ -57,7 +57,7 @@ export function sessionTargets(): Target[] {
         const bytes = encodeFrame({ kind: 'data', bytes: Buffer.from(input) }).fill(1, 0, 1)
         const frame = parseFrame(bytes)
         if (frame.ok)
-          requireThat(parseFrame(encodeFrame(frame.value)).ok, 'a frame can be passed on')
+          requireThat(parseFrame(encodeFrame(frame.value)).ok, 'a frame can be forwarded')
       },
     },
     {

@@ -1,4 +1,4 @@
-// The parsers of sign-on: the proxy's header, authenticated names, and attempts.
+// Fuzzes the parsers of sign-on: the proxy's header, authenticated names, and attempts.
 
 import { openAttempts } from '../../node/console/sign-on/attempts.ts'
 import { userNameOf } from '../../node/console/sign-on/identity.ts'

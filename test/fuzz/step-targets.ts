@@ -1,7 +1,7 @@
-// Every handler of the machine: changed messages and events meet sites at many moments. A step
-// never breaks; what cannot be read changes nothing but a counter; what is written can be stored,
-// what is said can be read by the other side, both in proportion to what came; the records keep
-// what the simulator's oracle demands, also when time goes on.
+// Fuzzes every handler of the state machine by applying mutated messages and events to many site
+// snapshots. A step never throws, and unparsable input changes only a counter. Every write can be
+// stored and every sent message can be parsed by the peer, both in proportion to the input. The
+// records satisfy the simulator's oracle, also as time advances.
 
 import { encode } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -23,7 +23,10 @@ import type { Target } from './target.ts'
 
 const sites = ['a', 'b', 'c', 'd', 'z'].map((letter) => `site-${letter}.example` as SiteName)
 
-/** Records and effects of one step: some for its turn, and so many for each hundred characters. */
+/**
+ * The limit on the records and effects of one step: a fixed part, and a part per hundred characters
+ * of input.
+ */
 const perStepMax = 400
 const perHundredMax = 3
 
@@ -64,7 +67,8 @@ const messages = (corpus: Corpus): Target => ({
 })
 
 function drawMessage(encoded: string, random: Random, corpus: Corpus, pool: Pool): string {
-  // As it is at another moment, to another site, or by another one; else changed.
+  // Sometimes replay it unchanged at another time, to another site or from another sender.
+  // Otherwise mutate it.
   if (random.bernoulli(100)) return encoded
   return random.bernoulli(700)
     ? mutateDocument(encoded, random, pool)
@@ -85,12 +89,13 @@ const gossip = (corpus: Corpus): Target => ({
       if (judged.verdict !== 'accept') continue
       checkStep(moment, { ...judged.event, at: moment.nowMs } as Event)
     }
-    requireThat(view.writes().length === 0, 'judging changes nothing')
+    requireThat(view.writes().length === 0, 'validation writes nothing')
   },
 })
 
 /**
- * Things that happen at the node itself: true, but late, twice, out of order, of other tranches.
+ * Fuzzes the daemon's local events. They are valid, but late, duplicated, out of order, or for
+ * other tranches.
  */
 const events = (corpus: Corpus): Target => {
   // A record cannot hold `undefined`, which is the issuer of an administrator's request.
@@ -114,7 +119,10 @@ const events = (corpus: Corpus): Target => {
   }
 }
 
-/** Ids become ids of the moment, times and sizes others of their type; the rest stays true. */
+/**
+ * Replaces ids with ids from the snapshot, and times and sizes with other values of their type. The
+ * rest stays valid.
+ */
 function exchanged(value: unknown, random: Random, moment: Moment): unknown {
   if (Array.isArray(value)) return value.map((one) => exchanged(one, random, moment))
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
@@ -154,7 +162,7 @@ function idsOf(key: string, { tables }: Moment): readonly unknown[] {
   }
 }
 
-/** One step at a moment, and what becomes of it in a minute and in two days. */
+/** Runs one step on a snapshot, and checks the state after a minute and after two days. */
 export function checkStep(moment: Moment, event: Event): Stepped {
   const stepped = step(moment.self, moment.tables, event)
   checkSize(stepped, 'encoded' in event ? event.encoded.length : 20_000)
@@ -176,7 +184,7 @@ function checkSize({ writes, effects }: Stepped, characters: number): void {
   requireThat(effects.length <= most, `${effects.length} effects for ${characters} characters`)
 }
 
-/** What a node does with a step: it stores, sends, and goes on. */
+/** Applies a step as the daemon does: it stores the writes, sends the messages, and continues. */
 function take({ site, self }: Moment, tables: Tables, stepped: Stepped): void {
   for (const { table, value } of stepped.writes) {
     if (!volatileTables.has(table) && value !== undefined) pack(value)
@@ -188,7 +196,7 @@ function take({ site, self }: Moment, tables: Tables, stepped: Stepped): void {
       const read = decodeMessage(encoded)
       const why = read.ok ? '' : read.refusal.detail
       requireThat(read.ok, `${self.site} says what cannot be read: ${why}`)
-      requireThat(encoded.length <= limits.messageBytes, 'a message within its bound')
+      requireThat(encoded.length <= limits.messageBytes, 'a message is within its size limit')
     } else if (effect.kind === 'answer') JSON.stringify(effect.answer, bigints)
   }
   encode([...(tables.get('counters')?.keys() ?? [])])

@@ -1,5 +1,5 @@
-// One thing that is fuzzed, and how: inputs are drawn, checked, and the first that breaks is cut
-// down to what still breaks it. The same seed and count draw the same inputs.
+// Defines a fuzz target and runs it. Inputs are generated and checked, and the first failing one is
+// minimized. The same seed and count generate the same inputs.
 
 import { seededRandom, type Random } from '../sim/random.ts'
 import { mutateDocument } from './mutate-value.ts'
@@ -8,14 +8,17 @@ import { poolOf, type Pool } from './pool.ts'
 
 export interface Target {
   readonly name: string
-  /** Valid inputs that changed ones are made of; of bytes, texts of the characters 0-255. */
+  /** The valid inputs to mutate. Bytes are strings of the characters 0-255. */
   readonly seeds: () => readonly string[]
   readonly bytes?: boolean
-  /** In place of the general mutations. */
+  /** Replaces the general mutations. */
   readonly draw?: (random: Random, seeds: readonly string[], pool: Pool) => string
-  /** How much a case costs, beside that of a small decoder. */
+  /** The cost of a case, relative to that of a small decoder. */
   readonly cost: number
-  /** Throws when the input breaks a promise; what the code under test throws counts as well. */
+  /**
+   * Throws if the input violates an invariant. An exception from the code under test is also a
+   * failure.
+   */
   readonly check: (input: string) => void | Promise<void>
 }
 
@@ -29,7 +32,7 @@ export interface Result {
   readonly target: string
   readonly cases: number
   readonly slowestMs: number
-  /** Of the slowest case. */
+  /** The input of the slowest case. */
   readonly slowestInput: string
   readonly failure: Failure | undefined
 }
@@ -37,13 +40,13 @@ export interface Result {
 export interface Budget {
   readonly seed: number
   readonly cases: number
-  /** Asked before each case. */
+  /** Called before each case. */
   readonly goOn?: () => boolean
 }
 
 /**
- * A case that takes more processor time is a failure: work must be in proportion to what came. How
- * busy the machine is does not count.
+ * A case that uses more CPU time fails, because work must be proportional to the input. The
+ * machine's load does not affect this measure.
  */
 const msMaxOf = (input: string): number => 10_000 + input.length / 200
 
@@ -108,7 +111,7 @@ function tooSlow(target: Target, input: string, ms: number): Failure | undefined
 const shrinkTries = 2_000
 const shrinkMs = 20_000
 
-/** Leaves out pieces, large ones first, as long as something still breaks. */
+/** Removes pieces of the input, largest first, as long as it still fails. */
 async function shrink(target: Target, failure: Failure): Promise<Failure> {
   let smallest = failure
   const end = performance.now() + shrinkMs
@@ -125,7 +128,7 @@ async function shrink(target: Target, failure: Failure): Promise<Failure> {
   return smallest
 }
 
-/** A saved input: UTF-16 in base64, so that half a pair survives. */
+/** Encodes an input as UTF-16 in base64, which preserves lone surrogates. */
 export function saved(input: string): string {
   return Buffer.from(input, 'utf16le').toString('base64')
 }

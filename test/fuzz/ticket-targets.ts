@@ -1,4 +1,4 @@
-// The parsers of ticket messages, and of what S3 servers and registries send.
+// Fuzzes the parsers of ticket messages, and of responses from S3 servers and registries.
 
 import { DataError } from '../../node/data/interface.ts'
 import { parseChallenge, parseToken } from '../../node/data/registry-token.ts'

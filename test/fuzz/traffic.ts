@@ -1,6 +1,6 @@
-// Three or four sites that do all there is to do with one another: jobs and arrays, claims on the
-// way, allocations, disputes, settlements, heads, receipts, proofs, cancellations, lost links. What
-// is said passes through one function, which may listen or put something else in its place.
+// Simulates all kinds of traffic among three or four sites: jobs and arrays, interim claims,
+// allocations, disputes, settlements, heads, receipts, evidence, cancellations and lost links.
+// Every message passes through one function, which may record or replace it.
 
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import type { SiteName, TrancheId } from '../../protocol/base/ids.ts'
@@ -39,11 +39,11 @@ export interface Hooks {
   readonly hasRentals?: boolean
   /** Sites run jobs under a pool of two accounts. */
   readonly hasPool?: boolean
-  /** What comes to `to` in place of what `from` said. */
+  /** Returns what `to` receives instead of the message that `from` sent. */
   readonly said?: (from: Site, to: Site, encoded: string, nowMs: number) => readonly string[]
-  /** What happens at the site in place of what would, other than messages. */
+  /** Returns the events that replace a local event at the site. Messages do not pass through it. */
   readonly happens?: (site: Site, testEvent: TestEvent) => readonly TestEvent[]
-  /** After everything that was done at a site. */
+  /** Called after every action at a site. */
   readonly after?: (site: Site, nowMs: number) => void
 }
 
@@ -63,7 +63,7 @@ interface Running {
 
 const secret = '5e'.repeat(16)
 
-/** A walk of so many turns; chance decides what is done in each. */
+/** Runs this many turns, each with a random action. */
 export function walk(count: number, turns: number, random: Random, hooks: Hooks = {}): Traffic {
   const market: Partial<Self['market']> = {
     interimSeconds: 6,
@@ -235,7 +235,7 @@ function submit(doings: Doings, site: Site, turn: number): void {
   happens(site, { kind: 'jobSubmitted', request: 'r', job, ...alter })
 }
 
-/** Requests a quote for a rental, and books one machine at every site. */
+/** Requests a quote for a rental, and reserves one machine at every site. */
 function rent({ sites, random, happens, world }: Doings, site: Site, turn: number): void {
   const job = jobWith({
     nonce: turn.toString(16).padStart(32, '0'),
@@ -282,7 +282,7 @@ function word(site: Site, other: Site, random: Random): OperatorRequest {
   ])
 }
 
-/** Carries messages and does what is asked for until nothing is left. */
+/** Delivers messages and performs the requested effects until none remain. */
 function pump(doings: Doings): void {
   const { sites, world, happens, hooks } = doings
   for (let rounds = 0; rounds < 3_000; rounds++) {
@@ -420,7 +420,7 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
   }
 }
 
-/** Gossip, as the topic's validator lets it pass. */
+/** Delivers gossip if the topic's validator accepts it. */
 function publish(
   { sites, world, happens, hooks }: Doings,
   from: Site,

@@ -1,4 +1,4 @@
-// The readers of what identifies a user: the signed header of a request, public SSH keys, tokens,
+// Fuzzes the parsers of user credentials: the signed header of a request, public SSH keys, tokens,
 // login keys, vouch notes and key requests.
 
 import { formatGreeting, readGreeting } from '../../cli/base/remote/greeting.ts'

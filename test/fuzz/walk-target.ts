@@ -1,6 +1,6 @@
-// Whole walks with a site that means harm: what it says comes changed, late, twice or not at all,
-// while the others go on as they are. They keep all that the oracle demands, prove no lie of one
-// another, and speak to each other without end nowhere.
+// Fuzzes complete runs with one hostile site, whose messages are mutated, delayed, duplicated or
+// dropped. The honest sites must satisfy the oracle, produce no evidence against each other, and
+// never exchange messages endlessly.
 
 import { draft, type Tables } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
@@ -15,11 +15,11 @@ import { walk } from './traffic.ts'
 
 const countersMax = 250
 const heardMax = 150
-/** Of one table, at the end of a walk of a dozen jobs. */
+/** The limit on the records in one table, after a run with a dozen jobs. */
 const recordsMax = 2_500
 const liarName = 'site-c.example'
 
-/** An input is the number of a walk. */
+/** An input is the number of a run. */
 export function walkTarget(corpus: Corpus): Target {
   return {
     name: 'walks with a hostile site',
@@ -33,7 +33,7 @@ export function walkTarget(corpus: Corpus): Target {
   }
 }
 
-/** All that the liar has to work with was said in this very walk, and its keys are its own. */
+/** The hostile site uses only messages from this run, and only its own keys. */
 function hostileWalk(seed: number, corpus: Corpus): void {
   const random = seededRandom(seed, 'hostile walk')
   const often = random.pick([30, 150, 500])
@@ -71,7 +71,7 @@ function hostileWalk(seed: number, corpus: Corpus): void {
       }
     },
     happens(_site, testEvent) {
-      // The own world of each is honest, but it may say a thing again.
+      // Local events are honest at every site, but they may be duplicated.
       const again = testEvent.kind !== 'jobSubmitted' && random.bernoulli(20)
       return again ? [testEvent, testEvent] : [testEvent]
     },

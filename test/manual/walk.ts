@@ -1,5 +1,5 @@
 // Follows docs/OPERATING.md on the machine of `b.example`, from the installation through restore
-// and upgrade, and then checks what a guest's job and a second user can reach. It runs on the
+// and upgrade, and then checks what a guest's job and a second user can access. It runs on the
 // campus and under a real systemd.
 
 import type { PeerRow } from '../../protocol/api/jobs.ts'
@@ -129,7 +129,7 @@ async function checkAccess(site: Terminal, member: Member, taskFile: string): Pr
   assert.equal(opened(await site.run('bob', asJob(probe))), [])
 }
 
-/** The sections that are not part of the set-up. */
+/** Runs the sections that are not part of the setup. */
 export async function followTheRest(site: Terminal): Promise<void> {
   assert.match(await site.follow('Monthly reports'), /month,user,project/i)
   await site.follow('Maintenance')

@@ -1,5 +1,5 @@
 // Tests attachments between two chunk stores: which trees need no fetch, the sender's window, and
-// what a receiver does with data that it did not ask for.
+// how a receiver handles unrequested data.
 
 import { join } from 'node:path'
 import { attachmentBytesMax, encodeAttachment } from '../../node/attachments/format.ts'
@@ -56,7 +56,7 @@ async function openPair(ctx: Context, { accepts = true, spoolBytes = 2 ** 30 } =
     const reports = [{ tranche, revision, phase: 'running' as const, tasks }]
     outbox.send(receiver, { kind: 'reports', reports })
   }
-  /** Takes a tree as a site does, and returns the number of chunks that it had to fetch. */
+  /** Receives a tree as a site does, and returns the number of chunks that it had to fetch. */
   const take = async (treeHash: Hash): Promise<number> => {
     if (await inbox.store(sender, { treeHash, owner })) return 0
     const source = wireTo(from.store)
@@ -77,7 +77,7 @@ t('[ATTACH-2] one attachment precedes the report of many tasks, and is sent once
   assert.equal([to.store.usage().chunks, await to.store.owners()], [9, [owner]])
 })
 
-t('[ATTACH-2] inputs follow the documents; of a large tree, only the manifest', async (ctx) => {
+t('[ATTACH-2] inputs follow the documents, but only the manifest of a large tree', async (ctx) => {
   const { outbox, frames, document, treeOf, take } = await openPair(ctx)
   const tree = (document.inputs = await treeOf(randomBytes(64 * 1024)))
   outbox.send(receiver, {

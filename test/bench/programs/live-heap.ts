@@ -1,5 +1,5 @@
-// Loaded into a daemon before its own program. On SIGUSR2, it collects garbage and writes the size
-// of the heap in bytes to a file named after the process, in the directory GRIDNODE_BENCH_HEAPS.
+// Preloaded into a daemon. On SIGUSR2, it collects garbage and writes the size of the heap in bytes
+// to a file named after the process, in the directory GRIDNODE_BENCH_HEAPS.
 
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

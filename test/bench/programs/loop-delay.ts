@@ -1,5 +1,5 @@
-// Loaded into a node before its own program: writes how late its loop was, in milliseconds, for 99
-// of 100 looks since the last line, into the file that GRIDNODE_BENCH_DELAYS names.
+// Preloaded into a daemon. It writes the 99th percentile of the event loop delay since the previous
+// line, in milliseconds, to the file named by GRIDNODE_BENCH_DELAYS.
 
 import { appendFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'

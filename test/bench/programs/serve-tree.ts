@@ -1,6 +1,6 @@
-// One end of the staging bench, as a process of its own: takes a file into a chunk store and serves
-// its tree over the real network until its input closes. Prints one line of JSON: its address and
-// the tree's hash.
+// The server process of the staging benchmark. It imports a file into a chunk store and serves its
+// tree over the real network until standard input closes. It prints one line of JSON with its
+// address and the tree's hash.
 
 import { join } from 'node:path'
 import { startNetwork } from '../../../node/net/network.ts'

@@ -1,5 +1,5 @@
-// Prints how much more memory a node has by a web console that nobody opens, in bytes, and how many
-// timers keep it awake. What the other sockets need as well is loaded before.
+// Prints the memory in bytes that an unused web console adds to a daemon, and the number of timers
+// that it keeps active. Modules that the other sockets also need are loaded first.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -43,7 +43,7 @@ async function canConnect(from: CampusSite, to: SiteId, port: number): Promise<b
   return (await from.user('ada').attempt(probe)).code === 0
 }
 
-t('the firewalls block all connections in, and those out that bypass the proxy', async () => {
+t('the firewalls block inbound connections, and outbound ones that bypass the proxy', async () => {
   const [hub, proxied] = [campus.site('hub'), campus.site('proxied')]
   assert.equal(
     await Promise.all([

@@ -1,5 +1,5 @@
-// Tests `invoice`, `balance` and `reputation` with real exports and with a node's stream of its
-// log: what they print, and what they refuse.
+// Tests the output and errors of `invoice`, `balance` and `reputation`, with real exports and with
+// a log streamed by the daemon.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ const terms = {
 }
 const wide = { columns: 110 }
 
-/** The three sites' exports in one folder. */
+/** Exports the three sites into one folder. */
 async function ledgers(ctx: Context): Promise<string> {
   const { a, b, c } = threeSites()
   const folder = ctx.tmp()
@@ -26,7 +26,9 @@ async function ledgers(ctx: Context): Promise<string> {
   return folder
 }
 
-/** A node with that site's log, to whose questions the named one has no answer. */
+/**
+ * Starts a daemon with this site's log. The site `challenged` has an unanswered challenge from it.
+ */
 async function nodeOf(
   ctx: Context,
   { name, tables }: TestSite,
@@ -54,7 +56,7 @@ function parsed<T>({ out, code, err }: Ran): T {
   return JSON.parse(out) as T
 }
 
-t('balance: with each site and in all', async (ctx) => {
+t('balance shows the amounts for each site and their total', async (ctx) => {
   const folder = await ledgers(ctx)
   const args = ['balance', '--as', 'a.example', '--from', folder]
   const { code, out } = await run(ctx, args, wide)
@@ -88,7 +90,7 @@ c.example  a.example  259 days  2025-07-30     0.20
   )
 })
 
-t('balance: what is claimed and disputed, from the node', async (ctx) => {
+t('balance shows claimed and disputed amounts from the daemon', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
   const { hold, usage } = ran(deal, 300_000, 2 * dayMs)
@@ -114,7 +116,7 @@ t('balance: what is claimed and disputed, from the node', async (ctx) => {
   assert.match(out, /owed by us {4}0\.60 {5}0\.10 {6}0\.05 {5}0\.15/)
 })
 
-t('balance: nothing owed', async (ctx) => {
+t('balance reports when nothing is owed', async (ctx) => {
   const { c } = threeSites()
   const lonely = {
     ...c,
@@ -129,7 +131,7 @@ t('balance: nothing owed', async (ctx) => {
   assert.equal(out, 'c.example has no balances with other sites.\n')
 })
 
-t('netting: a circle, and the statements that would settle it', async (ctx) => {
+t('netting finds a cycle of debts, and the statements that would settle it', async (ctx) => {
   const folder = await ledgers(ctx)
   const shown = await run(ctx, ['balance', '--netting', '--from', folder], wide)
   assert.equal(shown.code, 0)
@@ -141,7 +143,7 @@ t('netting: a circle, and the statements that would settle it', async (ctx) => {
   assert.match(less.out, 'no cycle among 1 debt: nothing to net')
 })
 
-t('invoice: text, from any of the two ledgers', async (ctx) => {
+t("invoice prints text from either party's ledger", async (ctx) => {
   const folder = await ledgers(ctx)
   const args = ['invoice', 'b.example', '--from', join(folder, 'a.example')]
   const { out, code } = await run(ctx, args, wide)
@@ -154,7 +156,7 @@ t('invoice: text, from any of the two ledgers', async (ctx) => {
   assert.match(back.out, /closing balance +0\.35 cr\n/)
 })
 
-t('invoice: a period, and JSON that cites the statements', async (ctx) => {
+t('invoice selects a period, and its JSON cites the statements', async (ctx) => {
   const { a, b, deal } = threeSites()
   paid(deal, 70_000, 20 * dayMs)
   const directory = await nodeOf(ctx, a)
@@ -193,21 +195,24 @@ t('invoice: a period, and JSON that cites the statements', async (ctx) => {
   assert.equal([may.openingBalance, may.closingBalance, may.lines], ['0', '0', []])
 })
 
-t('invoice: HTML is escaped, without scripts or anything loaded', async (ctx) => {
+t('invoice escapes its HTML, which has no scripts or external resources', async (ctx) => {
   const folder = await ledgers(ctx)
   const args = ['invoice', 'b.example', '-f', 'html', '--from', join(folder, 'a.example')]
   const { out } = await run(ctx, args)
   assert.match(out, /^<!DOCTYPE html>\n<html lang="en">\n/)
   assert.match(out, 'bank &lt;7&gt; &amp; &quot;co&quot;')
   assert.match(out, 'Closing balance: a.example owes b.example')
-  assert.ok(!/<script|<link|<img|src=|href=|url\(|@import|https?:/.test(out), 'nothing is loaded')
+  assert.ok(
+    !/<script|<link|<img|src=|href=|url\(|@import|https?:/.test(out),
+    'no external resource is loaded',
+  )
   assert.equal(unclosed(out.slice(out.indexOf('<html'))), [])
   const css = /<style>(.*)<\/style>/.exec(out)?.[1] ?? ''
   assert.ok(css.includes('@page { size: A4') && !css.includes('&'), css)
 })
 
 t(
-  'invoice: every format has number, addresses, due date and the total in a currency',
+  'every invoice format has a number, addresses, a due date and a total in a currency',
   async (ctx) => {
     const { a, b } = threeSites()
     const [atA, atB] = [await nodeOf(ctx, a), await nodeOf(ctx, b)]
@@ -241,13 +246,13 @@ t(
   },
 )
 
-t('balance: a debt has an age, a due date and a value', async (ctx) => {
+t('balance shows the age, due date and value of a debt', async (ctx) => {
   const directory = await nodeOf(ctx, threeSites().a)
   const { out } = await run(ctx, ['balance', 'b.example', '--dir', directory], wide)
   assert.match(out, /\na\.example +b\.example +\d+ days +2025-07-14 +0\.35 +0\.09\n/)
 })
 
-t('invoice: a usage record for each final usage', async (ctx) => {
+t('invoice writes a usage record for each final claim', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
   // Four core-hours on one core each, within an hour.
@@ -275,7 +280,7 @@ t('invoice: a usage record for each final usage', async (ctx) => {
   assert.match(out, '<urf:Charge urf:unit="credit">0.100000</urf:Charge>')
 })
 
-/** Tags that do not pair up: a second look at what the writer promises. */
+/** Returns the unbalanced tags, as an independent check of the markup writer. */
 function unclosed(markup: string): string[] {
   const open: string[] = []
   const wrong: string[] = []
@@ -290,20 +295,29 @@ function unclosed(markup: string): string[] {
   return [...wrong, ...open, ...(/[<>]/.test(stray) ? ['stray'] : [])]
 }
 
-t('reputation: each given ledger in turn, with the entries that made it', async (ctx) => {
-  const folder = await ledgers(ctx)
-  const { out, code } = await run(
-    ctx,
-    ['reputation', 'b.example', '--from', folder, '--at', '2025-06-16'],
-    wide,
-  )
-  assert.equal(code, 0)
-  assert.match(out, /^b\.example as seen by a\.example, 2025-06-16 00:00:00Z\n {2}score {3}521 of/)
-  assert.match(out, /b\.example as seen by c\.example/)
-  assert.match(out, /^a\.example +13 {2}[0-9a-f]{12} {2}[0-9a-f]{12} {2}host {2}delivered +0\.50 /m)
-})
+t(
+  'reputation shows the score from each given ledger, with the contributing entries',
+  async (ctx) => {
+    const folder = await ledgers(ctx)
+    const { out, code } = await run(
+      ctx,
+      ['reputation', 'b.example', '--from', folder, '--at', '2025-06-16'],
+      wide,
+    )
+    assert.equal(code, 0)
+    assert.match(
+      out,
+      /^b\.example as seen by a\.example, 2025-06-16 00:00:00Z\n {2}score {3}521 of/,
+    )
+    assert.match(out, /b\.example as seen by c\.example/)
+    assert.match(
+      out,
+      /^a\.example +13 {2}[0-9a-f]{12} {2}[0-9a-f]{12} {2}host {2}delivered +0\.50 /m,
+    )
+  },
+)
 
-t('reputation: from the node, an unpaid claim, and a proof', async (ctx) => {
+t('reputation from the daemon reflects an unpaid claim and evidence', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
   const args = ['reputation', a.name, '--at', '2025-06-15', '--json', '--dir']
@@ -342,7 +356,7 @@ t('reputation: from the node, an unpaid claim, and a proof', async (ctx) => {
   assert.equal([proven?.scorePermille, proven?.evidence.length], [0, 1])
 })
 
-t('reputation: an open challenge halves what the node says', async (ctx) => {
+t('an open challenge halves the reputation that the daemon reports', async (ctx) => {
   const { a, b } = threeSites()
   const args = ['reputation', a.name, '--at', '2025-06-15', '--dir']
   const before = await run(ctx, [...args, await nodeOf(ctx, b)])
@@ -352,7 +366,7 @@ t('reputation: an open challenge halves what the node says', async (ctx) => {
   assert.match(out, 'halved: it has not proven that a head shown to others')
 })
 
-t('what is wrong is refused, and says what was expected', async (ctx) => {
+t('rejects invalid arguments with a message that states what was expected', async (ctx) => {
   const folder = await ledgers(ctx)
   const [a, b] = [join(folder, 'a.example'), join(folder, 'b.example')]
   const node = await nodeOf(ctx, threeSites().a)
@@ -400,7 +414,7 @@ t('what is wrong is refused, and says what was expected', async (ctx) => {
   }
 })
 
-t('nothing is computed from an export that does not verify', async (ctx) => {
+t('computes nothing from an export that fails verification', async (ctx) => {
   const folder = await ledgers(ctx)
   const path = join(folder, 'a.example', 'tile', 'entries', '000.p')
   const file = join(path, readdirSync(path)[0]!)

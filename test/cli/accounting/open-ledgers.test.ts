@@ -9,9 +9,9 @@ import { credits, say, start } from '../../protocol/rules/ledger/sites.ts'
 import { run } from '../fixture-node.ts'
 import { dayMs, exported, later, threeSites } from './three-sites.ts'
 
-const t = suite('open books')
+const t = suite('opening ledgers')
 
-/** As much of a command as reading takes. */
+/** Returns the minimal command object that reading requires. */
 function reader(): Command {
   const sink = { write: () => Promise.resolve(), tty: false, columns: () => 80, colours: false }
   return {
@@ -25,7 +25,7 @@ function reader(): Command {
   } as unknown as Command
 }
 
-t('an export that changes between verification and reading is refused', async (ctx) => {
+t('rejects an export that changes between verification and reading', async (ctx) => {
   const folder = ctx.tmp()
   const { a } = threeSites()
   await exported(folder, a)
@@ -40,7 +40,7 @@ t('an export that changes between verification and reading is refused', async (c
   const path = join(folder, 'a.example', 'tile', 'entries', '000.p')
   const file = join(path, readdirSync(path)[0]!)
   const bytes = readFileSync(file)
-  // Another digit in a signature: the statement still reads as one.
+  // Change one digit of a signature, so that the statement still parses.
   const at = bytes.length - 10
   bytes[at] = bytes[at] === 'A'.charCodeAt(0) ? 'B'.charCodeAt(0) : 'A'.charCodeAt(0)
   writeFileSync(file, bytes)
@@ -55,7 +55,7 @@ t('an export that changes between verification and reading is refused', async (c
   )
 })
 
-t('of two exports of one site the longer is read', async (ctx) => {
+t('reads the longer of two exports of the same site', async (ctx) => {
   const [before, after] = [ctx.tmp(), ctx.tmp()]
   const { a, b } = threeSites()
   await exported(before, a)
@@ -73,7 +73,7 @@ t('of two exports of one site the longer is read', async (ctx) => {
   }
 })
 
-t('an interrupt ends it with 130 and prints nothing', async (ctx) => {
+t('an interrupt exits with 130 and prints nothing', async (ctx) => {
   const folder = ctx.tmp()
   const { a } = threeSites()
   await exported(folder, a)

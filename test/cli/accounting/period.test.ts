@@ -1,11 +1,11 @@
-// Tests periods: months and days that exist, with the last day included.
+// Tests the parsing of periods: valid months and days, with the last day included.
 
 import { allTime, parseDay, parsePeriod, periodText } from '../../../cli/accounting/period.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('period')
 
-t('months and days', () => {
+t('parses months and days, and includes the last day', () => {
   const day = 86_400_000
   const march = parsePeriod('2026-03')
   const { fromEpochMs, untilEpochMs } = march
@@ -19,7 +19,7 @@ t('months and days', () => {
   assert.equal(parseDay('1970-01-01'), 0)
 })
 
-t('what is no period says what was expected', () => {
+t('rejects an invalid period with the expected format', () => {
   for (const text of [
     '',
     '2026',

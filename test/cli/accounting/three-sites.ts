@@ -1,5 +1,5 @@
-// Three sites with real, signed ledgers, exported: debts in a circle, a settlement, and functions
-// to issue more statements.
+// Creates and exports three sites with real, signed ledgers that contain a cycle of debts and a
+// settlement. Provides functions to issue more statements.
 
 import { join } from 'node:path'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
@@ -27,16 +27,21 @@ export interface World {
   readonly a: TestSite
   readonly b: TestSite
   readonly c: TestSite
-  /** a's jobs at b. */
+  /** The contract for a's jobs at b. */
   readonly deal: Deal
 }
 
-/** The same said later; nobody's time falls, so later and later. */
+/**
+ * Returns the input with a later timestamp. A site's timestamps never decrease, so `ms` must not
+ * either.
+ */
 export function later(input: StatementInput, ms: number): StatementInput {
   return { ...input, at: start + ms } as StatementInput
 }
 
-/** A hold that is claimed for so many microcredits (of 3.6 core milliseconds) at so many ms. */
+/**
+ * Issues a hold and a claim for `amount` microcredits (3.6 core milliseconds each) at time `ms`.
+ */
 export function ran(deal: Deal, amount: number, ms: number): { hold: Sid; usage: Sid } {
   const { home, host } = deal
   const hold = tell(home, host, later(holdInput(deal, amount * 2), ms)).sid
@@ -85,7 +90,7 @@ export function threeSites(): World {
   return { a, b, c, deal }
 }
 
-/** Exports each site into `folder`; gives the directories. */
+/** Exports each site into `folder`, and returns the directories. */
 export async function exported(folder: string, ...sites: readonly TestSite[]): Promise<string[]> {
   const directories: string[] = []
   for (const site of sites) {

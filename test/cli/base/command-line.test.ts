@@ -1,5 +1,5 @@
-// Tests the command line as a whole: wrong usage, help, errors as text and JSON, closed pipes, and
-// how little is loaded. Tests that need a process of their own run `node cli/main.ts`.
+// Tests the command line as a whole: usage errors, help, errors as text and JSON, closed pipes, and
+// lazy loading. Tests that need a separate process run `node cli/main.ts`.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -10,9 +10,9 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, refused, run } from '../fixture-node.ts'
 import { activeJob } from '../fixtures.ts'
 
-const usage = suite('wrong usage')
+const usage = suite('usage errors')
 
-usage('exits 2, does nothing, and says what was meant', async (ctx) => {
+usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
   const cases: readonly (readonly [args: readonly string[], words: string])[] = [
     [['statsu'], "unknown command 'statsu'. Did you mean 'status'?"],
     [['stop'], "use 'gridnode cancel JOB'. To stop the daemon, use Ctrl-C"],
@@ -73,7 +73,7 @@ usage('exits 2, does nothing, and says what was meant', async (ctx) => {
   }
 })
 
-usage('is JSON on stderr with --json, but not after --', async (ctx) => {
+usage('are printed as JSON on stderr with --json, unless it follows --', async (ctx) => {
   const json = await run(ctx, ['status', '--json', '--limit', 'x'])
   assert.equal(JSON.parse(json.err), {
     error: { code: 'usage', message: "--limit: expected a number from 1 to 1000, got 'x'" },
@@ -82,7 +82,7 @@ usage('is JSON on stderr with --json, but not after --', async (ctx) => {
   assert.match(plain.err, /^gridnode: --walltime/)
 })
 
-usage('is shown in lines that fit, with commands whole', async (ctx) => {
+usage('are wrapped to the terminal width without splitting commands', async (ctx) => {
   for (const columns of [60, 80, 100]) {
     const ran = await run(ctx, ['status', '--dir', '/no/site/is/here'], { columns })
     const lines = ran.err.trimEnd().split('\n')
@@ -96,7 +96,7 @@ usage('is shown in lines that fit, with commands whole', async (ctx) => {
 
 const help = suite('help')
 
-help('has a page for each command and subject, within 80 columns', async (ctx) => {
+help('has a page for each command and topic, within 80 columns', async (ctx) => {
   const overview = await run(ctx, ['help', '--all'])
   assert.equal(overview.code, 0)
   for (const name of Object.keys(commandTable)) {
@@ -145,7 +145,7 @@ help('shows subcommands, option headings and aliases', async (ctx) => {
 
 const aliases = suite('aliases')
 
-aliases('and grouped commands send the same request as the released form', async (ctx) => {
+aliases('aliases and grouped commands send the same request as the released form', async (ctx) => {
   const pairs = [
     ['sites', 'offers'],
     ['sites list', 'offers'],
@@ -196,9 +196,9 @@ aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ct
   }
 })
 
-const node = suite('the node')
+const node = suite('access to the daemon')
 
-node('that cannot start names the command for the site that was chosen', async (ctx) => {
+node('a failed start suggests a command for the selected site', async (ctx) => {
   const directory = join(ctx.tmp(), 'b')
   assert.equal((await run(ctx, ['init', '--dir', directory, '--cores', '1', 'b.example'])).code, 0)
   const ran = await run(ctx, ['start', '--dir', directory], { env: { GRIDNODE_DIR: '/elsewhere' } })
@@ -206,7 +206,7 @@ node('that cannot start names the command for the site that was chosen', async (
   assert.match(ran.err, `'gridnode join --dir ${directory} TOKEN'`)
 })
 
-node('that does not run gives 3 and the way to start it', async (ctx) => {
+node('a stopped daemon causes exit code 3 and a hint on how to start it', async (ctx) => {
   const directory = ctx.tmp()
   writeFileSync(join(directory, 'gridnode.toml'), '')
   for (const prepare of [() => undefined, () => writeFileSync(join(directory, 'node.sock'), '')]) {
@@ -217,7 +217,7 @@ node('that does not run gives 3 and the way to start it', async (ctx) => {
   }
 })
 
-node('is found by --dir, by GRIDNODE_DIR, and at home', async (ctx) => {
+node('the site is found by --dir, by GRIDNODE_DIR, or in the home directory', async (ctx) => {
   const home = ctx.tmp()
   for (const [args, env, named] of [
     [['--dir', 'x'], { GRIDNODE_DIR: '/elsewhere' }, 'no site found in .*/x\\.'],
@@ -228,26 +228,33 @@ node('is found by --dir, by GRIDNODE_DIR, and at home', async (ctx) => {
   }
 })
 
-node('that stops, answers nonsense, or breaks off is told apart', async (ctx) => {
-  const stopping = await fixtureNode(ctx, {
-    'GET /v1/jobs': refused(503, 'stopping', 'the daemon is stopping'),
-    'GET /v1/peers': { status: 500, bytes: '<html>' },
-    'GET /v1/offers': {
-      write: (response) => void response.write('[', () => response.destroy()),
-    },
-    'GET /v1/ledger': { bytes: 'nonsense' },
-  })
-  const ask = (name: string): ReturnType<typeof run> =>
-    run(ctx, [name, '--dir', stopping.directory])
-  assert.equal(await ask('status'), { code: 3, out: '', err: 'gridnode: the daemon is stopping\n' })
-  const odd = await ask('peers')
-  assert.equal(odd.code, 1)
-  assert.match(odd.err, 'unexpected response from the daemon (status 500): <html>')
-  const cut = await ask('offers')
-  assert.equal(cut.code, 3)
-  assert.match(cut.err, 'the daemon closed the connection before the response was complete')
-  assert.match((await ask('ledger')).err, "the daemon's response is not valid JSON")
-})
+node(
+  'a shutdown, an invalid response and a closed connection have distinct errors',
+  async (ctx) => {
+    const stopping = await fixtureNode(ctx, {
+      'GET /v1/jobs': refused(503, 'stopping', 'the daemon is stopping'),
+      'GET /v1/peers': { status: 500, bytes: '<html>' },
+      'GET /v1/offers': {
+        write: (response) => void response.write('[', () => response.destroy()),
+      },
+      'GET /v1/ledger': { bytes: 'nonsense' },
+    })
+    const ask = (name: string): ReturnType<typeof run> =>
+      run(ctx, [name, '--dir', stopping.directory])
+    assert.equal(await ask('status'), {
+      code: 3,
+      out: '',
+      err: 'gridnode: the daemon is stopping\n',
+    })
+    const odd = await ask('peers')
+    assert.equal(odd.code, 1)
+    assert.match(odd.err, 'unexpected response from the daemon (status 500): <html>')
+    const cut = await ask('offers')
+    assert.equal(cut.code, 3)
+    assert.match(cut.err, 'the daemon closed the connection before the response was complete')
+    assert.match((await ask('ledger')).err, "the daemon's response is not valid JSON")
+  },
+)
 
 const processes = suite('as a process')
 
@@ -276,18 +283,21 @@ function gridnode(
   return new Promise((resolve) => child.on('close', (code) => resolve({ code, out, err })))
 }
 
-processes('gives its exit codes, results on stdout, messages on stderr', async (ctx) => {
-  const [good, bad] = await Promise.all([
-    gridnode(ctx, ['version']),
-    gridnode(ctx, ['version', '--wrong']),
-  ])
-  assert.equal([good.code, good.err], [0, ''])
-  assert.match(good.out, /^gridnode [0-9]+\.[0-9]+\.[0-9]+\n$/)
-  assert.equal([bad.code, bad.out], [2, ''])
-  assert.match(bad.err, 'unknown option --wrong')
-})
+processes(
+  'sets its exit code, and writes results to stdout and messages to stderr',
+  async (ctx) => {
+    const [good, bad] = await Promise.all([
+      gridnode(ctx, ['version']),
+      gridnode(ctx, ['version', '--wrong']),
+    ])
+    assert.equal([good.code, good.err], [0, ''])
+    assert.match(good.out, /^gridnode [0-9]+\.[0-9]+\.[0-9]+\n$/)
+    assert.equal([bad.code, bad.out], [2, ''])
+    assert.match(bad.err, 'unknown option --wrong')
+  },
+)
 
-processes('ends quietly when its reader has had enough', async (ctx) => {
+processes('exits quietly when the reader closes the pipe', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {
     'GET /v1/jobs': { json: Array.from({ length: 20_000 }, () => activeJob) },
   })
@@ -295,7 +305,7 @@ processes('ends quietly when its reader has had enough', async (ctx) => {
   assert.equal([ran.code, ran.err], [0, ''])
 })
 
-processes('waits for a token that comes late through a pipe', (ctx) => {
+processes('waits for a token that arrives late on a pipe', (ctx) => {
   const env = { HOME: ctx.tmp(), NODE: process.execPath, MAIN: main, PATH: process.env['PATH'] }
   const line = '(sleep 1; echo no-token) | "$NODE" "$MAIN" join --dir nowhere -'
   const ran = spawnSync('/bin/sh', ['-c', line], {
@@ -308,7 +318,7 @@ processes('waits for a token that comes late through a pipe', (ctx) => {
   assert.match(ran.stderr, 'gridnode: ')
 })
 
-processes('loads no package and no other command to ask a question', async (ctx) => {
+processes('loads no package and no other command to run status', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [activeJob] } })
   const list = join(ctx.tmp(), 'list.mjs')
   writeFileSync(

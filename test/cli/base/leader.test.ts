@@ -60,7 +60,7 @@ const [here, there] = [`${machineLabel(hostname())}-7-ab`, 'other-head-7-ab']
 const waiting = 'a.example changes its leader; waiting\n'
 const notRunning = '3: the daemon of DIR is not running.'
 
-t('a command names a leader on another machine', async (ctx) => {
+t('a command reports a leader on another machine', async (ctx) => {
   const expected = '3: a.example is led by other-head. Run this there'
   assert.equal(await outcome(ctx, { holder: there, isAlive: true }), expected)
   assert.equal(await outcome(ctx, { holder: there, retries: false }), expected)

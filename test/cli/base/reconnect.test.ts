@@ -77,7 +77,7 @@ t('an interrupt or the deletion of the site ends the wait', async (ctx) => {
   }
 })
 
-t('a caller that polls has the same limit, which a response starts again', async (ctx) => {
+t('a polling caller has the same time limit, which each response resets', async (ctx) => {
   const { client, seen, serve } = openSite(ctx)
   const down = unreachable('down')
   assert.equal([await client.tolerates(down), await client.tolerates(new Error())], [true, false])

@@ -1,4 +1,5 @@
-// The order in which commands select a site, the file of a remote site, and the tools of macOS.
+// Tests the order in which commands select a site, the file of a remote site, and the tools of
+// macOS.
 
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
@@ -72,7 +73,7 @@ t('a token is never quoted in an error, nor inherited by a job', async (ctx) => 
   assert.equal([...sent.keys()], ['COLOR'])
 })
 
-t('door.toml allows comments, line breaks and unknown keys', () => {
+t('`door.toml` allows comments, line breaks and unknown keys', () => {
   const text = `site = "a.example" # ours\nkey = "${remote.key}"\nnew = 1\naddresses = [\n  "a:1", # first\n  "ssh://a",\n]\n`
   const value = { site: 'a.example', key: remote.key, addresses: ['a:1', 'ssh://a'] }
   assert.equal(parseRemoteSite(text), { ok: true, value })

@@ -1,5 +1,5 @@
-// Tests the archive for machines without npm: unpacked into a folder with a blank in its name, it
-// runs the demo with only the system's own programs in the PATH.
+// Tests the archive for machines without npm. Unpacked into a folder with a space in its name, it
+// runs the demo with only system programs in the PATH.
 // takes 60 s
 // full suite only
 
@@ -12,7 +12,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('archive')
 const root = join(import.meta.dirname, '../../..')
 
-t('has all that the program needs, Node too', async (ctx) => {
+t('contains everything that the program needs, including Node.js', async (ctx) => {
   const archive = await writeArchive(root, ctx.tmp(), 1)
   const folder = join(ctx.tmp(), 'a folder')
   const temporary = join(ctx.tmp(), 'tmp')

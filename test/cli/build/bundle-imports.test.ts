@@ -32,7 +32,7 @@ export var name = basename2(path.join(sep, "named"));
   'last.js': 'console.log("last");\n',
 }
 
-t('only redundant imports are removed, and the order of evaluation stays', (ctx) => {
+t('only redundant imports are removed, and the evaluation order is preserved', (ctx) => {
   const directory = ctx.tmp()
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text)
   optimizeImports(directory, { answer: '42' })

@@ -1,4 +1,4 @@
-// Tests `explain`: what a script asks for, also when a part of it cannot be done.
+// Tests `explain`, which shows what a script requests, even if a part of it is unsupported.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ async function explained(ctx: Context, lines: string, ...args: readonly string[]
   return await run(ctx, ['explain', '--dir', cwd, ...args, 'job.sh'], { cwd })
 }
 
-explain('names each value with its line, and defaults as such', async (ctx) => {
+explain('shows each value with its source line, and marks defaults', async (ctx) => {
   const { code, out } = await explained(ctx, '#SBATCH -n 4 -t 90\n#SBATCH --nice')
   assert.equal(code, 0)
   assert.match(out, /cores +4 +line 2: #SBATCH -n/)
@@ -22,7 +22,7 @@ explain('names each value with its line, and defaults as such', async (ctx) => {
   assert.match(out, /line 3: #SBATCH --nice: each site sets its own scheduling policy/)
 })
 
-explain('shows what was understood of a script that is refused, without defaults', async (ctx) => {
+explain('shows the valid directives of a rejected script, without defaults', async (ctx) => {
   const lines = '#SBATCH --nodefile=f -N 2\n#SBATCH --ntasks-per-node=4 --bb=x'
   const { code, out } = await explained(ctx, lines)
   assert.equal(code, 1)
@@ -45,7 +45,7 @@ explain('shows what was understood of a script that is refused, without defaults
   )
 })
 
-explain('asks the node how large a whole one is', async (ctx) => {
+explain('queries the daemon for the node size when a script requests a whole node', async (ctx) => {
   const info = { node: { cores: 12, memoryMib: 48_000 } }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/info': { json: info } })
   const cwd = ctx.tmp()
@@ -57,7 +57,7 @@ explain('asks the node how large a whole one is', async (ctx) => {
   assert.match(out, /interpreted as 12 cores, the most common node size at this site/)
 })
 
-explain('reads a template of the site, with answers among the options', async (ctx) => {
+explain('reads a site template, and takes its parameters from the options', async (ctx) => {
   const cwd = ctx.tmp()
   mkdirSync(join(cwd, 'templates'))
   writeFileSync(

@@ -1,5 +1,5 @@
-// Tests `offers`, `peers`, `ledger` and `invite`: text for a terminal of 80 columns, JSON, and the
-// requests to the node.
+// Tests `offers`, `peers`, `ledger` and `invite`: text for an 80-column terminal, JSON, and the
+// requests to the daemon.
 
 import { join } from 'node:path'
 import type { LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
@@ -12,7 +12,7 @@ const wide = { columns: 80 }
 
 const offers = suite('offers')
 
-offers('lists the sites, its own first, within 80 columns', async (ctx) => {
+offers('lists the sites within 80 columns, the local site first', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.equal(ran, {
@@ -27,14 +27,14 @@ cluster-w…  down      4    8 GiB        3  0.85x       0.05  0.05       1d  em
   })
 })
 
-offers('says which site is drained', async (ctx) => {
+offers('marks a drained site', async (ctx) => {
   const drained = offerRows.map((row) => ({ ...row, coresPerTaskMax: 0 }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: drained } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /a\.example\* +drained +4 /)
 })
 
-offers('says from when on a site has guests', async (ctx) => {
+offers('shows the time from which a site accepts guest jobs', async (ctx) => {
   const closed = offerRows.map((row) => ({
     ...row,
     coresPerTaskMax: 0,
@@ -45,26 +45,29 @@ offers('says from when on a site has guests', async (ctx) => {
   assert.match(ran.out, /b\.example +from \d\d:\d\d +128 /)
 })
 
-offers('shows what a loaded site asks beside what it has posted', async (ctx) => {
+offers('shows the current price of a loaded site next to its posted price', async (ctx) => {
   const loaded = offerRows.map((row) => ({ ...row, askedCoreHour: '100000' }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: loaded } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /a\.example\*.* 0\.05 +0\.10 /)
 })
 
-offers('shows what one task can have together, where no queue has the most of all', async (ctx) => {
-  const largest = [
-    { cores: 64, memoryMib: 65_536, walltimeSeconds: 3_600 },
-    { cores: 4, memoryMib: 8_192, walltimeSeconds: 604_800 },
-  ]
-  const { directory } = await fixtureNode(ctx, {
-    'GET /v1/offers': { json: offerRows.map((row) => ({ ...row, largest })) },
-  })
-  const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
-  assert.match(ran.out, / max task +64 cores, 64 GiB, 1h\n +max task +4 cores, 8 GiB, 7d\n/)
-})
+offers(
+  'shows several maximum task sizes if no queue has the highest of all limits',
+  async (ctx) => {
+    const largest = [
+      { cores: 64, memoryMib: 65_536, walltimeSeconds: 3_600 },
+      { cores: 4, memoryMib: 8_192, walltimeSeconds: 604_800 },
+    ]
+    const { directory } = await fixtureNode(ctx, {
+      'GET /v1/offers': { json: offerRows.map((row) => ({ ...row, largest })) },
+    })
+    const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
+    assert.match(ran.out, / max task +64 cores, 64 GiB, 1h\n +max task +4 cores, 8 GiB, 7d\n/)
+  },
+)
 
-offers('shows one site in full, and names the known ones for an unknown one', async (ctx) => {
+offers('shows one site in full, and lists the known sites if the name is unknown', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
   const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
   assert.equal(ran, {
@@ -90,7 +93,7 @@ a.example (this site)
   assert.match(unknown.err, "no offer from 'z.example'; sites with offers: b.example, a.example")
 })
 
-offers('passes the expression on and its refusal back', async (ctx) => {
+offers('sends the --where expression to the daemon, and reports its rejection', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'GET /v1/offers': ({ query }) =>
       query['where'] === 'cores_free > 50'
@@ -113,7 +116,7 @@ offers('passes the expression on and its refusal back', async (ctx) => {
   assert.equal(asked.length, 2)
 })
 
-offers('lists the names for expressions without a node', async (ctx) => {
+offers('lists the names available in expressions without a daemon', async (ctx) => {
   const ran = await run(ctx, ['offers', '--attributes'], wide)
   assert.equal([ran.code, ran.err], [0, ''])
   assert.match(ran.out, /^cores_free +integer +free cores at the time of the offer$/m)
@@ -122,7 +125,7 @@ offers('lists the names for expressions without a node', async (ctx) => {
 
 const peers = suite('peers')
 
-peers('lists the others with what each may owe, and their trouble', async (ctx) => {
+peers('lists the peers with their credit limits and connection errors', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json: peerRows } })
   const ran = await run(ctx, ['peers', '--dir', directory, '-a'], wide)
   assert.equal(ran, {
@@ -141,7 +144,7 @@ c.example: admitted by b.example
   })
 })
 
-peers('leaves out closed ones, unless all are asked for', async (ctx) => {
+peers('omits closed sites unless --all is given', async (ctx) => {
   const [first, second] = peerRows
   const json = [first, { ...second!, closed: true }]
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json } })
@@ -199,7 +202,7 @@ a positive balance is owed to this site; 'gridnode peers' shows the limits
   })
 })
 
-ledger('shows the last entries, or those that are named', async (ctx) => {
+ledger('shows the latest entries, or the specified ones', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'GET /v1/ledger': { json: summary },
     'GET /v1/ledger/entries': { json: [entry] },
@@ -232,7 +235,7 @@ INDEX  KIND  FROM       TO         NO  STATEMENT     CONTENT
   ])
 })
 
-ledger('exports to a directory of ours, and gives credit', async (ctx) => {
+ledger('exports to a local directory, and grants credit', async (ctx) => {
   skipIfRemote(ctx, 'an export into a directory')
   const cwd = ctx.tmp()
   const { directory, asked } = await fixtureNode(ctx, {
@@ -267,7 +270,7 @@ b.example may owe this site up to 2.50 cr
 
 const invite = suite('invite')
 
-invite('prints the token alone on stdout', async (ctx) => {
+invite('prints only the token on stdout', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'POST /v1/invites': {
       json: { token: 'gridnode-join-v1.abc', expiresEpochMs: fixtureEpochMs + 7_200_000 },
@@ -286,7 +289,7 @@ invite('prints the token alone on stdout', async (ctx) => {
 
 const federation = suite('federation')
 
-federation('a policy without witnesses is set only by who says so', async (ctx) => {
+federation('a policy without witnesses requires an explicit --quorum 0', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'POST /v1/federation/policy': { json: { sid: 'ab'.repeat(32) } },
   })

@@ -1,5 +1,5 @@
-// Tests `status`, `why`, `logs`, `fetch` and `cancel` with a node's answers: text for a terminal of
-// 80 columns, JSON for programs, exit codes for scripts.
+// Tests `status`, `why`, `logs`, `fetch` and `cancel` against fixture responses: text for an
+// 80-column terminal, JSON for programs, and exit codes for scripts.
 
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -48,7 +48,7 @@ JOB           NAME             STATE   DONE  RUN   COST   TIME  SITES
   })
 })
 
-status('cuts nothing in a pipe, and says when there is nothing', async (ctx) => {
+status('does not truncate piped output, and reports an empty list', async (ctx) => {
   const piped = await ask(ctx, { 'GET /v1/jobs': { json: [doneJob] } }, ['status'], {})
   assert.match(piped.out, doneJob.name)
   assert.match(piped.out, doneJob.sites[0]!)
@@ -63,7 +63,7 @@ status('cuts nothing in a pipe, and says when there is nothing', async (ctx) => 
   assert.match(slip.err, /--state: expected one of waiting, held, [^]*got\s+'running'/)
 })
 
-status('asks for what was asked for', async (ctx) => {
+status('passes the filter options to the daemon', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [activeJob] } })
   const args = [
     '--open',
@@ -88,7 +88,7 @@ status('asks for what was asked for', async (ctx) => {
   )
 })
 
-status('says when there are more jobs than it shows', async (ctx) => {
+status('reports when there are more jobs than it shows', async (ctx) => {
   const all = [activeJob, doneJob, { ...activeJob, job: '3f2a00000003' }]
   const list = ({ query }: Asked) => {
     const from = Number(query['skip'] ?? 0)
@@ -98,7 +98,7 @@ status('says when there are more jobs than it shows', async (ctx) => {
     (await ask(ctx, { 'GET /v1/jobs': list }, ['status', '-n', String(limit)])).out
   assert.match(await shown(2), /\nonly the newest 2 are shown; --limit N shows more\n$/)
   assert.equal((await shown(3)).includes('only the newest'), false)
-  // Another site sends no more than 200, among which the command chooses.
+  // Another site sends at most 200 jobs, which the command then filters.
   const routes: Routes = {
     'GET /v1/info': { json: { site: 'c.example' } },
     'POST /v1/ask': { json: { kind: 'value', value: Array.from({ length: 200 }, () => doneJob) } },
@@ -111,7 +111,7 @@ status('says when there are more jobs than it shows', async (ctx) => {
   )
 })
 
-status('says when what pays for the job is nearly spent', async (ctx) => {
+status("warns when the job's allowance is nearly spent", async (ctx) => {
   const allowance: AllowanceRow = {
     project: 'physics',
     gets: '100000000',
@@ -169,7 +169,7 @@ TASKS  STATE    SITE       EXIT  RAN  DETAIL
   })
 })
 
-status('asks for the tasks that are named, and refuses those that are none', async (ctx) => {
+status('requests the specified tasks, and rejects nonexistent ones', async (ctx) => {
   const row = { ...activeDetail.taskRows[0]!, task: 12, exitCode: 9 }
   const { directory, asked } = await fixtureNode(ctx, {
     'GET /v1/jobs/3f2a': { json: activeDetail },
@@ -183,7 +183,7 @@ status('asks for the tasks that are named, and refuses those that are none', asy
   assert.match(none.err, 'has no task 40; its tasks are 0-15')
 })
 
-status('paints on a colour terminal only, and lets no job steer it', async (ctx) => {
+status("uses color only on a color terminal, and masks a job's control characters", async (ctx) => {
   const nasty = { ...activeDetail, name: '\u001b[2Jred', note: 'a\u0007b' }
   const routes = { 'GET /v1/jobs/3f2a': { json: nasty } }
   const plain = await ask(ctx, routes, ['status', '3f2a'], { columns: 80 })
@@ -210,7 +210,7 @@ status('accepts a job name and shows the newest job of that name', async (ctx) =
   }
 })
 
-status('says which id is meant, and what the node answers to one it does not know', async (ctx) => {
+status('reports an unknown job name and an ambiguous id prefix', async (ctx) => {
   const bad = await ask(ctx, { 'GET /v1/jobs': { json: [] } }, ['status', 'count-words'])
   assert.equal(bad.code, 2)
   assert.match(bad.err, "job 'count-words' not found")
@@ -223,7 +223,7 @@ status('says which id is meant, and what the node answers to one it does not kno
   })
 })
 
-status('shows what a peer has said, and lets it steer nothing', async (ctx) => {
+status("shows a peer's error message with its control characters masked", async (ctx) => {
   const said = 'b.example says \u001b]0;owned\u0007\u001b[2Jgone\u2028and back'
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': refused(409, 'conflict', said) }, [
     'status',
@@ -234,7 +234,7 @@ status('shows what a peer has said, and lets it steer nothing', async (ctx) => {
 
 const why = suite('why')
 
-why("tells each site's bid or reason, best first", async (ctx) => {
+why("shows each site's bid or refusal reason, best first", async (ctx) => {
   const routes = { ...here, [`GET /v1/jobs/${activeDetail.job}/why`]: { json: whyAnswer } }
   const ran = await ask(ctx, routes, ['why', '3f2a'])
   assert.equal(ran, {
@@ -258,7 +258,7 @@ round 1, soonest, open for 1s
   assert.equal(JSON.parse(json.out), whyAnswer)
 })
 
-why('shows the last three rounds, or the one that is named', async (ctx) => {
+why('shows the last three rounds, or the specified one', async (ctx) => {
   const rounds = [1, 2, 3, 4, 5].map((round) => ({ ...whyAnswer.rounds[0]!, round, rows: [] }))
   const path = `GET /v1/jobs/${activeDetail.job}/why`
   const routes = { ...here, [path]: { json: { ...whyAnswer, rounds } } }
@@ -285,7 +285,7 @@ const logRoutes: Routes = {
   }),
 }
 
-logs('prints one task byte for byte, or all of an array with headings', async (ctx) => {
+logs('prints the log of one task verbatim, or those of an array with headings', async (ctx) => {
   const one = await ask(ctx, logRoutes, ['logs', '3f2a', '--task', '2', '-s', 'stderr'])
   assert.equal(one, { code: 0, out: '2 stderr 0\n', err: '' })
   const all = await ask(ctx, logRoutes, ['logs', '3f2a', '--stream', 'stdout'])
@@ -307,7 +307,7 @@ logs('prints both streams on a terminal, and only stdout into a pipe', async (ct
   assert.equal(followed.out.match(/^2 .*/gm)?.toSorted(), ['2 stderr 1', '2 stdout 1'])
 })
 
-logs('as JSON never cuts a character in two', async (ctx) => {
+logs('never splits a multibyte character in JSON output', async (ctx) => {
   const bytes = Buffer.from('grüße €\n')
   const routes: Routes = {
     ...here,
@@ -330,7 +330,7 @@ logs('as JSON never cuts a character in two', async (ctx) => {
   assert.ok(pieces.every((piece) => !piece.text.includes('\ufffd')))
 })
 
-logs('says when nothing has started', async (ctx) => {
+logs('reports when no task has started', async (ctx) => {
   const detail = { ...activeDetail, taskRows: [], tasks: counts({ waiting: 1 }), note: 'no bids' }
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': { json: detail } }, ['logs', '3f2a'])
   assert.equal([ran.code, ran.err], [1, 'gridnode: no task of 3f2a91c0b7d4 has started: no bids\n'])
@@ -364,7 +364,7 @@ cancel("signs the request with the owner's key", async (ctx) => {
   )
 })
 
-cancel('goes on after a job that cannot be cancelled', async (ctx) => {
+cancel('continues after a job that cannot be cancelled', async (ctx) => {
   const routes: Routes = {
     'GET /v1/jobs/77aa': { json: failedDetail },
     [`POST /v1/jobs/${failedDetail.job}/cancel`]: refused(403, 'not_owner', 'it is of bob'),
@@ -376,7 +376,7 @@ cancel('goes on after a job that cannot be cancelled', async (ctx) => {
   assert.match(ran.out, 'job 3f2a91c0b7d4 is being cancelled')
 })
 
-cancel('does not say that it ended what had ended before', async (ctx) => {
+cancel('reports a finished job as already finished, not as cancelled', async (ctx) => {
   const ran = await ask(
     ctx,
     {
@@ -403,7 +403,7 @@ const fetchRoutes: Routes = {
   }),
 }
 
-fetching('lists, and writes whole files with their executable bits', async (ctx) => {
+fetching('lists the results, and writes complete files with their executable bits', async (ctx) => {
   const list = await ask(ctx, fetchRoutes, ['fetch', '--list', '3f2a'])
   assert.equal(list.out, '   SIZE  FILE\n    3 B  stdout\n4.8 MiB  deep/er/file*\n')
   const cwd = ctx.tmp()
@@ -437,7 +437,7 @@ fetching('transfers only the selected tasks and files', async (ctx) => {
   assert.equal(readdirSync(cwd), ['out'])
 })
 
-fetching('thousands of small files take a few requests', async (ctx) => {
+fetching('fetches thousands of small files in a few requests', async (ctx) => {
   const files = Array.from({ length: 3_000 }, (_, at) => ({
     path: `${at % 7}/${at}`,
     sizeBytes: at === 5 ? 0 : `${at}`.length,
@@ -461,7 +461,7 @@ fetching('thousands of small files take a few requests', async (ctx) => {
   assert.equal([statSync(join(cwd, '2/9')).mode & 0o100, readdirSync(cwd).length], [0o100, 8])
 })
 
-fetching('puts the streams where the script says, both in one file', async (ctx) => {
+fetching('writes both streams to the output file that the script specifies', async (ctx) => {
   const streams = { dialect: 'slurm', array: true, out: 'logs/%x_%a', error: '', join: false }
   const routes: Routes = {
     'GET /v1/jobs/3f2a': { json: { ...activeDetail, name: 'count', streams } },
@@ -483,36 +483,39 @@ fetching('puts the streams where the script says, both in one file', async (ctx)
   )
 })
 
-fetching('asks for the tasks of a large array only where a name has their sites', async (ctx) => {
-  for (const [out, name, questions] of [
-    ['%a.%N', '300.c.example', 2],
-    ['%a', '300', 0],
-  ] as const) {
-    const streams = { dialect: 'slurm', array: true, out, error: '', join: false }
-    const detail = {
-      ...activeDetail,
-      streams,
-      taskNumbers: '1-900',
-      tasks: counts({ total: 900 }),
-      taskRows: [],
+fetching(
+  'requests the tasks of a large array only if a file name contains their site',
+  async (ctx) => {
+    for (const [out, name, questions] of [
+      ['%a.%N', '300.c.example', 2],
+      ['%a', '300', 0],
+    ] as const) {
+      const streams = { dialect: 'slurm', array: true, out, error: '', join: false }
+      const detail = {
+        ...activeDetail,
+        streams,
+        taskNumbers: '1-900',
+        tasks: counts({ total: 900 }),
+        taskRows: [],
+      }
+      const row = { ...activeDetail.taskRows[0]!, task: 300, site: 'c.example' }
+      const { directory, asked } = await fixtureNode(ctx, {
+        'GET /v1/jobs/3f2a': { json: detail },
+        [`GET /v1/jobs/${detail.job}`]: { json: { ...detail, taskRows: [row] } },
+        [`GET /v1/jobs/${detail.job}/results`]: {
+          json: [{ path: '300/stdout', sizeBytes: 3, executable: false }],
+        },
+        [`GET /v1/jobs/${detail.job}/results/file`]: { bytes: 'out' },
+      })
+      const cwd = ctx.tmp()
+      assert.equal((await run(ctx, ['fetch', '--dir', directory, '3f2a', '.'], { cwd })).code, 0)
+      assert.equal(readdirSync(cwd), [name])
+      assert.equal(asked.filter(({ query }) => 'tasks' in query).length, questions)
     }
-    const row = { ...activeDetail.taskRows[0]!, task: 300, site: 'c.example' }
-    const { directory, asked } = await fixtureNode(ctx, {
-      'GET /v1/jobs/3f2a': { json: detail },
-      [`GET /v1/jobs/${detail.job}`]: { json: { ...detail, taskRows: [row] } },
-      [`GET /v1/jobs/${detail.job}/results`]: {
-        json: [{ path: '300/stdout', sizeBytes: 3, executable: false }],
-      },
-      [`GET /v1/jobs/${detail.job}/results/file`]: { bytes: 'out' },
-    })
-    const cwd = ctx.tmp()
-    assert.equal((await run(ctx, ['fetch', '--dir', directory, '3f2a', '.'], { cwd })).code, 0)
-    assert.equal(readdirSync(cwd), [name])
-    assert.equal(asked.filter(({ query }) => 'tasks' in query).length, questions)
-  }
-})
+  },
+)
 
-fetching('overwrites nothing unless told to', async (ctx) => {
+fetching('does not overwrite files unless requested', async (ctx) => {
   const cwd = ctx.tmp()
   writeFileSync(join(cwd, 'stdout'), 'mine')
   const kept = await ask(ctx, fetchRoutes, ['fetch', '3f2a', '.'], { cwd })
@@ -531,7 +534,7 @@ fetching('overwrites nothing unless told to', async (ctx) => {
   assert.equal([forced.code, readFileSync(join(cwd, 'stdout'), 'utf8')], [0, 'out'])
 })
 
-fetching('refuses names that leave the directory, and files that come short', async (ctx) => {
+fetching('rejects paths outside the directory, and incomplete downloads', async (ctx) => {
   for (const path of ['../evil', '/etc/evil', 'a/../../evil']) {
     const cwd = ctx.tmp()
     const ran = await ask(
@@ -565,7 +568,7 @@ fetching('refuses names that leave the directory, and files that come short', as
   assert.equal([short.code, readdirSync(join(cwd, 'into'))], [1, []])
 })
 
-fetching('stops on Ctrl-C and leaves no half file', async (ctx) => {
+fetching('stops on Ctrl-C and leaves no partial file', async (ctx) => {
   const cwd = ctx.tmp()
   let press: (() => void) | undefined
   const { directory, asked } = await fixtureNode(ctx, {

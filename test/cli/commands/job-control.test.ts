@@ -1,5 +1,5 @@
-// Tests the commands that change a job, with a node's answers: what is signed and sent, and what is
-// printed for people and scripts.
+// Tests the commands that change a job, against fixture responses: what they sign and send, and
+// what they print for users and scripts.
 
 import type { Context as Command } from '../../../cli/base/command.ts'
 import { failure } from '../../../cli/base/failure.ts'
@@ -13,7 +13,7 @@ const t = suite('verbs')
 
 interface Asked {
   readonly ran: Ran
-  /** The bodies of the notes that were sent, with what came with them. */
+  /** The bodies of the notes that were sent, each with its destination site. */
   readonly notes: readonly { readonly site: string; readonly body: Record<string, unknown> }[]
 }
 
@@ -39,7 +39,7 @@ const answer = (detail: string) => ({
 })
 const here: Routes = { 'GET /v1/jobs/3f2a': { json: activeDetail } }
 
-t('hold signs for this home and says what was done', async (ctx) => {
+t('hold signs a request for the local home and prints the result', async (ctx) => {
   const routes = { ...here, 'POST /v1/ask': answer('held: 8 of 16 tasks here') }
   const { ran, notes } = await ask(ctx, routes, ['hold', '3f2a[7,3-4]'])
   assert.equal([ran.code, ran.err, ran.out], [0, '', 'job 3f2a91c0b7d4 held: 8 of 16 tasks here\n'])
@@ -48,7 +48,7 @@ t('hold signs for this home and says what was done', async (ctx) => {
   assert.equal([body['verb'], body['tasks'], body['job']], ['hold', '3-4,7', '3f2a91c0b7d4'])
 })
 
-t('a job of another home is found, and asked there', async (ctx) => {
+t('a job of another home is located, and the request is sent there', async (ctx) => {
   let turn = 0
   const found = [
     { json: { kind: 'value', value: { site: 'a.example', job: '3f2a91c0b7d4' } } },
@@ -71,7 +71,7 @@ t('a job of another home is found, and asked there', async (ctx) => {
   )
 })
 
-t('shows what sites refuse, and exits with 1', async (ctx) => {
+t('shows refusals from sites, and exits with 1', async (ctx) => {
   const routes: Routes = {
     ...here,
     'POST /v1/ask': (asked) => {
@@ -92,7 +92,7 @@ t('shows what sites refuse, and exits with 1', async (ctx) => {
   assert.equal([bad.ran.code, bad.notes.length], [2, 0])
 })
 
-t("alter says what is altered; filters choose one's own open jobs", async (ctx) => {
+t("alter sends the changes, and filters select the user's own open jobs", async (ctx) => {
   const jobs = [activeJob, { ...activeJob, job: '41bb00000000', name: 'other' }]
   const routes: Routes = {
     'GET /v1/jobs': ({ query }) => ({ json: jobs.filter(({ name }) => name === query['name']) }),

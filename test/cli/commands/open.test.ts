@@ -1,4 +1,4 @@
-// `gridnode open`: what it signs and prints, and whom its port lets through.
+// Tests `gridnode open`: what it signs and prints, and which connections its port accepts.
 
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
@@ -22,7 +22,7 @@ async function open(ctx: Context, url: string, words: readonly string[], options
   return { ran, directory, login: login.ok ? login.value : undefined }
 }
 
-t("prints a link to the site's own address, whose code only its hash tells of", async (ctx) => {
+t("prints a link to the site's address, and sends only the hash of the login code", async (ctx) => {
   const { ran, login } = await open(ctx, 'https://grid.example/a/', ['--admin', 'jobs/3db7'])
   assert.equal(ran.code, 0, ran.err)
   const [, code = ''] =
@@ -30,7 +30,7 @@ t("prints a link to the site's own address, whose code only its hash tells of", 
   assert.equal([login?.user, login?.admin, login?.code], ['alice', 1, sha256Hex(code)])
 })
 
-t('prints in a session of ssh what to type at home', async (ctx) => {
+t('prints the port forwarding command when run in an ssh session', async (ctx) => {
   skipIfRemote(ctx, 'console.sock')
   const env = { SSH_CONNECTION: '192.0.2.1 5 192.0.2.2 22', USER: 'alice' }
   const { ran, directory } = await open(ctx, '', [], { env })
@@ -39,7 +39,7 @@ t('prints in a session of ssh what to type at home', async (ctx) => {
   assert.equal((await open(ctx, '', ['a b', 'c'])).ran.code, 2)
 })
 
-t('bridges connections of its own account only', async (ctx) => {
+t('forwards only connections from its own account', async (ctx) => {
   const path = join(ctx.tmp(), 'socket')
   const server = createServer((socket) => socket.end('hello')).listen(path)
   ctx.after(() => server.close())

@@ -47,7 +47,7 @@ const answer: PricesResponse = {
   ],
 }
 
-t('lists the rows in their order, and what counts now', async (ctx) => {
+t('lists the price rows in order, and the price currently in effect', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/prices': { json: answer } })
   const ran = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
   assert.equal(ran, {
@@ -67,7 +67,7 @@ the first matching row applies; guests until mon 00:00 on at most 64 cores
   assert.equal(asked[0]?.query, { site: 'b.example' })
 })
 
-t('an older site has one row, and does not say all', async (ctx) => {
+t('shows a single row and the reported limitations for an older site', async (ctx) => {
   const { offsetMinutes: _, guests: __, ...older } = answer
   const now = { ...answer.now, factorPermille: 1_000, askedCoreHour: '3000000' }
   const json = { ...older, now, rows: [row], reasons: ['prices for the queue big do not count'] }
@@ -85,15 +85,18 @@ prices for the queue big do not count
   assert.equal((await run(ctx, ['prices', 'a', 'b', '--dir', directory])).code, 2)
 })
 
-t('names the time zone, a factor of the bidding program and a whole walltime', async (ctx) => {
-  const now = { ...answer.now, factorPermille: 694, factorByProgram: true }
-  const rows = [{ ...row, hours: ['20:00-07:00'], wholeWalltime: true }]
-  const json = { ...answer, timeZone: 'Europe/Berlin', now, rows }
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
-  const { out } = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
-  assert.match(
-    out,
-    /local time \(Europe\/Berlin, \+01:00\).* 0\.694x set by its pricing program\)\n/,
-  )
-  assert.match(out, /20:00-07:00 +entire walltime within hours/)
-})
+t(
+  'shows the time zone, a factor from the pricing program, and whole-walltime billing',
+  async (ctx) => {
+    const now = { ...answer.now, factorPermille: 694, factorByProgram: true }
+    const rows = [{ ...row, hours: ['20:00-07:00'], wholeWalltime: true }]
+    const json = { ...answer, timeZone: 'Europe/Berlin', now, rows }
+    const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
+    const { out } = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
+    assert.match(
+      out,
+      /local time \(Europe\/Berlin, \+01:00\).* 0\.694x set by its pricing program\)\n/,
+    )
+    assert.match(out, /20:00-07:00 +entire walltime within hours/)
+  },
+)

@@ -88,7 +88,7 @@ async function quote(
   return { ...ran, ...node }
 }
 
-t('shows the plans, and why there are no others', async (ctx) => {
+t('shows the plans, and why other plans and sites are omitted', async (ctx) => {
   const { code, out, asked, directory } = await quote(ctx, answer, '--budget', '200')
   assert.equal(code, 0)
   assert.equal(
@@ -102,7 +102,7 @@ a.example is not eligible (gpus): a task wants 1 GPU, there are 0
 to submit: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
 `,
   )
-  // Neither files nor signatures travel.
+  // No files or signatures are sent.
   assert.equal(
     asked.map(({ method, path }) => `${method} ${path}`),
     ['POST /v1/preflight/share', 'POST /v1/preflight', 'POST /v1/quotes'],
@@ -114,7 +114,7 @@ to submit: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
   )
 })
 
-t('with --all every plan and every site; with --json what the node said', async (ctx) => {
+t("--all shows every plan and site, and --json prints the daemon's response", async (ctx) => {
   const queue = { name: 'night', opensEpochMs: fixtureEpochMs + 4 * hourMs }
   const later = { site: 'c.example', epochMs: fixtureEpochMs + 4 * hourMs, about: '51200000' }
   const all = await quote(ctx, { ...answer, queue, later }, '--all')
@@ -129,7 +129,7 @@ t('with --all every plan and every site; with --json what the node said', async 
   assert.equal(JSON.parse(json.out), answer)
 })
 
-t('without a plan it says what would help', async (ctx) => {
+t('explains why there is no plan, and suggests a fix', async (ctx) => {
   const none = { ...answer, plans: [], shown: 0, all: 0 }
   const alone = await quote(ctx, { ...none, sites: [unfit] })
   assert.equal([alone.code, alone.out], [1, ''])
@@ -171,11 +171,11 @@ t('without a plan it says what would help', async (ctx) => {
 
 interface Submitter extends FixtureNode {
   submit(options: readonly string[], more?: RunOptions): Promise<Ran>
-  /** The wishes that were signed with the job. */
+  /** Returns the constraints that were signed with the job. */
   signed(): Readonly<Record<string, unknown>>
 }
 
-/** Plan 2 is there to be taken; afterwards the job is in this state. */
+/** Returns a fixture that offers plan 2, and reports the submitted job in this state. */
 async function submitter(
   ctx: Context,
   state: string,
@@ -211,7 +211,7 @@ async function submitter(
   }
 }
 
-t('[QUOTE-5] a plan is taken with its sites, its sum and its time', async (ctx) => {
+t('[QUOTE-5] --take submits with the sites, cost and completion time of the plan', async (ctx) => {
   const { submit, signed, asked } = await submitter(ctx, 'active')
   const taken = await submit(['--take', '2'])
   assert.equal([taken.code, taken.err], [0, ''])
@@ -222,7 +222,7 @@ t('[QUOTE-5] a plan is taken with its sites, its sum and its time', async (ctx) 
     budget: '128000000',
     whole: 4.2 * 3_600 + 60,
   })
-  // A quote that keeps another time has other plans.
+  // A quote with a different deadline has different plans.
   for (const time of ['now+2h', 'now+3h']) {
     assert.match((await submit(['--take', '2', '--deadline', time])).err, ': gridnode quote ')
   }
@@ -241,7 +241,7 @@ t('[QUOTE-5] a plan is taken with its sites, its sum and its time', async (ctx) 
   assert.match(wrong.err, "--take: expected 1 to 3, got '7'")
 })
 
-t('--choose shows the plans and asks until it is told one of them', async (ctx) => {
+t('--choose shows the plans, and prompts until the user selects a valid one', async (ctx) => {
   const { submit, signed } = await submitter(ctx, 'active')
   const asked = await submit(['--choose'], { typed: 'x\n9\n1\n', columns: 80 })
   assert.equal(asked.code, 0, asked.err)
@@ -249,7 +249,11 @@ t('--choose shows the plans and asks until it is told one of them', async (ctx) 
   assert.equal(asked.err.match(/expected 1 to 3; /g)?.length, 2)
   assert.equal(signed()['sites'], ['c.example'])
   assert.equal((await submit(['--choose'], { typed: '\n' })).code, 0)
-  assert.equal(signed()['sites'], ['b.example', 'c.example'], 'that of the policy')
+  assert.equal(
+    signed()['sites'],
+    ['b.example', 'c.example'],
+    'the default is the plan that the policy prefers',
+  )
   assert.match((await submit(['--choose'], { typed: '' })).err, 'the job was not submitted')
   const piped = await submit(['--choose'])
   assert.equal(piped.code, 2)
@@ -259,7 +263,7 @@ t('--choose shows the plans and asks until it is told one of them', async (ctx) 
   )
 })
 
-t('a plan that cannot be had any more is named with what is different', async (ctx) => {
+t('reports what has changed when a plan is no longer available', async (ctx) => {
   const plans = answer.plans.map((one) =>
     one.number === 2 ? { ...one, atMost: '141000000' } : one,
   )

@@ -108,7 +108,7 @@ async function rent(ctx: Context, args: string, scene: Scene = {}) {
   return { ...ran, asked, bookings, searches, directory }
 }
 
-t('[RENT-6] books the line that the user selects', async (ctx) => {
+t('[RENT-6] reserves the line that the user selects', async (ctx) => {
   const args = '--machines 4 --begin 2030-01-18T18:00 --start-by 2030-01-19T04:00'
   const info = { acceptsRentals: true, tellsOwners: true }
   const { code, out, err, bookings, searches } = await rent(ctx, args, { typed: '7\n2\n', info })
@@ -207,7 +207,7 @@ t(
   },
 )
 
-t('explains why there is no line', async (ctx) => {
+t('explains why no rental is available', async (ctx) => {
   const reason = async (args: string, sites: QuotedSite[], more = {}): Promise<string> => {
     const quote = { ...table, plans: [], sites, ...more }
     const { code, err } = await rent(ctx, `${args} --start-by 2030-01-19T04:00`, { quote })
@@ -267,7 +267,7 @@ t('rejects invalid options, and an older daemon, before it searches', async (ctx
   assert.match((await rent(ctx, '--take 3')).err, "--take: expected 1 to 2, got '3'")
 })
 
-t('shell and exec say when a rental begins', async (ctx) => {
+t('shell and exec report when a rental begins', async (ctx) => {
   const startEpochMs = fixtureEpochMs + 190 * 60_000 + 20_000
   const rental = { startEpochMs, endEpochMs: startEpochMs + 1, confirmed: true }
   const { job } = activeDetail

@@ -1,5 +1,5 @@
-// Tests the commands of a site's administrator, with a node's answers: health for people and
-// monitoring programs, the jobs of other sites, and reports.
+// Tests the administrator's commands against fixture responses: health for users and monitoring
+// programs, guest jobs, and reports.
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -48,28 +48,24 @@ const ill: HealthResponse = {
   ],
 }
 
-t(
-  'health: the first line and the code are for monitoring programs, the rest for people',
-  async (ctx) => {
-    for (const [answer, code, first] of [
-      [well, 0, 'OK: a.example is drained, 2 of 3 other sites can be reached'],
-      [ill, 1, 'WARNING: the spool / is 95 % full; and 1 more'],
-      [{ ...ill, state: 'critical' }, 2, 'CRITICAL: the spool / is 95 % full; and 1 more'],
-    ] as const) {
-      const { directory } = await fixtureNode(ctx, { 'GET /v1/health': { json: answer } })
-      const ran = await run(ctx, ['health', '--dir', directory], { columns: 80 })
-      const [line, ...more] = ran.out.split('\n')
-      assert.equal([ran.code, ran.err, line], [code, '', first])
-      assert.match(
-        more.join('\n'),
-        'info drained for 2h\n' +
-          '  the site takes no new work: new | disks\n  → gridnode undrain\n',
-      )
-    }
-  },
-)
+t('health prints a status line and exit code for monitoring, then the details', async (ctx) => {
+  for (const [answer, code, first] of [
+    [well, 0, 'OK: a.example is drained, 2 of 3 other sites can be reached'],
+    [ill, 1, 'WARNING: the spool / is 95 % full; and 1 more'],
+    [{ ...ill, state: 'critical' }, 2, 'CRITICAL: the spool / is 95 % full; and 1 more'],
+  ] as const) {
+    const { directory } = await fixtureNode(ctx, { 'GET /v1/health': { json: answer } })
+    const ran = await run(ctx, ['health', '--dir', directory], { columns: 80 })
+    const [line, ...more] = ran.out.split('\n')
+    assert.equal([ran.code, ran.err, line], [code, '', first])
+    assert.match(
+      more.join('\n'),
+      'info drained for 2h\n' + '  the site takes no new work: new | disks\n  → gridnode undrain\n',
+    )
+  }
+})
 
-t('health: quiet says nothing while all is well; a missing site is unknown', async (ctx) => {
+t('health --quiet prints nothing if healthy, and UNKNOWN for a missing site', async (ctx) => {
   skipIfRemote(ctx, 'a data directory without a config')
   const { directory, stop } = await fixtureNode(ctx, { 'GET /v1/health': { json: well } })
   const quiet = await run(ctx, ['health', '--quiet', '--dir', directory])
@@ -80,23 +76,26 @@ t('health: quiet says nothing while all is well; a missing site is unknown', asy
   assert.match(away.out, /^UNKNOWN: no site found in .*\n$/)
 })
 
-t('health: wrong arguments are unknown; a stopped or silent daemon is critical', async (ctx) => {
-  const directory = ctx.tmp()
-  writeFileSync(join(directory, 'gridnode.toml'), '')
-  const health = async (...args: string[]): Promise<string> => {
-    const { code, out } = await run(ctx, ['health', '--dir', directory, ...args])
-    return `${code} ${out}`
-  }
-  for (const wrong of ['--bogus', '--timeout=soon', 'word']) {
-    assert.match(await health(wrong), /^3 UNKNOWN: .*\n$/)
-  }
-  assert.match(await health(), /^2 CRITICAL: .* is not running/)
-  assert.equal(await health('--json'), '2 ')
-  const silent = createServer((socket) => socket.resume()).listen(join(directory, 'node.sock'))
-  ctx.after(() => void silent.close())
-  await once(silent, 'listening')
-  assert.match(await health('-t', '1'), /^2 CRITICAL: .* did not respond within 1 s\n$/)
-})
+t(
+  'health is UNKNOWN for bad arguments, CRITICAL for a stopped or unresponsive daemon',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    writeFileSync(join(directory, 'gridnode.toml'), '')
+    const health = async (...args: string[]): Promise<string> => {
+      const { code, out } = await run(ctx, ['health', '--dir', directory, ...args])
+      return `${code} ${out}`
+    }
+    for (const wrong of ['--bogus', '--timeout=soon', 'word']) {
+      assert.match(await health(wrong), /^3 UNKNOWN: .*\n$/)
+    }
+    assert.match(await health(), /^2 CRITICAL: .* is not running/)
+    assert.equal(await health('--json'), '2 ')
+    const silent = createServer((socket) => socket.resume()).listen(join(directory, 'node.sock'))
+    ctx.after(() => void silent.close())
+    await once(silent, 'listening')
+    assert.match(await health('-t', '1'), /^2 CRITICAL: .* did not respond within 1 s\n$/)
+  },
+)
 
 const call: CallRow = {
   epochMs: fixtureEpochMs,
@@ -116,7 +115,7 @@ const call: CallRow = {
 }
 const { factorPermille: _, taskPrice: _price, ...unpriced } = call
 
-t('bids: who decided, at which price, and what came of it', async (ctx) => {
+t('bids shows what set each price, the price, and the outcome', async (ctx) => {
   const answer: BidsResponse = {
     calls: [
       call,
@@ -165,7 +164,7 @@ t('bids: who decided, at which price, and what came of it', async (ctx) => {
   assert.equal((await run(ctx, ['bids', '--limit', '0', '--dir', directory])).code, 2)
 })
 
-t('start: says which directory counts when two are given', async (ctx) => {
+t('start notes that --dir overrides GRIDNODE_DIR when they differ', async (ctx) => {
   const [one, other] = [ctx.tmp(), ctx.tmp()]
   const env = { GRIDNODE_DIR: other }
   const both = await run(ctx, ['start', '--dir', one], { env })
@@ -191,7 +190,7 @@ const guests: GuestsResponse = {
   total: 3,
 }
 
-t('guests: a line for each, and how many are not shown', async (ctx) => {
+t('guests prints one line per job, and the number of omitted jobs', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/guests': { json: guests } })
   const ran = await run(ctx, ['guests', '--limit', '1', '--dir', directory], { columns: 100 })
   assert.equal([ran.code, ran.err, asked[0]?.query], [0, '', { limit: '1' }])
@@ -199,7 +198,7 @@ t('guests: a line for each, and how many are not shown', async (ctx) => {
   assert.match(ran.out, 'and 2 more: --limit 3\n')
 })
 
-t('guests end: wants a reason', async (ctx) => {
+t('guests end requires a reason', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'POST /v1/guests/end': { json: { home: 'b.example', owner: 'ada', job: 'ab', tasks: 2 } },
   })
@@ -236,7 +235,7 @@ const used: ReportResponse = {
   },
 }
 
-t('report: a table for people, the same rows for spreadsheets', async (ctx) => {
+t('report prints the same rows as a table and for spreadsheets', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json: used } })
   const words = ['report', '--dir', directory, '--by', 'project,month', '--project', 'x']
   const text = await run(ctx, [...words, '--period', 'last-month'], { columns: 100 })
@@ -284,7 +283,7 @@ t('report: a table for people, the same rows for spreadsheets', async (ctx) => {
   }
 })
 
-t("report: a page to print without scripts, in which a user's text stays text", async (ctx) => {
+t('report prints an HTML page without scripts, and escapes user text', async (ctx) => {
   const name = '<img src=x onerror=alert(1)>'
   const rows = used.rows.map((row) => ({ ...row, of: ['2026-02', name] }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/report': { json: { ...used, rows } } })
@@ -307,7 +306,7 @@ t("report: a page to print without scripts, in which a user's text stays text", 
   assert.equal(/<script|<img|<link|url\(|https?:/.exec(out), null)
 })
 
-t('report: by job, with what older jobs have used', async (ctx) => {
+t('report groups by job, and includes the usage of older jobs', async (ctx) => {
   const json: ReportResponse = {
     site: 'a.example',
     scope: 'own',
@@ -338,7 +337,7 @@ t('report: by job, with what older jobs have used', async (ctx) => {
   assert.equal((await run(ctx, [...words, '--for', 'here'])).code, 2)
 })
 
-t('report: a usage record for each job, and a word of those that have none', async (ctx) => {
+t('report writes a usage record for each job, and notes jobs without one', async (ctx) => {
   const json: ReportResponse = {
     site: 'a.example',
     scope: 'own',
@@ -373,7 +372,7 @@ t('report: a usage record for each job, and a word of those that have none', asy
   }
 })
 
-t('report: periods', () => {
+t('report converts a period to a range of months, and rejects a reversed range', () => {
   assert.equal(monthsOf('2026', '2026-03'), { from: '2026-01', until: '2026-12' })
   assert.equal(monthsOf('2025-11..2026-02', '2026-03'), { from: '2025-11', until: '2026-02' })
   assert.equal(monthsOf('last-month', '2026-01'), { from: '2025-12', until: '2025-12' })

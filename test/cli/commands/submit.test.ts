@@ -1,5 +1,5 @@
-// Tests `submit`: what is sent to the node, and every reason for which a job is refused before
-// that.
+// Tests `submit`: what it sends to the daemon, and every reason for which it rejects a job before
+// sending it.
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -41,7 +41,7 @@ interface Bench {
   readonly node: FixtureNode
   readonly cwd: string
   submit(...args: readonly string[]): Promise<Ran>
-  /** The document that the node was given last, its signature checked. */
+  /** Returns the last document that the daemon received, after checking its signature. */
   document(): JobDocument
 }
 
@@ -64,7 +64,7 @@ async function bench(
     submit: (...args) => run(ctx, ['submit', '--dir', node.directory, ...args], { cwd, env }),
     document() {
       const asked = node.asked.findLast((one) => one.path === '/v1/jobs')
-      assert.ok(asked, 'the node was given a job')
+      assert.ok(asked, 'the daemon received a job')
       return assert.accepted(readJob(asked.text)).document
     },
   }
@@ -82,7 +82,7 @@ function manifestOf(node: FixtureNode, treeHash: string): Manifest {
   return applyAttributes(packed, Buffer.concat(attributes))
 }
 
-submit('signs a script with its directives, the command line over them', async (ctx) => {
+submit('signs a script with its directives, which the command line overrides', async (ctx) => {
   const at = await bench(ctx, { COLOUR: 'blue' })
   script(
     at,
@@ -131,7 +131,7 @@ submit('signs a script with its directives, the command line over them', async (
   })
 })
 
-submit('says when an option has gone to the script', async (ctx) => {
+submit('notes when a submit option is passed to the script instead', async (ctx) => {
   const at = await bench(ctx)
   script(at, 'job.sh', 'true')
   const slip = await at.submit('job.sh', '--wait')
@@ -160,7 +160,7 @@ submit('sends the files that a scheduler script names, and returns all results',
   }
 })
 
-submit('takes a command after --, its arguments untouched', async (ctx) => {
+submit('accepts a command after --, and leaves its arguments unchanged', async (ctx) => {
   const at = await bench(ctx)
   const ran = await at.submit('--quiet', '--', '/usr/bin/printf', '%s\\n', 'a b', '--json')
   assert.equal([ran.code, ran.err], [0, ''])
@@ -170,7 +170,7 @@ submit('takes a command after --, its arguments untouched', async (ctx) => {
   assert.equal(args, ['/usr/bin/printf', '%s\\n', 'a b', '--json'])
 })
 
-submit('makes the user key once, for its owner alone, and uses it again', async (ctx) => {
+submit('creates the user key once, readable only by its owner, and reuses it', async (ctx) => {
   const key = join(ctx.tmp(), 'deep', 'user.key')
   const at = await bench(ctx, { GRIDNODE_USER_KEY: key })
   const both = await Promise.all([at.submit('--', 'true'), at.submit('--', 'true')])
@@ -201,7 +201,7 @@ submit('reads an input with = as a file name, unless the part before it exists',
   )
 })
 
-submit('sends each distinct chunk once, and only what the node lacks', async (ctx) => {
+submit('sends each distinct chunk once, and only if the daemon lacks it', async (ctx) => {
   const at = await bench(ctx)
   mkdirSync(join(at.cwd, 'data/empty'), { recursive: true })
   const large = Buffer.alloc(limits.chunkBytes + 5, 'x')
@@ -228,7 +228,7 @@ submit('sends each distinct chunk once, and only what the node lacks', async (ct
     ],
   )
   const puts = at.node.asked.filter((one) => one.method === 'PUT').length
-  assert.equal(puts, 1 + 1, 'what is small travels together')
+  assert.equal(puts, 1 + 1, 'small chunks are sent in one request')
   const second = await at.submit(...args)
   assert.match(second.out, /0 B sent/)
   assert.equal(at.node.asked.filter((one) => one.method === 'PUT').length, puts)
@@ -236,14 +236,14 @@ submit('sends each distinct chunk once, and only what the node lacks', async (ct
 })
 
 submit(
-  'thousands of small files take a few requests, also with an older node one each',
+  'uploads thousands of small files in a few requests, or singly to an older daemon',
   async (ctx) => {
     const at = await bench(ctx)
     mkdirSync(join(at.cwd, 'data'))
     for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
     const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
     await at.submit('--in', 'data', '--', 'true')
-    assert.equal(puts(), 3, 'the last is the list of the files')
+    assert.equal(puts(), 3, 'the last request is the manifest')
     assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
     assert.equal(at.node.chunks.size, 3_000 + 3)
     const old = await bench(
@@ -273,47 +273,53 @@ submit('uploads the inputs again if the daemon has lost them in a crash', async 
   assert.equal([code, posts], [0, 2], err)
 })
 
-submit('means inputs of a directive from the script, others from here', async (ctx) => {
-  const at = await bench(ctx)
-  mkdirSync(join(at.cwd, 'project/texts'), { recursive: true })
-  writeFileSync(join(at.cwd, 'project/texts/a'), 'inside')
-  writeFileSync(join(at.cwd, 'a'), 'here')
-  script(at, 'project/job.sh', '#GRID --in texts', 'true')
-  await at.submit('project/job.sh')
-  const paths = manifestOf(at.node, at.document().inputs).files.map((file) => file.path)
-  assert.equal(paths, ['texts/a'])
-  await at.submit('--in', './a', 'project/job.sh')
-  const [file] = manifestOf(at.node, at.document().inputs).files
-  assert.equal([file?.path, file?.chunks], ['a', [sha256Hex('here')]])
-})
+submit(
+  'resolves --in relative to the script in a directive, else to the working directory',
+  async (ctx) => {
+    const at = await bench(ctx)
+    mkdirSync(join(at.cwd, 'project/texts'), { recursive: true })
+    writeFileSync(join(at.cwd, 'project/texts/a'), 'inside')
+    writeFileSync(join(at.cwd, 'a'), 'here')
+    script(at, 'project/job.sh', '#GRID --in texts', 'true')
+    await at.submit('project/job.sh')
+    const paths = manifestOf(at.node, at.document().inputs).files.map((file) => file.path)
+    assert.equal(paths, ['texts/a'])
+    await at.submit('--in', './a', 'project/job.sh')
+    const [file] = manifestOf(at.node, at.document().inputs).files
+    assert.equal([file?.path, file?.chunks], ['a', [sha256Hex('here')]])
+  },
+)
 
-submit('refuses inputs that are absent, no files, twice the same, or lead outside', async (ctx) => {
-  const at = await bench(ctx)
-  mkdirSync(join(at.cwd, 'data'))
-  writeFileSync(join(at.cwd, 'one'), '1')
-  mkdirSync(join(at.cwd, 'latin'))
-  writeFileSync(Buffer.from(join(at.cwd, 'latin/caf\xe9.txt'), 'latin1'), '1')
-  symlinkSync('/etc/passwd', join(at.cwd, 'data/link'))
-  mkdirSync(join(at.cwd, 'broken'))
-  symlinkSync('nowhere', join(at.cwd, 'broken/link'))
-  const cases: readonly (readonly [args: readonly string[], code: number, words: RegExp])[] = [
-    [['--in', 'gone'], 1, /input gone \(.*\) not found/],
-    [['--in', 'data'], 1, /data\/link is a symbolic link that points outside the input/],
-    [['--in', 'latin'], 1, /the name of input .*latin\/caf\uFFFD\.txt is not valid UTF-8/],
-    [['--in', 'broken'], 1, /broken\/link is a broken symbolic link to nowhere/],
-    [['--in', '/dev/null'], 1, /\/dev\/null is neither a file nor a directory/],
-    [['--in', 'one', '--in', 'one'], 2, /two inputs have the name 'one'/],
-    [['--in', 'one=../two'], 2, /cannot be named '\.\.\/two'/],
-    [['--in', 'one=.gridnode/x'], 2, /cannot be named '\.gridnode\/x'.*is reserved for gridnode/],
-    [['--in', 'one=.'], 2, /it is a file/],
-  ]
-  for (const [args, code, words] of cases) {
-    const ran = await at.submit(...args, '--', 'true')
-    assert.equal([ran.code, ran.out], [code, ''], args.join(' '))
-    assert.match(ran.err, words)
-  }
-  assert.equal(at.node.asked, [])
-})
+submit(
+  'rejects inputs that are missing, not files, duplicated, or outside the directory',
+  async (ctx) => {
+    const at = await bench(ctx)
+    mkdirSync(join(at.cwd, 'data'))
+    writeFileSync(join(at.cwd, 'one'), '1')
+    mkdirSync(join(at.cwd, 'latin'))
+    writeFileSync(Buffer.from(join(at.cwd, 'latin/caf\xe9.txt'), 'latin1'), '1')
+    symlinkSync('/etc/passwd', join(at.cwd, 'data/link'))
+    mkdirSync(join(at.cwd, 'broken'))
+    symlinkSync('nowhere', join(at.cwd, 'broken/link'))
+    const cases: readonly (readonly [args: readonly string[], code: number, words: RegExp])[] = [
+      [['--in', 'gone'], 1, /input gone \(.*\) not found/],
+      [['--in', 'data'], 1, /data\/link is a symbolic link that points outside the input/],
+      [['--in', 'latin'], 1, /the name of input .*latin\/caf\uFFFD\.txt is not valid UTF-8/],
+      [['--in', 'broken'], 1, /broken\/link is a broken symbolic link to nowhere/],
+      [['--in', '/dev/null'], 1, /\/dev\/null is neither a file nor a directory/],
+      [['--in', 'one', '--in', 'one'], 2, /two inputs have the name 'one'/],
+      [['--in', 'one=../two'], 2, /cannot be named '\.\.\/two'/],
+      [['--in', 'one=.gridnode/x'], 2, /cannot be named '\.gridnode\/x'.*is reserved for gridnode/],
+      [['--in', 'one=.'], 2, /it is a file/],
+    ]
+    for (const [args, code, words] of cases) {
+      const ran = await at.submit(...args, '--', 'true')
+      assert.equal([ran.code, ran.out], [code, ''], args.join(' '))
+      assert.match(ran.err, words)
+    }
+    assert.equal(at.node.asked, [])
+  },
+)
 
 submit('sends the program that the command runs', async (ctx) => {
   const at = await bench(ctx)
@@ -331,7 +337,7 @@ submit('sends the program that the command runs', async (ctx) => {
   }
 })
 
-submit('a script in Latin-1 counts, and its bytes reach the task', async (ctx) => {
+submit('reads the directives of a Latin-1 script, and preserves its bytes', async (ctx) => {
   const at = await bench(ctx)
   const text = '#!/bin/sh\n# für\n#SBATCH -n 4\n#SBATCH -t 30\nprintf "%s\\n" "für \\\\0 $1"\n'
   const bytes = Buffer.from(`${text}cat "$0"`, 'latin1')
@@ -347,7 +353,7 @@ submit('a script in Latin-1 counts, and its bytes reach the task', async (ctx) =
   }
 })
 
-submit('names every fault of a script at once, and those of the command line', async (ctx) => {
+submit('reports all errors of the script and the command line at once', async (ctx) => {
   const at = await bench(ctx)
   script(at, 'bad.sh', '#SBATCH --qos=fast --gres=craynetwork:1', '#GRID --corse 4', 'true')
   writeFileSync(join(at.cwd, 'binary'), Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0xff, 0]))
@@ -392,7 +398,7 @@ override it by stating the job's requirements with --require (--require true for
   )
 })
 
-submit('shows what it would submit, and does and makes nothing', async (ctx) => {
+submit('a dry run shows the job, and submits and creates nothing', async (ctx) => {
   skipIfRemote(ctx, 'a dry run without a key')
   const key = join(ctx.tmp(), 'user.key')
   const at = await bench(ctx, { GRIDNODE_USER_KEY: key })
@@ -407,7 +413,7 @@ submit('shows what it would submit, and does and makes nothing', async (ctx) => 
   assert.equal([shown['cores'], shown['budget'], shown['name']], [3, '100000000', 'job.sh'])
 })
 
-submit('passes on the refusal of the node, as text and as JSON', async (ctx) => {
+submit("reports the daemon's refusal as text and as JSON", async (ctx) => {
   const node = await fixtureNode(ctx, {
     'POST /v1/jobs': refused(507, 'spool_full', 'the spool has 12 MiB left; fetch old results'),
   })
@@ -424,7 +430,7 @@ submit('passes on the refusal of the node, as text and as JSON', async (ctx) => 
   })
 })
 
-submit('refuses more jobs to wait for than it takes, and does not repeat them all', async (ctx) => {
+submit('rejects too many dependencies without listing them all', async (ctx) => {
   const at = await bench(ctx)
   const jobs = Array.from({ length: 257 }, (_, job) => job.toString(16).padStart(12, '0'))
   const { code, err } = await at.submit('--after', `afterok:${jobs.join(':')}`, '--', 'true')
@@ -432,7 +438,7 @@ submit('refuses more jobs to wait for than it takes, and does not repeat them al
   assert.match(err, /expected at most 256 jobs, got 'afterok:0+:0+1:/)
 })
 
-submit('leaves nothing behind when there is no node', async (ctx) => {
+submit('leaves no files behind when no daemon is running', async (ctx) => {
   const cwd = ctx.tmp()
   const ran = await run(ctx, ['submit', '--dir', 'site', '--', 'true'], { cwd })
   assert.equal(ran.code, 3)

@@ -1,5 +1,5 @@
-// Tests that a log without its first entries can be verified from a snapshot on, with its complete
-// tree. Changes in the tiles, in the accounts or behind the snapshot are found.
+// Tests that a log without its first entries can be verified from a snapshot onward, with its
+// complete tree. Changes to the tiles, the accounts or the entries after the snapshot are detected.
 
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
@@ -32,7 +32,10 @@ interface World {
   readonly from: number
 }
 
-/** A log whose first bundles are gone: 600 entries, a snapshot with a hold open, and more. */
+/**
+ * Builds a log whose first bundles are pruned: 600 entries, a snapshot with an open hold, and
+ * further entries.
+ */
 async function world(folder: string): Promise<World> {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host)
@@ -74,21 +77,24 @@ function brief({ findings }: VerifyReport): (readonly [number | undefined, strin
   return findings.map(({ index, rule }) => [index, rule] as const)
 }
 
-t('it verifies, says from where, and owes what the whole log owes', async (ctx) => {
-  const { whole, pruned, other, from } = await world(ctx.tmp())
-  const [all, part] = [await verify(whole, other), await verify(pruned, other)]
-  assert.equal(all.findings, [])
-  assert.equal(part.findings, [])
-  assert.equal(part.verdict, 'holds')
-  assert.equal(part.pairs, all.pairs)
-  assert.equal(part.logs, all.logs)
-  assert.match(
-    part.notes.join('\n'),
-    new RegExp(`home\\.example is verified from entry ${from} onward`),
-  )
-})
+t(
+  'a pruned log verifies from the reported entry, with the balances of the full log',
+  async (ctx) => {
+    const { whole, pruned, other, from } = await world(ctx.tmp())
+    const [all, part] = [await verify(whole, other), await verify(pruned, other)]
+    assert.equal(all.findings, [])
+    assert.equal(part.findings, [])
+    assert.equal(part.verdict, 'holds')
+    assert.equal(part.pairs, all.pairs)
+    assert.equal(part.logs, all.logs)
+    assert.match(
+      part.notes.join('\n'),
+      new RegExp(`home\\.example is verified from entry ${from} onward`),
+    )
+  },
+)
 
-t('without its snapshot it does not verify', async (ctx) => {
+t('a pruned log fails verification without its snapshot', async (ctx) => {
   const { pruned, from } = await world(ctx.tmp())
   pruned.delete(`snapshot/${from}`)
   const report = await verify(pruned)
@@ -96,7 +102,7 @@ t('without its snapshot it does not verify', async (ctx) => {
   assert.match(report.findings[0]?.detail ?? '', /tile\/entries\/000 is missing/)
 })
 
-t('a book that says something else is not what the snapshot says', async (ctx) => {
+t('detects a state file that does not match the snapshot', async (ctx) => {
   const { pruned, from } = await world(ctx.tmp())
   const path = `snapshot/${from}`
   const book = Buffer.from(pruned.get(path) as Uint8Array).toString()
@@ -110,7 +116,7 @@ t('a book that says something else is not what the snapshot says', async (ctx) =
   ])
 })
 
-t('every hash below the snapshot, and every entry that is there, matters', async (ctx) => {
+t('detects a change to any hash below the snapshot or to any remaining entry', async (ctx) => {
   const { pruned } = await world(ctx.tmp())
   for (const [path, bytes] of pruned) {
     if (path.startsWith('snapshot/')) continue

@@ -1,5 +1,5 @@
-// Tests that the audit on several threads, with ended records on the disk, has the same result as
-// on one thread with all in memory, and that it can be interrupted.
+// Tests that the audit on several threads, with finished records on disk, has the same result as on
+// one thread in memory, and that it can be interrupted.
 // takes 10 s
 
 import { spawnSync } from 'node:child_process'
@@ -22,7 +22,7 @@ async function onThreads(threads: number, ...directories: string[]): Promise<Ver
   return verifyLogs(directories.map(directoryFiles), { threads })
 }
 
-/** Changes the bytes at the first `from` behind `after` in one bundle. */
+/** Replaces the first occurrence of `from` after offset `after` in one bundle. */
 function tamper(directory: string, bundle: string, from: string, to: string, after = 0): void {
   const path = join(directory, 'tile', 'entries', bundle)
   const bytes = readFileSync(path)
@@ -32,7 +32,7 @@ function tamper(directory: string, bundle: string, from: string, to: string, aft
   writeFileSync(path, bytes)
 }
 
-t('tampered logs give one report, on no thread and on two', async (ctx) => {
+t('tampered logs produce the same report with no worker thread and with two', async (ctx) => {
   const { host, home } = writeLogs(ctx.tmp(), 1_500)
   const clean = await onThreads(2, host, home)
   assert.equal(clean.findings, [])
@@ -40,7 +40,7 @@ t('tampered logs give one report, on no thread and on two', async (ctx) => {
   tamper(host, '001', '"amount":"277"', '"amount":"278"', 20_000)
   tamper(host, '003', 'home.example/gridnode/s1 ', 'host.example/gridnode/s1 ', 60_000)
   tamper(home, '002', '"tasks":10', '"tasks":11')
-  // A signature in the one form that its text has, of another statement.
+  // Use a canonically encoded signature that belongs to another statement.
   const path = join(home, 'tile', 'entries', '004')
   const text = readFileSync(path, 'latin1')
   const [first = '', second = ''] = [...text.matchAll(/s1 [A-Za-z0-9+/=]{92}\n/g)].map(
@@ -84,7 +84,7 @@ t.slow('without libsodium the command gives the same report', (ctx) => {
   assert.equal(found, verify())
 })
 
-t('it ends when it is told to, and leaves no thread', async (ctx) => {
+t('stops when it is aborted, and leaves no thread running', async (ctx) => {
   const { host } = writeLogs(ctx.tmp(), 1_500)
   const stop = new AbortController()
   const ended = verifyLogs([directoryFiles(host)], {
@@ -95,7 +95,7 @@ t('it ends when it is told to, and leaves no thread', async (ctx) => {
   await assert.rejects(ended, /told to/)
 })
 
-t('a pool that was closed takes nothing more', async () => {
+t('a closed pool rejects pending and new batches', async () => {
   const pool = openSignaturePool(1)
   const key = keyPairFromSeed(sha256('key'))
   const bytes = Buffer.from('a text')
@@ -113,7 +113,7 @@ t('a pool that was closed takes nothing more', async () => {
   await assert.rejects(pool.check(batch), /thread exited/)
 })
 
-t('records on the disk are those of a map, whatever the order', () => {
+t('the on-disk records behave like a map for any order of operations', () => {
   const spill = openSpill({ recordsMax: 16 })
   const isDead = (value: unknown): boolean => (value as { dead: boolean }).dead
   const records = spill.recordsOf('ledgerHolds', isDead)
@@ -149,7 +149,7 @@ t('records on the disk are those of a map, whatever the order', () => {
   spill.close()
 })
 
-t('known notes are those that were added, while there is room', () => {
+t('the cache of known notes has no false positives, and fills to its capacity', () => {
   const known = openKnownNotes(100)
   const of = (at: number): Uint8Array =>
     known.fingerprint({

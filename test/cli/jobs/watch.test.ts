@@ -1,5 +1,4 @@
-// Tests `submit --wait`: what is printed while a job runs, the exit code, Ctrl-C, and a node that
-// restarts.
+// Tests `submit --wait`: the output while a job runs, the exit code, Ctrl-C, and a daemon restart.
 
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -51,7 +50,7 @@ function node(
   })
 }
 
-watch('tells the story in plain lines, each thing once, and ends with 0', async (ctx) => {
+watch('prints each event once as a plain line, and exits with 0', async (ctx) => {
   const { directory } = await node(ctx, lines(...story))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
   assert.equal(ran.code, 0)
@@ -80,7 +79,7 @@ results: gridnode fetch --dir ${directory} ${job}
   )
 })
 
-watch('of an array tells the first award and the first results from each site', async (ctx) => {
+watch('reports the first award and the first results of an array from each site', async (ctx) => {
   const contract = 'aaaabbbbccccdddd'
   const events = Array.from({ length: 9 }, (_, task): JobEvent[] => [
     { kind: 'award', site: 'b.example', contract, tasks: String(task) },
@@ -94,7 +93,7 @@ watch('of an array tells the first award and the first results from each site', 
   ])
 })
 
-watch('tells no rounds that came to nothing, and not whom the job rules out', async (ctx) => {
+watch('omits unsuccessful rounds, and sites that the job excludes', async (ctx) => {
   const [round] = whyAnswer.rounds
   const detail = 'the site takes no new work'
   const inVain = { site: 'a.example', verdict: 'unfit', reason: 'draining', detail } as const
@@ -122,7 +121,7 @@ watch('prints each event as a line of JSON', async (ctx) => {
   assert.equal([ran.code, ran.err], [0, ''])
 })
 
-watch('draws a bar on a terminal, within its width', async (ctx) => {
+watch('draws a progress bar within the width of the terminal', async (ctx) => {
   const { directory } = await node(ctx, lines(...story))
   const args = ['submit', '--dir', directory, '--wait', '--', 'true']
   const ran = await run(ctx, args, { columns: 60 })
@@ -130,7 +129,7 @@ watch('draws a bar on a terminal, within its width', async (ctx) => {
   assert.match(drawn.join('\n'), /^\[#{3}-{17}\] active, 3\/16 done, 5 running/m)
   assert.ok(
     drawn.every((line) => line.length < 60),
-    'no drawn line reaches the edge',
+    'no line reaches the last column',
   )
 })
 
@@ -162,7 +161,7 @@ watch('prints the output of a single task, but only on a terminal', async (ctx) 
   assert.match(unreadable.err, 'warning: cannot read the output')
 })
 
-watch('ends with the exit code of the first failed task, and says why it failed', async (ctx) => {
+watch('exits with the code of the first failed task, and reports why it failed', async (ctx) => {
   const { directory } = await node(ctx, lines({ kind: 'end', summary: { ...failedJob, job } }))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '-q', '--', 'false'])
   assert.equal([ran.code, ran.out], [7, `${job}\n`])
@@ -172,7 +171,7 @@ watch('ends with the exit code of the first failed task, and says why it failed'
 })
 
 for (const state of ['failed', 'cancelled', 'expired'] as const) {
-  watch(`ends with 1 when a job is ${state} without a task's exit code`, async (ctx) => {
+  watch(`exits with 1 when a job is ${state} without a task's exit code`, async (ctx) => {
     const summary = { ...failedJob, job, state, note: 'nobody can run it' }
     const detail = { ...failedDetail, ...summary, taskRows: [] }
     const { directory } = await node(ctx, lines({ kind: 'end', summary }), {
@@ -184,7 +183,7 @@ for (const state of ['failed', 'cancelled', 'expired'] as const) {
   })
 }
 
-watch('says of a cancelled job once what became of it', async (ctx) => {
+watch('reports the outcome of a cancelled job once', async (ctx) => {
   const tasks = counts({ total: 1, cancelled: 1 })
   const summary = { ...failedJob, job, state: 'cancelled', tasks } as const
   const note = '0 of 1 task done, 1 cancelled'
@@ -197,7 +196,7 @@ watch('says of a cancelled job once what became of it', async (ctx) => {
   assert.ok(!ran.err.includes('cancelled'), ran.err)
 })
 
-watch('leaves the job running on Ctrl-C, says so, and ends with 130', async (ctx) => {
+watch('on Ctrl-C, reports that the job keeps running, and exits with 130', async (ctx) => {
   let press: (() => void) | undefined
   const site = await node(ctx, {
     write(response) {
@@ -216,7 +215,7 @@ watch('leaves the job running on Ctrl-C, says so, and ends with 130', async (ctx
   assert.ok(!site.asked.some((one) => one.path.endsWith('/cancel')), 'nothing was cancelled')
 })
 
-watch('continues after a broken stream of events', async (ctx) => {
+watch('continues after the event stream breaks', async (ctx) => {
   let asked = 0
   const { directory } = await node(ctx, () => {
     asked += 1
@@ -231,7 +230,7 @@ watch('continues after a broken stream of events', async (ctx) => {
   assert.equal([ran.code, asked], [0, 3])
 })
 
-watch('brings the results with --fetch', async (ctx) => {
+watch('downloads the results with --fetch', async (ctx) => {
   const cwd = ctx.tmp()
   const { directory } = await node(ctx, lines(story.at(-1)), {
     [`GET /v1/jobs/${job}/results`]: {

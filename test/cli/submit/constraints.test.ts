@@ -1,5 +1,5 @@
-// Tests the deadline of a job: it is signed beside the job for its home alone, and a wrong one is
-// refused with a clear message.
+// Tests the deadline of a job: it is signed separately from the job and only for its home, and an
+// invalid one is rejected with a clear message.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -37,7 +37,7 @@ function wished(node: FixtureNode): JobRequest {
   return read
 }
 
-t('[JOB-13] a deadline travels beside the job, signed by its owner', async (ctx) => {
+t('[JOB-13] a deadline is sent separately from the job, signed by its owner', async (ctx) => {
   const node = await bench(ctx)
   const ran = await submit(ctx, node, '--deadline', 'now+2hours', '--start-by', 'now+90')
   assert.equal([ran.code, ran.err], [0, ''])
@@ -56,14 +56,14 @@ t('[JOB-13] a deadline travels beside the job, signed by its owner', async (ctx)
   })
 })
 
-t('a dry run shows the wishes', async (ctx) => {
+t('a dry run shows the constraints', async (ctx) => {
   const node = await bench(ctx)
   const { code, out } = await submit(ctx, node, '--dry-run', '--at-most', 'task=1')
   const shown = JSON.parse(out) as Record<string, unknown>
   assert.equal([code, shown['at_most'], shown['budget']], [0, { task: '1000000' }, '100000000'])
 })
 
-t('what cannot be meant is wrong usage, and nothing is handed in', async (ctx) => {
+t('an invalid constraint is a usage error, and no job is submitted', async (ctx) => {
   const node = await bench(ctx)
   const says = async (words: RegExp, ...args: readonly string[]): Promise<void> => {
     const ran: Ran = await submit(ctx, node, ...args)
@@ -85,7 +85,7 @@ t('what cannot be meant is wrong usage, and nothing is handed in', async (ctx) =
   )
 })
 
-t('of what an owner is told travels there, too, where the site tells anything', async (ctx) => {
+t('notification options are sent as constraints if the site sends notifications', async (ctx) => {
   const options = ['--notify', 'fail,end', '--notify-to', 'ada@uni.example']
   const node = await bench(ctx, { tellsOwners: true })
   const ran = await submit(ctx, node, ...options)
@@ -99,6 +99,6 @@ t('of what an owner is told travels there, too, where the site tells anything', 
   assert.equal(
     posted.map(({ text }) => text.startsWith('{')),
     [false],
-    'the job alone',
+    'only the job is sent',
   )
 })

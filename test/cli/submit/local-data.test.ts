@@ -78,7 +78,7 @@ local('a file whose name looks like the new syntax is sent as before', async (ct
   assert.equal([document.data, paths], [undefined, ['c', ...names.slice(1)]])
 })
 
-local('[DATA-3] a data set is named in the job, and counts as an input', async (ctx) => {
+local('[DATA-3] a data set is listed in the job, and counts as an input', async (ctx) => {
   const at = await dataBench(ctx)
   const lines = [
     '#SBATCH -c 1',

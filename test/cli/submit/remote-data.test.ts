@@ -109,58 +109,67 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
   )
 })
 
-remote('[DATA-8] sends tokens and queries beside the job, and reports that', async (ctx) => {
-  const web = await startFileServer(ctx, {
-    directives: [
-      'location = /private { if ($http_authorization != "Bearer opensesame") { return 401; } }',
-      'location = /signed { if ($arg_sig != "abc==") { return 403; } }',
-    ],
-  })
-  writeFiles(web.root, { private: 'p', signed: 's' })
-  const at = await dataBench(ctx, {
-    LAB: 'opensesame',
-    COLOR: 'blue',
-    LINK: 'x?v=7',
-    AWS_SECRET_ACCESS_KEY: 'k',
-  })
-  const lines = [
-    '#SBATCH --export=ALL',
-    `#GRID --in ${web.origin}/private,token=LAB`,
-    `#GRID --out x --out-to ${web.origin}/up/?v=7`,
-  ]
-  writeFiles(at.cwd, { 'job.sh': ['#!/bin/sh', ...lines, 'cat private'].join('\n') })
-  const ran = await at.command('submit', 'job.sh')
-  assert.match(ran.err, `note: the token in LAB is passed unchanged to the site that runs the job`)
-  const { document, secrets, job } = at.received()
-  assert.equal(secrets, [
-    { kind: 'token', name: 'secret-0', origin: web.origin, token: 'opensesame' },
-    { kind: 'query', name: 'secret-1', origin: web.origin, query: 'v=7' },
-  ])
-  assert.equal(
-    ['COLOR', 'LAB', 'LINK', 'AWS_SECRET_ACCESS_KEY'].map((name) =>
-      document.environment.some((one) => one.name === name),
-    ),
-    [true, false, false, false],
-  )
-  assert.ok(!(job + ran.out + ran.err).includes('opensesame'))
+remote(
+  '[DATA-8] sends tokens and query strings separately from the job, with a note',
+  async (ctx) => {
+    const web = await startFileServer(ctx, {
+      directives: [
+        'location = /private { if ($http_authorization != "Bearer opensesame") { return 401; } }',
+        'location = /signed { if ($arg_sig != "abc==") { return 403; } }',
+      ],
+    })
+    writeFiles(web.root, { private: 'p', signed: 's' })
+    const at = await dataBench(ctx, {
+      LAB: 'opensesame',
+      COLOR: 'blue',
+      LINK: 'x?v=7',
+      AWS_SECRET_ACCESS_KEY: 'k',
+    })
+    const lines = [
+      '#SBATCH --export=ALL',
+      `#GRID --in ${web.origin}/private,token=LAB`,
+      `#GRID --out x --out-to ${web.origin}/up/?v=7`,
+    ]
+    writeFiles(at.cwd, { 'job.sh': ['#!/bin/sh', ...lines, 'cat private'].join('\n') })
+    const ran = await at.command('submit', 'job.sh')
+    assert.match(
+      ran.err,
+      `note: the token in LAB is passed unchanged to the site that runs the job`,
+    )
+    const { document, secrets, job } = at.received()
+    assert.equal(secrets, [
+      { kind: 'token', name: 'secret-0', origin: web.origin, token: 'opensesame' },
+      { kind: 'query', name: 'secret-1', origin: web.origin, query: 'v=7' },
+    ])
+    assert.equal(
+      ['COLOR', 'LAB', 'LINK', 'AWS_SECRET_ACCESS_KEY'].map((name) =>
+        document.environment.some((one) => one.name === name),
+      ),
+      [true, false, false, false],
+    )
+    assert.ok(!(job + ran.out + ran.err).includes('opensesame'))
 
-  const signed = await at.submit('--in', `${web.origin}/signed?sig=abc==`)
-  assert.equal(signed.secrets, [
-    { kind: 'query', name: 'secret-0', origin: web.origin, query: 'sig=abc==' },
-  ])
-  assert.ok(!(signed.job + JSON.stringify(signed.list) + signed.err).includes('abc=='))
-  assert.match(await at.error('--in', `${web.origin}/signed?sig=wrong`), '/signed: 403 Forbidden.')
+    const signed = await at.submit('--in', `${web.origin}/signed?sig=abc==`)
+    assert.equal(signed.secrets, [
+      { kind: 'query', name: 'secret-0', origin: web.origin, query: 'sig=abc==' },
+    ])
+    assert.ok(!(signed.job + JSON.stringify(signed.list) + signed.err).includes('abc=='))
+    assert.match(
+      await at.error('--in', `${web.origin}/signed?sig=wrong`),
+      '/signed: 403 Forbidden.',
+    )
 
-  writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#GRID --in ${web.origin}/signed?sig=abc==\ntrue` })
-  const explained = await at.command('explain', 'job.sh')
-  assert.match(explained.err, /warning: the query of .*signed\?\.\.\. is part of the script/)
-  assert.match(explained.out, /signed +all +1 B +ETag "/)
+    writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#GRID --in ${web.origin}/signed?sig=abc==\ntrue` })
+    const explained = await at.command('explain', 'job.sh')
+    assert.match(explained.err, /warning: the query of .*signed\?\.\.\. is part of the script/)
+    assert.match(explained.out, /signed +all +1 B +ETag "/)
 
-  writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#GRID --in ${web.origin}/leak,token=LAB\ntrue` })
-  const untrusted = await at.command('explain', 'job.sh')
-  assert.match(untrusted.err, 'the script would send the variable LAB')
-  assert.equal([untrusted.code, web.requests().filter(({ path }) => path === '/leak')], [0, []])
-})
+    writeFiles(at.cwd, { 'job.sh': `#!/bin/sh\n#GRID --in ${web.origin}/leak,token=LAB\ntrue` })
+    const untrusted = await at.command('explain', 'job.sh')
+    assert.match(untrusted.err, 'the script would send the variable LAB')
+    assert.equal([untrusted.code, web.requests().filter(({ path }) => path === '/leak')], [0, []])
+  },
+)
 
 remote('lists S3 directories and patterns, and checks the output bucket', async (ctx) => {
   const s3 = await startS3(ctx)

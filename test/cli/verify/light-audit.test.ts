@@ -100,7 +100,7 @@ function held({ verdict, findings }: LightReport): unknown[] {
   return [verdict, findings]
 }
 
-t('reads what is new and proves the rest by a few hashes', async (ctx) => {
+t('reads only new entries, and proves the rest with a few hashes', async (ctx) => {
   const { own, peer, parts } = world()
   chatter(peer, own, 700)
   const head = headOf(peer)
@@ -129,7 +129,7 @@ t('reads what is new and proves the rest by a few hashes', async (ctx) => {
   assert.ok([...read].filter((path) => path.startsWith('tile/entries/')).length <= 2)
 })
 
-t('without a reconciliation from the beginning', async (ctx) => {
+t('compares from the first entry if there is no reconciliation', async (ctx) => {
   const { own, peer, parts } = world()
   chatter(peer, own, 5)
   const report = await lightAudit(parts(await exportOf(peer, ctx.tmp())))
@@ -137,7 +137,7 @@ t('without a reconciliation from the beginning', async (ctx) => {
   assert.equal([report.compared, report.since, report.linked], [5, undefined, false])
 })
 
-t('what is under way is no fault', async (ctx) => {
+t('statements in transit are not a finding', async (ctx) => {
   const { own, peer, parts } = world()
   reconcile(own, peer)
   say(own, { kind: 'credit', to: peer.name, at: start, limit: credits(1) })
@@ -147,7 +147,7 @@ t('what is under way is no fault', async (ctx) => {
   assert.equal(report.underWay, 2)
 })
 
-t('a statement that its own log lacks is found', async (ctx) => {
+t("detects a statement that is missing from its issuer's own log", async (ctx) => {
   const { own, peer, parts } = world()
   reconcile(own, peer)
   const files = await exportOf(peer, ctx.tmp())
@@ -157,7 +157,7 @@ t('a statement that its own log lacks is found', async (ctx) => {
   assert.match(report.findings[0]!, /lacks its own statement/)
 })
 
-t('a second history is found by the head that was shown', async (ctx) => {
+t('detects a fork by comparing with the previously received head', async (ctx) => {
   const { own, peer, parts } = world()
   const twin = { ...peer, tables: new Map([...peer.tables].map(([k, v]) => [k, new Map(v)])) }
   chatter(peer, own, 3)
@@ -170,7 +170,7 @@ t('a second history is found by the head that was shown', async (ctx) => {
   assert.match(report.findings[0]!, /is inconsistent with the head/)
 })
 
-t('an older head than was shown, another key and another log are found', async (ctx) => {
+t('detects a head older than the previous one, a wrong key and a wrong log', async (ctx) => {
   const { own, peer, parts } = world()
   const files = await exportOf(peer, ctx.tmp())
   chatter(peer, own, 1)
@@ -191,7 +191,7 @@ t('an older head than was shown, another key and another log are found', async (
   assert.equal((await lightAudit(parts(new Map()))).verdict, 'unusable')
 })
 
-t('no changed byte of what is read passes', async (ctx) => {
+t('detects a change to any byte that it reads', async (ctx) => {
   const { own, peer, parts } = world()
   chatter(peer, own, 300)
   const head = headOf(peer)
@@ -204,14 +204,14 @@ t('no changed byte of what is read passes', async (ctx) => {
       const changed = Uint8Array.from(bytes)
       changed[at] = changed[at]! ^ 1
       const report = await lightAudit(withHead(parts(new Map([...files, [path, changed]])), head))
-      // A hash that no path needs may be anything.
+      // A hash that no proof path uses is not checked.
       const unused = path.startsWith('tile/0/') || path.startsWith('tile/1/')
       assert.ok(report.verdict !== 'holds' || unused, `${path} at ${at}`)
     }
   }
 })
 
-t('a receipt of another place is found', async (ctx: Context) => {
+t('detects a receipt for a different index', async (ctx: Context) => {
   const { own, peer, parts } = world()
   reconcile(own, peer)
   const before = await exportOf(peer, ctx.tmp())

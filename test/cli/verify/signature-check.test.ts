@@ -1,5 +1,5 @@
-// Tests the audit's faster check of signatures: it accepts exactly those that `verify` accepts, and
-// leaves the others to it.
+// Tests the audit's fast signature check: it accepts exactly the signatures that `verify` accepts,
+// and defers the others to it.
 
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import type { Signed } from '../../../protocol/accounting/verify/signature-batch
 import { fromHex, keyPairFromSeed, sha256, sign, verify } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('the check of signatures')
+const t = suite('fast signature check')
 
 const { n: order } = ed.Point.CURVE()
 
@@ -25,13 +25,13 @@ function signedBy(name: string, text: string): Signed {
   return { publicKey: key.publicKey, message, signature: sign(key, message) }
 }
 
-t('says yes to good signatures by itself, of any length and key', () => {
+t('accepts valid signatures without the fallback, for any message length and key', () => {
   const all: Signed[] = []
   for (let at = 0; at < 600; at++) all.push(signedBy(`key ${at % 5}`, 'x'.repeat(at * 3)))
   checked(all)
 })
 
-t('says yes to the vectors of RFC 8032', () => {
+t('accepts the test vectors of RFC 8032', () => {
   const file = new URL('../../vectors/base/ed25519.json', import.meta.url)
   const { vectors } = JSON.parse(readFileSync(file, 'utf8')) as {
     vectors: readonly { public: string; message: string; signature: string }[]
@@ -46,7 +46,7 @@ t('says yes to the vectors of RFC 8032', () => {
   )
 })
 
-t('says yes to no signature of which a bit was changed', () => {
+t('rejects a signature with any bit changed', () => {
   const one = signedBy('key', 'a message')
   const all: Signed[] = [one]
   for (let bit = 0; bit < 512; bit++) {
@@ -56,7 +56,7 @@ t('says yes to no signature of which a bit was changed', () => {
   checked(all)
 })
 
-t('says yes to nothing outside the rules: S + L, torsion in R, R the identity', () => {
+t('rejects nonconforming signatures: S + L, torsion in R, and R as the identity', () => {
   const key = keyPairFromSeed(sha256('key'))
   const one = signedBy('key', 'a message')
   const plusOrder = numberOf(one.signature.subarray(32)) + order
@@ -65,7 +65,7 @@ t('says yes to nothing outside the rules: S + L, torsion in R, R the identity', 
   const torsion = ed.Point.fromHex(
     '26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05',
   )
-  // Who checks with the cofactor, as later versions of libsodium do, says yes to the first.
+  // A cofactored verifier, such as later versions of libsodium, accepts the first case.
   const r = 12_345n
   for (const point of [ed.Point.BASE.multiply(r).add(torsion), ed.Point.ZERO]) {
     const encoded = point.toBytes()
@@ -77,7 +77,7 @@ t('says yes to nothing outside the rules: S + L, torsion in R, R the identity', 
   assert.equal(all.map(isSigned), [true, false, false, false])
 })
 
-t('keys that are none are no', () => {
+t('rejects invalid keys and a truncated signature', () => {
   const strange = [new Uint8Array(32), new Uint8Array(5), new Uint8Array(0)].map((publicKey) => ({
     ...signedBy('key', 'text'),
     publicKey,

@@ -67,24 +67,27 @@ function serveHalves(content: Buffer, interrupt: (socket: { end(): void }) => vo
   return () => sent / content.length
 }
 
-t('a transfer that is cut in the middle sends at most 1.1 of the file', async (ctx) => {
+t('an interrupted transfer sends at most 1.1 times the file size', async (ctx) => {
   const content = contentOf('cut', 65 * mebibyte)
   const sent = serveHalves(content, (socket) => socket.end())
   assert.equal((await ended(home, await submit(ctx, content))).state, 'done')
   assert.ok(sent() <= 1.1, `${sent()} of the file was sent`)
 })
 
-t('a host that is killed in the middle receives at most 1.1 of the file', async (ctx) => {
-  const content = contentOf('kill', 65 * mebibyte)
-  const sent = serveHalves(content, () => {})
-  const before = await fetchedBytes()
-  const job = await submit(ctx, content)
-  await eventually(async () => (await fetchedBytes()) - before > 0.47 * content.length)
-  await host.kill()
-  await host.start()
-  assert.equal((await ended(home, job)).state, 'done')
-  assert.ok(sent() <= 1.1, `${sent()} of the file was sent`)
-})
+t(
+  'a host that is killed during a transfer receives at most 1.1 times the file size',
+  async (ctx) => {
+    const content = contentOf('kill', 65 * mebibyte)
+    const sent = serveHalves(content, () => {})
+    const before = await fetchedBytes()
+    const job = await submit(ctx, content)
+    await eventually(async () => (await fetchedBytes()) - before > 0.47 * content.length)
+    await host.kill()
+    await host.start()
+    assert.equal((await ended(home, job)).state, 'done')
+    assert.ok(sent() <= 1.1, `${sent()} of the file was sent`)
+  },
+)
 
 t('a redirect to an origin that is not allowed makes no connection', async (ctx) => {
   // The command would download a small file itself, to verify its checksum.

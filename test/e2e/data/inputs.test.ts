@@ -1,5 +1,5 @@
-// Inputs by URL, per-task inputs, data sets and read-only local files, through the command line,
-// real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
+// Tests inputs by URL, per-task inputs, data sets and read-only local files, through the command
+// line, real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
 // full suite only
 // takes 40 s
 
@@ -148,7 +148,7 @@ t('sends each file of --each to one site, where only its task gets it', async ()
   }
 })
 
-t('lets no task change the cache', async () => {
+t('prevents tasks from changing the cache', async () => {
   const hash = plant(server.root, 'fixed/ref', 1_000)
   const change = 'chmod u+w ref; echo x >>ref; rm -f "$(readlink ref)"; ls ../../cache/files; true'
   const job = await submit('--sites b.example --in @/fixed/ref', `${change}; sum ref`)

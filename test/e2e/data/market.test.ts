@@ -53,7 +53,7 @@ async function submit(...words: string[]): Promise<{ job: string; warnings: stri
   return { job: (JSON.parse(out) as { job: string }).job, warnings: out + err }
 }
 
-t('[DATA-3] offers lists origins and data sets, and why names what a site lacks', async () => {
+t('[DATA-3] offers lists origins and data sets, and why reports what a site lacks', async () => {
   const offer = await run(home, 'offers', 'b')
   assert.match(offer, `public HTTPS servers, ${server.origin}`)
   assert.match(offer, /data sets .*genomes 2026.09/)
@@ -80,7 +80,7 @@ t(
   },
 )
 
-t('[DATA-6] a source that is gone fails only its task, at no cost', async () => {
+t('[DATA-6] a deleted source fails only its task, at no cost', async () => {
   for (const task of [1, 2, 3]) writeFileSync(join(server.root, `part-${task}.csv`), `${task}\n`)
   const input = `${server.origin}/part-{task}.csv`
   const { job } = await submit('--hold', '--array', '1-3', '--in', input, 'job.sh')
@@ -95,7 +95,7 @@ t('[DATA-6] a source that is gone fails only its task, at no cost', async () => 
   await verifyLedgers(federation)
 })
 
-t('a reload changes prices and data sets, and health names a missing path', async (ctx) => {
+t('a reload changes prices and data sets, and health reports a missing path', async (ctx) => {
   const path = join(ctx.tmp(), 'proteins')
   const sections = `[dataset.proteins]\npath = "${path}"\n[price.heavy]\nbytes_min = "1MiB"\n`
   appendFileSync(join(host.directory, 'gridnode.toml'), sections)

@@ -249,30 +249,39 @@ t('two steps with --out-to and --after move nothing through the home [PLACE-4]',
   await assertLeaks([])
 })
 
-t('each task of an array has its own directory, and a failed upload comes home', async () => {
-  const script = 'echo $GRIDNODE_TASK_ID >a.csv; echo b >b.txt'
-  const options = ['--sites=b.example', '--array=3-5', '--out=*.csv', '--out=*.txt']
-  const uploaded = await submit(
-    script,
-    [...options, `--out-to=${files.origin}/token/out/,token=T`],
-    { T: bearer },
-  )
-  const rejected = await submit(script, [...options, `--out-to=${files.origin}/query/out/`])
-  for (const job of [uploaded, rejected]) await outputOf(job, 3)
-  assert.equal(readFileSync(join(files.root, 'token/out/4/a.csv'), 'utf8'), '4\n')
-  const listed = await gridnode(['fetch', '--list', `${uploaded}[5]`, '--only=*.txt'])
-  assert.match(listed.out, /^SIZE.*\n.*\/token\/out\/5\/b\.txt\n$/)
-  const fetched = await gridnode(['fetch', `${rejected}[4-5]`, 'some', '--only=*.csv', '--only=x'])
-  assert.equal(
-    readdirSync(join(directory, 'some'), { recursive: true, encoding: 'utf8' }).toSorted(),
-    ['4', '4/a.csv', '5', '5/a.csv'],
-  )
-  assert.match(
-    fetched.err,
-    /and 2 more: the upload to .*403\s+Forbidden.*--only 'x' matches no result/s,
-  )
-  assert.equal(fetched.code, 1)
-})
+t(
+  'each array task has its own directory, and a failed upload is returned to the home',
+  async () => {
+    const script = 'echo $GRIDNODE_TASK_ID >a.csv; echo b >b.txt'
+    const options = ['--sites=b.example', '--array=3-5', '--out=*.csv', '--out=*.txt']
+    const uploaded = await submit(
+      script,
+      [...options, `--out-to=${files.origin}/token/out/,token=T`],
+      { T: bearer },
+    )
+    const rejected = await submit(script, [...options, `--out-to=${files.origin}/query/out/`])
+    for (const job of [uploaded, rejected]) await outputOf(job, 3)
+    assert.equal(readFileSync(join(files.root, 'token/out/4/a.csv'), 'utf8'), '4\n')
+    const listed = await gridnode(['fetch', '--list', `${uploaded}[5]`, '--only=*.txt'])
+    assert.match(listed.out, /^SIZE.*\n.*\/token\/out\/5\/b\.txt\n$/)
+    const fetched = await gridnode([
+      'fetch',
+      `${rejected}[4-5]`,
+      'some',
+      '--only=*.csv',
+      '--only=x',
+    ])
+    assert.equal(
+      readdirSync(join(directory, 'some'), { recursive: true, encoding: 'utf8' }).toSorted(),
+      ['4', '4/a.csv', '5', '5/a.csv'],
+    )
+    assert.match(
+      fetched.err,
+      /and 2 more: the upload to .*403\s+Forbidden.*--only 'x' matches no result/s,
+    )
+    assert.equal(fetched.code, 1)
+  },
+)
 
 t('a large file goes to S3 in parts, and a failed upload leaves none behind', async (ctx) => {
   const client = openHttpClient({ policy: () => ({ from: [s3.origin], never: [] }) })

@@ -1,5 +1,5 @@
-// Types the section "Failover" of docs/OPERATING.md word for word, on two machines that share the
-// data directory. test/manual/systemctl applies the shipped unit.
+// Runs the section "Failover" of docs/OPERATING.md verbatim, on two machines that share the data
+// directory. test/manual/systemctl applies the shipped unit.
 // full suite only
 // takes 15 s
 

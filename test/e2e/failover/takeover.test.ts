@@ -165,34 +165,31 @@ t('the leader is killed during an array, and users notice only a pause', async (
   await ledgersHold()
 })
 
-t(
-  '[FAILOVER-4] a frozen leader that resumes exits, and has acknowledged nothing more',
-  async () => {
-    const takeover = await startStandby()
-    const work = { script: '#!/bin/sh\n', options: { sites: [host.name as SiteName] } }
-    const acknowledged = [await submit(leader, work)]
-    const notes = await Promise.all([1, 2, 3].map(async () => (await prepare(work)).note))
-    const frozen = leader
-    process.kill(frozen.pid(), 'SIGSTOP')
-    const pending = Promise.allSettled(
-      notes.map((note) => frozen.client.post<SubmitResponse>('/v1/jobs', note)),
-    )
-    await takeover()
-    acknowledged.push(await submit(leader, work))
-    for (const job of acknowledged) assert.equal((await ended(leader, job)).state, 'done')
+t('[FAILOVER-4] a frozen leader exits when it resumes, and acknowledges nothing more', async () => {
+  const takeover = await startStandby()
+  const work = { script: '#!/bin/sh\n', options: { sites: [host.name as SiteName] } }
+  const acknowledged = [await submit(leader, work)]
+  const notes = await Promise.all([1, 2, 3].map(async () => (await prepare(work)).note))
+  const frozen = leader
+  process.kill(frozen.pid(), 'SIGSTOP')
+  const pending = Promise.allSettled(
+    notes.map((note) => frozen.client.post<SubmitResponse>('/v1/jobs', note)),
+  )
+  await takeover()
+  acknowledged.push(await submit(leader, work))
+  for (const job of acknowledged) assert.equal((await ended(leader, job)).state, 'done')
 
-    process.kill(frozen.pid(), 'SIGCONT')
-    await eventually(() => !frozen.running())
-    assert.equal(await frozen.stop(), 1)
-    assert.match(frozen.log(), 'this process no longer leads a.example and ends: ENOENT')
-    assert.equal(
-      (await pending).map(({ status }) => status),
-      ['rejected', 'rejected', 'rejected'],
-    )
-    assert.equal((await info()).pid, leader.pid())
-    await ledgersHold()
-  },
-)
+  process.kill(frozen.pid(), 'SIGCONT')
+  await eventually(() => !frozen.running())
+  assert.equal(await frozen.stop(), 1)
+  assert.match(frozen.log(), 'this process no longer leads a.example and ends: ENOENT')
+  assert.equal(
+    (await pending).map(({ status }) => status),
+    ['rejected', 'rejected', 'rejected'],
+  )
+  assert.equal((await info()).pid, leader.pid())
+  await ledgersHold()
+})
 
 t('[FAILOVER-9] a stopped leader hands over, and its backup needs a recovery', async (ctx) => {
   const takeover = await startStandby()

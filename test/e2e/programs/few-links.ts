@@ -1,6 +1,6 @@
-// A node as `gridnode start` runs it, of a federation in which nobody is linked to all; its last
-// argument is the data directory. Links on demand are let go soon, but not before two ledgers that
-// were quiet for 30 s are reconciled. Otherwise the same links would be made again and again.
+// Runs a daemon as `gridnode start` does, for a federation in which no site links to all others.
+// The last argument is the data directory. On-demand links close soon, but not before two ledgers
+// that were idle for 30 s are reconciled. Otherwise the same links would reopen repeatedly.
 
 import { start } from '../../../node/start.ts'
 

@@ -33,12 +33,12 @@ import { identityOf, openCallers, type Call, type Caller, type Identity } from '
 
 const t = suite('remote access')
 const home = 'a.example' as SiteName
-/** Is in the script, arguments, variables, file names, files and output of ada's jobs. */
+/** Appears in the script, arguments, variables, file names, files and output of ada's jobs. */
 const secret = 'SECRET'
 /** The name of those jobs, which other users see unless `console.others` is "none". */
 const jobName = 'NAMED'
 
-/** What a caller has proved. */
+/** How a caller has authenticated. */
 type Role = 'nobody' | 'read' | 'submit' | 'all' | 'user' | 'admin'
 
 const allowed: Readonly<Record<RemoteAccess, readonly Role[]>> = {
@@ -401,7 +401,7 @@ async function requireUnchanged(): Promise<void> {
   assert.equal((await site.client.get<unknown[]>('/v1/jobs', { state: 'all' })).length, 2)
 }
 
-t('[GATE-3] a signed note counts only if the caller has its key', async () => {
+t('[GATE-3] a signed note is accepted only if the caller has its key', async () => {
   const eve = caller('eve')
   const { user, key, signer } = ada
   const login = { user, key, site: home, code: sha256Hex('code'), admin: 0, at: Date.now() }
@@ -459,7 +459,7 @@ t('[GATE-3] hashes and dependencies give no access to the files of a job', async
 })
 
 t(
-  '[TOKEN-2] a submit token controls its own jobs, and the scope all those of its user',
+  "[TOKEN-2] a submit token controls its own jobs, or with the scope all its user's jobs",
   async () => {
     const [own, others] = [caller("ada's submit token"), caller("eve's all token")]
     const { text } = await post(own, '/v1/jobs', await jobNote(own, { hold: 1 }))

@@ -1,4 +1,4 @@
-// A site without a scheduler and without a port buys from another site [BUY-1].
+// Tests a site without a scheduler and without a port, which buys from another site [BUY-1].
 // full suite only
 // takes 10 s
 

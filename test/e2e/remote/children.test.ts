@@ -1,5 +1,5 @@
-// Jobs that submit jobs [CHILD-1 to CHILD-4]. The home has no port and the tasks are sandboxed, so
-// a task can reach the home only through its host.
+// Tests jobs that submit jobs [CHILD-1 to CHILD-4]. The home has no port and the tasks are
+// sandboxed, so a task can reach the home only through its host.
 // full suite only
 // takes 25 s
 
@@ -172,7 +172,7 @@ t('the token survives restarts, has limits, and ends with the task', async () =>
   await verifyLedgers(federation)
 })
 
-t('every refusal names --may-submit or what it needs', async () => {
+t('every refusal mentions --may-submit or its prerequisite', async () => {
   const calls = script('calls.sh', 'sbatch child.sh || gridnode submit child.sh')
   const job = await output(owner, 'submit', '-q', ...small, '--sites', 'b.example', calls)
   await ended(home, job)

@@ -80,14 +80,14 @@ t(
   },
 )
 
-t('[GATE-3] an upload above a tenth of the spool is refused before it starts', async (ctx) => {
+t('[GATE-3] an upload above a tenth of the spool is rejected before it starts', async (ctx) => {
   const here = directoryWith(ctx, randomBytes(2 ** 20 + 1))
   const { code, err } = await attempt(here, [program, 'submit', '--in', 'in', '--', 'true'])
   assert.equal(code, 1)
   assert.match(err, 'the site accepts only')
 })
 
-t('sbatch, qsub and bsub send the directory, and the changes come back', async (ctx) => {
+t('sbatch, qsub and bsub send the directory, and changes are copied back', async (ctx) => {
   const here = directoryWith(ctx, 'text')
   writeFileSync(join(here, 'job.sh'), '#!/bin/sh\ncd "$PBS_O_WORKDIR"; cp in qsub.out\n')
   await done(here, ['sbatch', '--wrap', 'cp in sbatch.out'])

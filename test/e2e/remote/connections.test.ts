@@ -305,7 +305,7 @@ t('only harmless requests are repeated, and retries end after two minutes', asyn
   assert.ok(sleptMs > 25 * 60_000 && sleptMs <= 1_802_000, `a job is awaited for ${sleptMs} ms`)
 })
 
-t.slow('a command leaves a daemon that freezes for one that responds', async (ctx) => {
+t.slow('a command switches from a frozen daemon to one that responds', async (ctx) => {
   const [first, second] = [await openUnreliablePort(ctx, port), await openUnreliablePort(ctx, port)]
   const real = processTerminal()
   const env = { HOME: ctx.tmp(), ...tokenFor(first.address, second.address) }

@@ -107,7 +107,7 @@ t("[FED-1] each gateway site offers only the other federation's own cores", asyn
   }
 })
 
-t('files, variables and the ways in which tasks end pass through, in both directions', async () => {
+t('files, variables and task exit statuses pass through, in both directions', async () => {
   mkdirSync(join(folder, 'data'))
   writeFileSync(join(folder, 'data', 'input'), 'from ada\n')
   writeFileSync(
@@ -199,7 +199,7 @@ async function findingOf({ client }: Site, check: string): Promise<string | unde
   return findings.find((finding) => finding.check === check)?.text
 }
 
-t('a job that cannot pass, or that the other federation cannot run, says why', async () => {
+t('reports why a job cannot be forwarded, or cannot run in the other federation', async () => {
   const marked = ['-t', '15m', '--env', 'GRIDNODE_GATEWAY_SITE=x.example', '--', 'true']
   // 18 minutes at 360 cr exceed scheduler.task_budget.
   const costly = ['-t', '18m', '--', 'true']

@@ -1,6 +1,6 @@
-// The stable HTTP API with real curl against a real daemon: the examples of its reference page,
-// word for word, at the site's port and behind nginx, and every response against its schema.
-//
+// Tests the stable HTTP API with real curl against a real daemon. It runs the examples of the
+// reference page verbatim, at the site's port and behind nginx, and validates every response
+// against its schema.
 // full suite only
 
 import { execFileSync } from 'node:child_process'
@@ -100,11 +100,11 @@ async function followPage(
   assert.match(readFileSync(join(cwd, 'results.tar'), 'latin1'), /2\/sorted\.txt[^]*apple\npear\n/)
 }
 
-t("API-2: the page's examples work at the site's port", (ctx) =>
+t("[API-2] the page's examples work at the site's port", (ctx) =>
   followPage(ctx, direct, 'Behind a web server'),
 )
 
-t("API-2: the page's examples work behind nginx", (ctx) =>
+t("[API-2] the page's examples work behind nginx", (ctx) =>
   followPage(ctx, proxied, "At the site's port"),
 )
 
@@ -147,7 +147,7 @@ const script = '#!/bin/sh\n#SBATCH -t 1\n./tool >made.txt\necho broken >&2\nexit
 const tool = '#!/bin/sh\necho made\n'
 const held = { script, options: { hold: true } }
 
-t('API-2: every stable endpoint responds as the document states', async () => {
+t('[API-2] every stable endpoint responds as the document states', async () => {
   const token = await addToken('all-endpoints', '--may', 'submit')
   assert.equal(await call<unknown>('', 'GET /v1/openapi.json'), document)
   const hash = sha256Hex(tool)
@@ -194,7 +194,7 @@ t('API-2: every stable endpoint responds as the document states', async () => {
 })
 
 t(
-  'API-2: a generated client finds its servers and options, and can wait without a stream',
+  '[API-2] a generated client finds its servers and options, and can wait without a stream',
   async () => {
     assert.equal(
       document.servers.map(({ url }) => url),
@@ -219,7 +219,7 @@ t(
   },
 )
 
-t('API-1: the job is the one that gridnode submit creates', async (ctx) => {
+t('[API-1] the job is identical to the one that gridnode submit creates', async (ctx) => {
   const token = await addToken('same-job', '--may', 'submit')
   const defaults = join(site.directory, 'job-defaults')
   ctx.after(() => writeFileSync(defaults, ''))
@@ -243,7 +243,7 @@ t('API-1: the job is the one that gridnode submit creates', async (ctx) => {
   )
 })
 
-t('API-1: a nonce gives one job, also in parallel and after a restart', async () => {
+t('[API-1] a nonce creates one job, even concurrently and after a restart', async () => {
   const [token, other] = [
     await addToken('one', '--may', 'submit'),
     await addToken('two', '--may', 'submit'),
@@ -275,7 +275,7 @@ t('API-1: a nonce gives one job, also in parallel and after a restart', async ()
   assert.ok((await post(other, request)).job !== job, 'each token has its own nonces')
 })
 
-t('API-1: a script needs a token that may submit, and curl rejects a wrong key', async () => {
+t('[API-1] a script needs a token that may submit, and curl rejects a wrong key', async () => {
   const [reader, owner, other] = [
     await addToken('reader'),
     await addToken('owner', '--may', 'submit'),

@@ -47,7 +47,7 @@ async function interrupt(folder: string, receiver: Site, args: readonly string[]
   return { job: out.trim(), relay }
 }
 
-t('with a second relay, the input of a job continues', async (ctx) => {
+t("a job's input transfer continues through a second relay", async (ctx) => {
   const folder = ctx.tmp()
   assert.match(
     (await gridnode('peers', '--dir', a.directory)).out,
@@ -61,7 +61,7 @@ t('with a second relay, the input of a job continues', async (ctx) => {
   assert.ok((await counterOf(b, 'staging_failed')) > 0)
 })
 
-t('without one, its result continues when the relay returns', async (ctx) => {
+t('without a second relay, the result transfer continues when the relay returns', async (ctx) => {
   const folder = ctx.tmp()
   const { job, relay } = await interrupt(folder, a, largeResultJob(16))
   await eventually(async () => (await counterOf(a, 'result_failed')) > 0)
@@ -73,7 +73,7 @@ t('without one, its result continues when the relay returns', async (ctx) => {
   await verifyLedgers(federation)
 })
 
-t.slow('if no member relays, peers, health and why say so', async (ctx: Context) => {
+t.slow('peers, health and why report that no member is a relay', async (ctx: Context) => {
   for (const site of federation.sites.slice(0, 2)) {
     site.configure(ctx, { 'network.relay': 'false' })
     await site.bringUp()

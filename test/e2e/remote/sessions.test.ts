@@ -77,7 +77,7 @@ async function asAnotherUser(ctx: Context, code: string): Promise<string> {
   return eventually(() => (out.includes('\n') ? out.trim() : undefined), { unless: exitOf(child) })
 }
 
-t('PORT-3 forward waits, outlasts restarts, follows the task and ends with it', async (ctx) => {
+t('[PORT-3] forward waits, survives restarts, follows the task and ends with it', async (ctx) => {
   const port = await freePort()
   const job = await submit(serverScript, ['--sites', 'plain,sandboxed', '--hold'], port)
   const forwarding = forward(ctx, job, `${port}`)
@@ -120,7 +120,7 @@ t('PORT-3 forward waits, outlasts restarts, follows the task and ends with it', 
   assert.match(forwarding.err(), `task 0 of job ${job} has finished (done)`)
 })
 
-t("PORT-2 another account's listener and connections are refused", async (ctx) => {
+t("[PORT-2] another account's listener and connections are refused", async (ctx) => {
   const [own, foreign, closed] = [await freePort(), await freePort(), await freePort()]
   await asAnotherUser(ctx, `s = socket.create_server(("127.0.0.1", ${foreign})); print("up")`)
   const job = await submit(serverScript, ['--sites', 'sandboxed'], own)
@@ -151,7 +151,7 @@ except ConnectionError: print("reset")`
   await gridnode('cancel', job)
 })
 
-t('STREAM-3 tar, rsync and half-closed connections pass through a relay', async (ctx) => {
+t('[STREAM-3] tar, rsync and half-closed connections pass through a relay', async (ctx) => {
   const [first, second] = [await freePort(), await freePort()]
   // The second server has neither the task's variables nor the usual address.
   const script = `#!/bin/sh
@@ -167,7 +167,7 @@ sh server ${first}
   await gridnode('cancel', job)
 })
 
-t('PORT-1 a port of a task in an image without bash', async (ctx) => {
+t('[PORT-1] forward reaches a port of a task in an image without bash', async (ctx) => {
   const port = await freePort()
   const image = busyboxRoot(ctx, { 'www/version': 'in the image\n' })
   const script = '#!/bin/sh\nexec httpd -f -h /www -p 127.0.0.1:$1\n'
@@ -186,7 +186,7 @@ t('a remote user runs a cell in Jupyter, through forward and nginx', async (ctx)
   await notebook.close()
 })
 
-t("STREAM-1 a shell follows the size of the user's terminal", async (ctx) => {
+t("[STREAM-1] a shell follows the size of the user's terminal", async (ctx) => {
   const job = await submit('#!/bin/sh\nuntil [ -e go ]; do sleep 0.1; done\n', ['--sites', 'plain'])
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   assert.match((await gridnode('peers')).out, /plain .*via sandboxed/)

@@ -113,7 +113,7 @@ t('every command that enters a task has a route in this test', () => {
 
 for (const host of hosts) {
   for (const [name, route] of Object.entries(routes)) {
-    t(`ASK-4 ${name} enters only the user's own task (${host})`, async (ctx) => {
+    t(`[ASK-4] ${name} enters only the user's own task (${host})`, async (ctx) => {
       const [own, other] = await Promise.all([
         route.read(tasks.get(`bob ${host}`)!, ctx),
         route.read(tasks.get(`ada ${host}`)!, ctx),
@@ -123,7 +123,7 @@ for (const host of hosts) {
     })
   }
 
-  t(`PORT-2 forward reaches no port of another task or of the daemon (${host})`, async (ctx) => {
+  t(`[PORT-2] forward reaches no port of another task or of the daemon (${host})`, async (ctx) => {
     const { job, port: own } = tasks.get(`bob ${host}`)!
     for (const port of [tasks.get(`ada ${host}`)!.port, daemonPort]) {
       const message = `belongs to another account or task; the task listens on ${own}\n`

@@ -95,7 +95,7 @@ function readerToken() {
   return assert.accepted(decodeToken(reader['GRIDNODE_TOKEN']!))
 }
 
-t('[TOKEN-2] a token that may read changes nothing, also with its key at the socket', async () => {
+t('[TOKEN-2] a read-only token changes nothing, even with its key at the socket', async () => {
   assert.match(await output(reader, 'status'), headJob.slice(0, 4))
   const { seed } = readerToken()
   const path = join(folder, 'seed')
@@ -111,7 +111,7 @@ t('[TOKEN-2] a token that may read changes nothing, also with its key at the soc
 })
 
 t(
-  "[TOKEN-3] a token's job is its user's, and continues when removal ends its streams",
+  "[TOKEN-3] a token's job belongs to its user, and outlives the token and its streams",
   async (ctx) => {
     const portal = await addToken('portal', '--may', 'submit', '--budget', '400')
     const job = await startJob(portal)
@@ -164,7 +164,7 @@ t('[TOKEN-6] a renewed token has a new secret and the same jobs', async () => {
 })
 
 t(
-  '[LOGIN-1] [LOGIN-4] connected keys enter the tasks of each other, also after logout',
+  "[LOGIN-1] [LOGIN-4] connected keys can enter each other's tasks, even after logout",
   async (ctx) => {
     const laptop = machine('laptop')
     const elsewhere = encodeLoginKey(keyPairFromSeed(new Uint8Array(32).fill(1)), {

@@ -101,27 +101,30 @@ function assertOnTime({ taskRows }: JobDetail, { rental }: Rented): void {
   }
 }
 
-t('[RENT-3] [RENT-12] jobs pass a rental only if they end first; cancelling is free', async () => {
-  const options = [...wholeSite, ...later(wholeMinuteIn(30))]
-  const { job } = await rent(home, options, ada)
-  const second = await tryToRent(home, options, ada)
-  assert.equal([second.code, second.out], [1, ''])
-  assert.match(second.err, 'b.example: busy: no machine is free; try from')
-  assert.match((await gridnodeAs(home, ['shell', job], ada)).err, /begins .*, in (29|30)m/)
-  assert.match((await gridnodeAs(home, ['hold', job], ada)).err, 'is a rental and cannot be held')
+t(
+  '[RENT-3] [RENT-12] jobs run before a rental only if they end first; cancelling is free',
+  async () => {
+    const options = [...wholeSite, ...later(wholeMinuteIn(30))]
+    const { job } = await rent(home, options, ada)
+    const second = await tryToRent(home, options, ada)
+    assert.equal([second.code, second.out], [1, ''])
+    assert.match(second.err, 'b.example: busy: no machine is free; try from')
+    assert.match((await gridnodeAs(home, ['shell', job], ada)).err, /begins .*, in (29|30)m/)
+    assert.match((await gridnodeAs(home, ['hold', job], ada)).err, 'is a rental and cannot be held')
 
-  const work = { script: '#!/bin/sh\n', options: { sites: ['b.example' as never] } }
-  const long = await submit(home, { ...work, walltimeSeconds: 3_600 })
-  await untilJob(home, long, ({ state }) => state !== 'auctioning')
-  const short = await submit(home, { ...work, walltimeSeconds: 60 })
-  assert.equal((await ended(home, short)).state, 'done')
-  assert.equal((await jobOf(home, long)).taskRows[0]?.startedEpochMs, undefined)
+    const work = { script: '#!/bin/sh\n', options: { sites: ['b.example' as never] } }
+    const long = await submit(home, { ...work, walltimeSeconds: 3_600 })
+    await untilJob(home, long, ({ state }) => state !== 'auctioning')
+    const short = await submit(home, { ...work, walltimeSeconds: 60 })
+    assert.equal((await ended(home, short)).state, 'done')
+    assert.equal((await jobOf(home, long)).taskRows[0]?.startedEpochMs, undefined)
 
-  await output('cancel', job)
-  assert.equal((await ended(home, long)).state, 'done')
-  const cancelled = await paid(job)
-  assert.equal([cancelled.state, charged(cancelled)], ['cancelled', 0n])
-})
+    await output('cancel', job)
+    assert.equal((await ended(home, long)).state, 'done')
+    const cancelled = await paid(job)
+    assert.equal([cancelled.state, charged(cancelled)], ['cancelled', 0n])
+  },
+)
 
 t('[RENT-10] [RENT-13] a rental starts on time, admits exec, and ends as done', async () => {
   const rented = await rent(home, [...wholeSite, ...startingIn(leadSeconds), '-t', '6s'], ada)

@@ -89,7 +89,7 @@ async function checkPreempted(job: string, host: string, sinceEpochMs: number): 
   assert.equal(taskRows[0]?.preempted, preempted)
   assert.match(readFileSync(join(folder, `${host}.signals`), 'utf8'), /^TERM\n/)
   const noticeEnd = sinceEpochMs + noticeSeconds * 1_000
-  assert.ok(taskRows[0]!.startedEpochMs! >= noticeEnd, 'the task had its notice')
+  assert.ok(taskRows[0]!.startedEpochMs! >= noticeEnd, 'the task received its preemption notice')
   await settled(federation)
   const coreSeconds = Math.floor((2 * preempted!.ranMs) / 1_000)
   assert.equal((await jobOf(home, job)).spent, String(coreSeconds * sparePrice))
@@ -119,7 +119,7 @@ t('[SPARE-1] a job that cannot run again is rejected', async () => {
   assert.match(err, /not rerunnable/)
 })
 
-t('[SPARE-4] a job of the site preempts a task of the embedded executor', async () => {
+t('[SPARE-4] a local job preempts a task of the embedded executor', async () => {
   const job = await runAt('b.example')
   const host = federation.site('b.example')
   const sinceEpochMs = Date.now()
@@ -130,7 +130,7 @@ t('[SPARE-4] a job of the site preempts a task of the embedded executor', async 
   await checkPreempted(job, host.name, sinceEpochMs)
 })
 
-t("[SPARE-5] a job of the site preempts a task by Slurm's preemption", async (ctx) => {
+t("[SPARE-5] a local job preempts a task through Slurm's preemption", async (ctx) => {
   if (!cluster) return ctx.skip('needs Slurm: apt install slurm-wlm munge')
   const job = await runAt('s.example')
   const sinceEpochMs = Date.now()

@@ -34,7 +34,7 @@ export function tryToRent(home: Site, words: readonly string[], as: As): Promise
   return gridnodeAs(home, ['rent', '--take', '1', ...words], as)
 }
 
-/** Books the first line of the table, and returns once the rental is confirmed. */
+/** Reserves the first line of the table, and returns once the rental is confirmed. */
 export async function rent(home: Site, words: readonly string[], as: As): Promise<Rented> {
   const { code, out, err } = await tryToRent(home, ['--json', ...words], as)
   assert.equal(code, 0, `gridnode rent: ${err}`)

@@ -1,10 +1,10 @@
-// The cluster behind the fake commands: nodes, and jobs of one or more tasks, first come first
-// served. It really runs the job scripts, each in a session of its own, as a scheduler's daemon
-// does: with environment, directory, output files, walltime, hold, suspend and requeue. It knows no
-// scheduler's commands; these are in pbs-commands/, lsf-commands/ and condor-commands/.
+// Simulates the cluster behind the fake commands: nodes, and jobs of one or more tasks, first come
+// first served. It really runs the job scripts, each in its own session, as a scheduler's daemon
+// does: with environment, directory, output files, walltime, hold, suspend and requeue. The
+// commands of each scheduler are in pbs-commands/, lsf-commands/ and condor-commands/.
 //
-// Invariants: a task runs at most once at a time. Cores are never given twice. An ended task keeps
-// its wait status and times until `forgetEnded`, or until its time of history is over.
+// Invariants: a task runs at most once at a time. A core is never allocated twice. A finished task
+// keeps its wait status and times until `forgetEnded`, or until its history period expires.
 
 import { spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
@@ -20,33 +20,33 @@ export interface FakeNode {
 
 export interface FakeQueue {
   readonly name: string
-  /** Undefined: no limit. */
+  /** Undefined means no limit. */
   readonly walltimeSecondsMax?: number
   readonly tasksMax?: number
 }
 
-/** Why the machine ended a task; undefined when it ended by itself. */
+/** Why the machine terminated a task. Undefined if the task exited on its own. */
 export type Ending = 'walltime' | 'memory' | 'deleted' | 'lost'
 
 export interface FakeTask {
   readonly job: FakeJob
-  /** Its index in the array, as its scheduler counts; 0 for a job that is none. */
+  /** The array index in the scheduler's numbering, or 0 if the job is not an array. */
   readonly index: number
   state: 'queued' | 'running' | 'suspended' | 'ended'
   held: boolean
   ending: Ending | undefined
-  /** Who ended it or held it, in the scheduler's words. */
+  /** The scheduler's message about who terminated or held the task. */
   remark: string
   startedMs: number
   endedMs: number
   changedMs: number
   exitCode: number
-  /** 0 when no signal ended it. */
+  /** 0 if no signal terminated the task. */
   signal: number
   starts: number
   pid: number | undefined
   node: FakeNode | undefined
-  /** It goes back to the queue when it has ended. */
+  /** Whether the task is requeued when it ends. */
   requeue: boolean
 }
 
@@ -63,15 +63,15 @@ export interface FakeRequest {
   /** How many tasks may run at once. */
   readonly limit: number | undefined
   readonly held: boolean
-  /** argv of the task; the first word is a program. */
+  /** The task's argv. The first element is the program. */
   readonly command: readonly string[] | ((task: FakeTask) => readonly string[])
   readonly environment: (task: FakeTask) => Readonly<Record<string, string>>
   readonly directory: string
   readonly stdout: string
   readonly stderr: string
-  /** What a task gets at its walltime, and how much later SIGKILL. */
+  /** The signal that a task gets at its walltime, and the delay until SIGKILL. */
   readonly walltimeSignal: NodeJS.Signals
-  /** Whatever the dialect wants to remember. */
+  /** Additional state of the scheduler's dialect. */
   readonly attributes: Readonly<Record<string, string>>
 }
 
@@ -86,9 +86,9 @@ export interface MachineOptions {
   readonly directory: string
   readonly nodes?: readonly FakeNode[]
   readonly queues?: readonly FakeQueue[]
-  /** Ended jobs are known for so long. */
+  /** How long finished jobs are retained. */
   readonly historySeconds?: number
-  /** The highest id; the next one is 1 again. */
+  /** The highest id, after which ids wrap around to 1. */
   readonly idMax?: number
   readonly graceMs?: number
 }
@@ -104,7 +104,7 @@ export class FakeMachine {
   readonly nodes: readonly FakeNode[]
   readonly queues: readonly FakeQueue[]
   readonly jobs = new Map<number, FakeJob>()
-  /** What only the accounting remembers. */
+  /** Jobs that remain only in the accounting records. */
   readonly accounted: FakeJob[] = []
   readonly graceMs: number
   historySeconds: number
@@ -159,7 +159,7 @@ export class FakeMachine {
     return job
   }
 
-  /** Starts what fits, in order; a later task may overtake one that does not fit. */
+  /** Starts the tasks that fit, in order. A later task may overtake one that does not fit. */
   schedule(): void {
     if (this.#closed) return
     for (const job of this.jobs.values()) {
@@ -172,14 +172,14 @@ export class FakeMachine {
             one.cores - this.coresBusy(one) >= job.coresPerNode &&
             one.memoryBytes - this.memoryBusy(one) >= job.memoryBytes,
         )
-        // The first that waits keeps its place.
+        // The first waiting task keeps its position.
         if (!node) return
         this.#start(task, node)
       }
     }
   }
 
-  /** Ends a task that runs or waits. */
+  /** Terminates a running or queued task. */
   end(
     task: FakeTask,
     ending: Ending,
@@ -203,7 +203,7 @@ export class FakeMachine {
     })
   }
 
-  /** The node is gone with the task on it. */
+  /** Simulates the failure of the task's node. */
   lose(task: FakeTask): void {
     task.ending = 'lost'
     this.signal(task, 'SIGKILL')
@@ -245,7 +245,7 @@ export class FakeMachine {
     this.#changed(task)
   }
 
-  /** To every process of the task, whatever process group it made for itself. */
+  /** Signals every process of the task, including those in other process groups. */
   signal(task: FakeTask, signal: NodeJS.Signals): void {
     const { pid } = task
     if (pid === undefined) return
@@ -254,12 +254,12 @@ export class FakeMachine {
       try {
         process.kill(one.pid, signal)
       } catch {
-        // It ended meanwhile.
+        // The process has already exited.
       }
     }
   }
 
-  /** As when the time of history is over. */
+  /** Discards finished jobs, as when the history period expires. */
   forgetEnded(): void {
     for (const [id, job] of this.jobs) {
       if (job.tasks.some((task) => task.state !== 'ended')) continue
@@ -268,7 +268,7 @@ export class FakeMachine {
     }
   }
 
-  /** Ends everything and waits for it. */
+  /** Terminates all tasks and waits for them. */
   async close(): Promise<void> {
     this.#closed = true
     for (const timer of this.#timers) clearTimeout(timer)
@@ -280,7 +280,7 @@ export class FakeMachine {
     }
   }
 
-  /** All tasks end, and the ids go on: for the next test. */
+  /** Terminates all tasks before the next test. Ids are not reset. */
   async clear(): Promise<void> {
     for (const task of this.tasks()) {
       task.requeue = false
@@ -324,7 +324,7 @@ export class FakeMachine {
     const over = (code: number, signal: number): void => {
       if (task.pid === undefined && child.pid !== undefined) return
       task.pid = undefined
-      // Nothing of a job outlives it: the daemon ends the whole session.
+      // No process outlives its job, because the scheduler's daemon kills the whole session.
       if (child.pid !== undefined) killSession(child.pid)
       if (task.requeue) this.#again(task)
       else this.#ended(task, code, signal)
@@ -388,7 +388,7 @@ export function isActive(task: FakeTask): boolean {
   return task.state === 'running' || task.state === 'suspended'
 }
 
-/** Never started, or ended before it could. */
+/** The task never started, or was terminated before it could. */
 export function neverRan(task: FakeTask): boolean {
   return task.starts === 0
 }
@@ -422,7 +422,7 @@ function killSession(session: number): void {
     try {
       process.kill(pid, 'SIGKILL')
     } catch {
-      // It ended meanwhile.
+      // The process has already exited.
     }
   }
 }

@@ -1,11 +1,11 @@
-// Parses arguments as the real commands do: by getopt(3) for short options, and with one dash
-// before words for LSF and HTCondor. An option that the real command does not know is refused.
+// Parses arguments as the real commands do: like getopt(3) for short options, and with single-dash
+// long options for LSF and HTCondor. An option that the real command does not support is rejected.
 
 export interface Options {
-  /** In order; the value is '' for an option without one. */
+  /** The options in order. The value is '' for a flag. */
   readonly given: readonly { readonly name: string; readonly value: string }[]
   readonly operands: readonly string[]
-  /** What getopt prints of the first word it does not take; undefined when it took all. */
+  /** getopt's error for the first invalid argument, or undefined if all are valid. */
   readonly fault: string | undefined
 }
 
@@ -48,7 +48,7 @@ export function getopt(program: string, letters: string, words: readonly string[
   return { given, operands, fault: undefined }
 }
 
-/** Options that are whole words, such as `-json`; `known` says which take a value. */
+/** Parses single-dash long options such as `-json`. `known` specifies which take a value. */
 export function dashed(
   known: Readonly<Record<string, 'flag' | 'value'>>,
   words: readonly string[],

@@ -1,4 +1,4 @@
-// Runs the suite of all drivers on a cluster with fake commands.
+// Runs the common driver suite on a cluster with fake commands.
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,8 +1,10 @@
-// Serves the fake commands: a directory of programs with the scheduler's own names. Each is a small
-// script for bash. It sends its arguments, directory, environment and standard input to a port of
-// the loopback, and prints the answer. When the server is down, it prints what the real one does.
+// Serves the fake commands, a directory of programs with the scheduler's own names. Each is a small
+// bash script that sends its arguments, directory, environment and standard input to a loopback
+// port, and prints the response. If the server is down, it prints the same error as the real
+// command.
 //
-// A call starts no further process: the tests make thousands, and processes are most of their cost.
+// A call starts no additional process, because the tests make thousands of calls, and process
+// creation dominates their cost.
 
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -28,32 +30,33 @@ export interface Answer {
 
 export interface Dialect {
   readonly programs: readonly string[]
-  /** Those that read their standard input to its end. */
+  /** The programs that read all of their standard input. */
   readonly readers: readonly string[]
   answer(call: Call): Answer
-  /** What a program prints, and its exit code, when the server does not answer. */
+  /** The output and exit code of a program when the server does not respond. */
   down(program: string): Required<Answer>
 }
 
 export interface Service {
   readonly binDirectory: string
-  /** How often each program reached us. */
+  /** The number of calls that the server received from each program. */
   asked(program: string): number
-  /** The server goes away and comes back; jobs run on. */
+  /** Simulates an outage of the server. Jobs keep running. */
   stop(): Promise<void>
   start(): Promise<void>
-  /** For good. */
+  /** Stops the server permanently. */
   close(): void
   /**
-   * Faults: `lost` does the work and prints what the real program does when the answer does not
-   * come; a function may change an answer.
+   * Injected faults. `lost` performs the request, but prints the real program's error for a missing
+   * response. A function may modify the response.
    */
   readonly faults: { lost: boolean; change: ((call: Call, answer: Answer) => Answer) | undefined }
 }
 
 /**
- * A call is a count and so many fields, each ended by a zero byte. The answer is a line with the
- * exit code and two sizes, and then both streams. `-p`: the caller's variables start nothing.
+ * A request is a count followed by that many NUL-terminated fields. The response is a line with the
+ * exit code and two sizes, followed by both streams. `-p` keeps the caller's variables from running
+ * any code.
  */
 function clientOf(port: number, program: string, dialect: Dialect): string {
   const down = dialect.down(program)
@@ -92,7 +95,7 @@ export async function startService(root: string, dialect: Dialect): Promise<Serv
   const server = createServer((socket) => {
     let came = ''
     sockets.add(socket)
-    // A program may be ended at any moment.
+    // A program may be killed at any moment.
     socket.on('error', () => {}).on('close', () => sockets.delete(socket))
     socket.setEncoding('utf8').on('data', (text: string) => {
       const call = callIn((came += text))
@@ -119,7 +122,7 @@ export async function startService(root: string, dialect: Dialect): Promise<Serv
   }
 }
 
-/** Undefined until all of it has come. */
+/** Returns undefined until the request is complete. */
 function callIn(text: string): Call | undefined {
   const [count, ...fields] = text.split('\0').slice(0, -1)
   if (count === undefined || fields.length < Number(count)) return undefined

@@ -1,6 +1,6 @@
-// ClassAd expressions as far as submit files and constraints of a driver use them: literals,
-// attributes (perhaps after MY.), time(), parentheses, ! - + * < <= > >= == != =?= =!= && ||, with
-// HTCondor's third truth value, undefined.
+// Evaluates the subset of ClassAd expressions that a driver's submit files and constraints use:
+// literals, attributes (optionally prefixed with MY.), time(), parentheses, ! - + * < <= > >= == !=
+// =?= =!= && ||, and HTCondor's third truth value, undefined.
 
 export type Value = number | string | boolean | undefined
 export type Ad = Readonly<Record<string, Value>>
@@ -37,7 +37,7 @@ function tokensOf(text: string): Token[] {
   return tokens
 }
 
-/** Lowest first. */
+/** Lowest precedence first. */
 const levels = [
   ['||'],
   ['&&'],
@@ -47,7 +47,7 @@ const levels = [
   ['*'],
 ]
 
-/** @throws Error when it is no expression */
+/** @throws Error if the text is not a valid expression */
 export function evaluate(text: string, ad: Ad): Value {
   const tokens = tokensOf(text)
   let at = 0
@@ -116,7 +116,7 @@ function combine(sign: string, a: Value, b: Value): Value {
   }
   if (a === undefined || b === undefined) return undefined
   switch (sign) {
-    // Strings compare without regard to case.
+    // String comparison is case-insensitive.
     case '==':
       return same(a) === same(b)
     case '!=':
@@ -142,7 +142,7 @@ function same(value: Value): Value {
   return typeof value === 'string' ? value.toLowerCase() : value
 }
 
-/** JSON as the tools print it: one ad after another in a list, two spaces deep. */
+/** Formats JSON as the tools print it: a list of ads, indented by two spaces. */
 export function adsText(ads: readonly Ad[]): string {
   if (ads.length === 0) return ''
   const shown = ads.map((ad) => {

@@ -1,7 +1,7 @@
-// The commands of HTCondor 23 as far as a driver uses them: condor_submit, condor_q,
+// Fakes the subset of the HTCondor 23 commands that a driver uses: condor_submit, condor_q,
 // condor_history, condor_rm, condor_hold, condor_release, condor_suspend, condor_continue,
-// condor_vacate_job, condor_qedit and condor_status, with their words, JSON and messages. Periodic
-// expressions are looked at whenever a command comes, instead of once a minute.
+// condor_vacate_job, condor_qedit and condor_status, with their terms, JSON and messages. Periodic
+// expressions are evaluated on every command instead of once a minute.
 
 import {
   isActive,
@@ -14,14 +14,14 @@ import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 import { adsText, evaluate, type Ad, type Value } from './class-ads.ts'
 import { readSubmitFile } from './submit-file.ts'
 
-/** What the queue knows of a job beside the machine. */
+/** The state that the queue keeps for a job, in addition to the machine's. */
 interface Extra {
   removeReason: string | undefined
   lastStatus: number
   holdCode: number | undefined
-  /** By condor_qedit. */
+  /** The attributes set by condor_qedit. */
   readonly edited: Record<string, Value>
-  /** Since when it is suspended. */
+  /** The time at which the job was suspended. */
   suspendedSinceMs: number | undefined
   suspendedMs: number
 }
@@ -90,7 +90,7 @@ export function condor(machine: FakeMachine): Dialect {
   }
 }
 
-/** As set for the negotiator; the machine of the commands has none of it. */
+/** The limits in the negotiator's configuration. The fake machine does not enforce them. */
 const limits: Readonly<Record<string, string>> = { MATLAB_LIMIT: '10', ANSYS_LIMIT: '3' }
 
 function settings({ words }: Call): Answer {
@@ -99,7 +99,7 @@ function settings({ words }: Call): Answer {
   return { stdout: names.map((name) => `${set[name] ?? 'Not defined'}\n`).join('') }
 }
 
-/** What a command says it has done to a job, and why it has not. */
+/** A command's messages for success and failure on a job. */
 interface Deed {
   readonly verb: string
   readonly done: string
@@ -210,7 +210,7 @@ class Queue {
     return { stdout: `Submitting job(s).\n${count} job(s) submitted to cluster ${job.id}.\n` }
   }
 
-  /** The job's ClassAd, as far as we have it. */
+  /** Returns the supported attributes of the job's ClassAd. */
   adOf(task: FakeTask): Ad {
     const { job } = task
     const extra = this.extraOf(task)
@@ -275,7 +275,7 @@ class Queue {
     }
   }
 
-  /** Also what has ended and is still in the queue. */
+  /** Includes finished jobs that are still in the queue. */
   remove(task: FakeTask, reason = `via condor_rm (by user ${task.job.owner})`): boolean {
     const extra = this.extraOf(task)
     if (extra.removeReason !== undefined) return false
@@ -301,7 +301,7 @@ class Queue {
     return true
   }
 
-  /** What has left the queue is in the history. */
+  /** Jobs that have left the queue are in the history. */
   inQueue(task: FakeTask): boolean {
     const status = this.statusOf(task)
     if (status !== 3 && status !== 4) return true

@@ -1,6 +1,6 @@
-// A submit description as condor_submit reads it: `name = value` lines, `+Attribute = expression`,
-// `queue N`, the macros $(Cluster), $(ClusterId), $(Process) and $(ProcId), arguments in the newer
-// syntax. A command that is none is passed over; the real one warns.
+// Parses a submit description as condor_submit does: `name = value` lines, `+Attribute =
+// expression`, `queue N`, the macros $(Cluster), $(ClusterId), $(Process) and $(ProcId), and
+// arguments in the newer syntax. An unknown command is ignored, whereas the real program warns.
 
 import { evaluate } from './class-ads.ts'
 
@@ -81,7 +81,10 @@ export function readSubmitFile(text: string): SubmitFile | { readonly fault: str
   }
 }
 
-/** `"one 'two and' it''s"`: in all double quotes, within which `''` is `'` and `""` is `"`. */
+/**
+ * Parses `"one 'two and' it''s"`. The whole value is in double quotes, within which `''` is `'` and
+ * `""` is `"`.
+ */
 function splitArguments(text: string): string[] | undefined {
   const inner = /^"(.*)"$/.exec(text)?.[1]?.replaceAll('""', '"')
   if (inner === undefined) return undefined

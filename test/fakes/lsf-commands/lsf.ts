@@ -1,6 +1,6 @@
-// The commands of IBM Spectrum LSF 10.1 as far as a driver uses them: bsub, bjobs, bkill, bstop,
-// bresume, brequeue, bacct, bhosts, bqueues and lshosts, with its words, its minutes, its JSON and
-// its messages. Array indexes count from 1; a job that is no array has index 0.
+// Fakes the subset of the IBM Spectrum LSF 10.1 commands that a driver uses: bsub, bjobs, bkill,
+// bstop, bresume, brequeue, bacct, bhosts, bqueues and lshosts, with LSF's terms, times in minutes,
+// JSON and messages. Array indexes start at 1; a job that is not an array has index 0.
 
 import {
   isActive,
@@ -74,7 +74,7 @@ export function lsf(machine: FakeMachine): Dialect {
     programs: Object.keys(answers),
     readers: ['bsub'],
     answer: (call) => answers[call.program]?.(call) ?? { code: 127 },
-    // The commands try LSB_NTRIES times; ours are told to try once.
+    // The commands try LSB_NTRIES times, and the driver sets it to 1.
     down: (program) => ({
       stdout: '',
       code: 255,
@@ -166,7 +166,7 @@ function bsub(machine: FakeMachine, call: Call): Answer {
   return { stdout: `Job <${job.id}> is submitted to ${which} <${queueName}>.\n` }
 }
 
-/** `-n`, `-R`, `-M`; words on what is wrong with them. */
+/** Parses `-n`, `-R` and `-M`, and returns an error message if they are invalid. */
 function readWish(options: Options): { cores: number; memoryBytes: number } | string {
   const cores = Number(valueOf(options, '-n') ?? 1)
   if (!Number.isSafeInteger(cores) || cores < 1) return `${valueOf(options, '-n')}: Bad argument`
@@ -190,13 +190,13 @@ function readWish(options: Options): { cores: number; memoryBytes: number } | st
   return { cores, memoryBytes }
 }
 
-/** `90`, `1:30`, perhaps with `/host`. */
+/** Parses `90` or `1:30`, optionally followed by `/host`. */
 function readMinutes(text: string): number | undefined {
   const match = /^(?:(\d+):)?(\d+)(?:\/\w+)?$/.exec(text)
   return match ? Number(match[1] ?? 0) * 60 + Number(match[2]) : undefined
 }
 
-/** `1-4,7`, `1-9:2`; from 1. */
+/** Parses `1-4,7` or `1-9:2`. Indexes start at 1. */
 function readIndexes(text: string): number[] | undefined {
   const found: number[] = []
   for (const part of text.split(',')) {
@@ -228,7 +228,7 @@ function among(jobs: ReadonlyMap<number, FakeJob>, operand: string): Named | und
   return tasks.length === 0 ? undefined : { id: operand, tasks }
 }
 
-/** Undefined: nothing of it can be done, for it has ended. */
+/** Returns undefined if the action is impossible because the task has ended. */
 type Act = (machine: FakeMachine, task: FakeTask, options: Options) => string | undefined
 
 function each(
@@ -267,7 +267,8 @@ const kill: Act = (machine, task, options) => {
     machine.signal(task, `SIG${name.replace(/^SIG/, '')}` as NodeJS.Signals)
     return 'signaled'
   }
-  // SIGINT, SIGTERM and SIGKILL, JOB_TERMINATE_INTERVAL apart; without the second here.
+  // LSF sends SIGINT, SIGTERM and SIGKILL at intervals of JOB_TERMINATE_INTERVAL. The fake omits
+  // SIGTERM.
   const remark = 'TERM_OWNER: job killed by owner'
   machine.end(task, 'deleted', { signal: 'SIGINT', remark })
   return 'terminated'
@@ -332,7 +333,7 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
     const shown = showTask(task)
     const lines = format.split(/\s+/).map((field) => {
       const value = shown[field.toUpperCase()]
-      // The real one escapes slashes too.
+      // The real command also escapes slashes.
       const text = JSON.stringify(value ?? '').replaceAll('/', '\\/')
       return value === undefined ? undefined : `      "${field.toUpperCase()}":${text}`
     })
@@ -347,7 +348,7 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
   }
 }
 
-/** A name may end with a star. */
+/** A name may end with an asterisk. */
 function matches(name: string, pattern: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }
@@ -380,7 +381,7 @@ function reasonOf(task: FakeTask): string {
   }
 }
 
-/** `Nov 20 18:01`, in UTC, which is what the driver asks for. */
+/** Formats `Nov 20 18:01` in UTC, as the driver requests. */
 function dateText(epochMs: number): string {
   const [, day = '', month = '', , time = ''] = new Date(epochMs).toUTCString().split(/,? /)
   return `${month} ${String(Number(day)).padStart(2)} ${time.slice(0, 5)}`

@@ -1,6 +1,6 @@
-// The commands of OpenPBS 23.06 (and PBS Pro since 14) as far as a driver uses them: qsub, qstat,
-// qselect, qdel, qhold, qrls, qsig, qrerun and pbsnodes, with its letters, its JSON, its messages
-// and its exit codes, which are the low byte of the server's error number.
+// Fakes the subset of the commands of OpenPBS 23.06 (and PBS Pro since 14) that a driver uses:
+// qsub, qstat, qselect, qdel, qhold, qrls, qsig, qrerun and pbsnodes, with their state letters,
+// JSON and messages. An exit code is the low byte of the server's error number.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -179,7 +179,7 @@ function readResources(options: Options): Wish | (Answer & { readonly code: numb
   return { nodes, cores, memoryBytes, walltimeSeconds }
 }
 
-/** `0-7`, `0-7:2`, `0-7%3`; at least two indexes, as the server wants. */
+/** Parses `0-7`, `0-7:2` or `0-7%3`. The server requires at least two indexes. */
 function readRange(text: string): { list: number[]; limit: number | undefined } | undefined {
   const match = /^(\d+)-(\d+)(?::(\d+))?(?:%(\d+))?$/.exec(text)
   if (!match || Number(match[1]) >= Number(match[2])) return undefined
@@ -230,7 +230,7 @@ function qstat(machine: FakeMachine, { history }: OpenPbsOptions, call: Call): A
         showJob({ job, tasks, history }, has(options, 't'), jobs)
       }
     }
-    // Of a list asked with -E, one that is found hides that others are not.
+    // With -E, unknown ids are not reported if any id in the list is found.
     if (found < ids.length && found === 0) failed = fault
   }
   if (options.operands.length === 0) {
@@ -264,7 +264,7 @@ function showJob(
   if (whole) into[jobName(job)] = showArray(job)
   if (whole && !subjobs) return
   for (const task of tasks) {
-    // What the server has no record of (any more) is shown by the array's.
+    // A subjob of which the server has no record is shown with the array's attributes.
     const isKept = task.state !== 'ended' || (history && !neverRan(task))
     into[taskName(task)] = isKept
       ? showTask(task)
@@ -401,7 +401,7 @@ function exitStatusOf(task: FakeTask): number {
   return task.signal === 0 ? task.exitCode : 256 + task.signal
 }
 
-/** As ctime(3) prints it, in UTC, which is what the driver asks for. */
+/** Formats like ctime(3) in UTC, as the driver requests. */
 function dateText(epochMs: number): string {
   const [day = '', date = '', month = '', year = '', time = ''] = new Date(epochMs)
     .toUTCString()
@@ -490,7 +490,7 @@ function qselect(machine: FakeMachine, { history }: OpenPbsOptions, call: Call):
 function qdel(machine: FakeMachine, call: Call): Answer {
   const arrays = new Set<string>()
   return each(machine, call, 'W:x', (tasks, id) => {
-    // As the real one: of what else is named of an array nothing is deleted, and nothing is said.
+    // Like the real command, silently ignore further ids of the same array.
     const [number = ''] = id.split('[')
     if (arrays.has(number)) return undefined
     arrays.add(number)

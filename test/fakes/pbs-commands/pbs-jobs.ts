@@ -1,4 +1,4 @@
-// How the fakes of OpenPBS and Torque name jobs, and go through the identifiers they are given.
+// Formats and resolves job identifiers for the fakes of OpenPBS and Torque.
 
 import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
 import { getopt, type Options } from '../batch-commands/options.ts'
@@ -13,7 +13,7 @@ export function jobName(job: FakeJob): string {
   return job.array ? `${job.id}[].${serverName}` : `${job.id}.${serverName}`
 }
 
-/** What a job identifier stands for; undefined when it is unknown. */
+/** Resolves a job identifier, or returns undefined if it is unknown. */
 export function lookUp(machine: FakeMachine, id: string): readonly FakeTask[] | undefined {
   machine.tasks()
   const match = /^(\d+)(?:\[(?:(\d+)(?:-(\d+))?)?\])?(?:\..*)?$/.exec(id)
@@ -29,7 +29,7 @@ export function isOver(job: FakeJob): boolean {
   return job.tasks.every((task) => task.state === 'ended')
 }
 
-/** Does something with each identifier; the last fault decides the exit code. */
+/** Applies an action to each identifier. The last error determines the exit code. */
 export function each(
   machine: FakeMachine,
   call: Call,

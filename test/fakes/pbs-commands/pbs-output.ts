@@ -1,11 +1,12 @@
-// What the fakes of OpenPBS and Torque share: numbers and words of errors, times, sizes, names.
+// Provides what the fakes of OpenPBS and Torque share: error numbers and messages, times, sizes and
+// names.
 
 import type { FakeTask } from '../batch-commands/machine.ts'
 import type { Call } from '../batch-commands/service.ts'
 
 export const serverName = 'pbs-server'
 
-/** pbs_error.h and the texts of the server. */
+/** The error numbers of pbs_error.h, and the server's messages. */
 const errors: Readonly<Record<number, string>> = {
   15001: 'Unknown Job Id',
   15004: 'Invalid request',
@@ -59,7 +60,7 @@ export function byteCount(text: string): number | undefined {
   return match ? Number(match[1]) * (units[(match[2] ?? '').toLowerCase()] ?? 1) : undefined
 }
 
-/** What the daemon on the node gives every job, and what qsub sent along. */
+/** The variables that the node's daemon sets for every job, and those that qsub passed. */
 export function jobEnvironment(call: Call, all: boolean): Record<string, string> {
   const { environment, directory } = call
   const passed: Record<string, string> = all ? { ...environment } : {}
@@ -78,7 +79,7 @@ export function jobEnvironment(call: Call, all: boolean): Record<string, string>
   }
 }
 
-/** JSON as qstat and pbsnodes print it: a tab a level and after each colon. */
+/** Formats JSON as qstat and pbsnodes do, with a tab per level and after each colon. */
 export function pbsText(value: unknown): string {
   return `${indented(value, 0)}\n`
 }

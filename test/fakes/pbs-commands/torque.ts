@@ -1,9 +1,9 @@
-// The commands of Torque 6 as far as a driver uses them: qsub, qstat, qselect, qdel, qhold, qrls,
-// qsig, qrerun and pbsnodes, with its letters, its XML, its messages and exit codes.
+// Fakes the subset of the Torque 6 commands that a driver uses: qsub, qstat, qselect, qdel, qhold,
+// qrls, qsig, qrerun and pbsnodes, with their state letters, XML, messages and exit codes.
 //
-// What it does otherwise than OpenPBS: arrays by -t with a list; a subjob's name and output files
-// get `-<index>` appended; ended jobs stay in qstat for keep_completed; subjobs by -t of the other
-// commands.
+// Differences from OpenPBS: an array is submitted with -t and a list; `-<index>` is appended to a
+// subjob's name and output files; finished jobs stay in qstat for keep_completed; the other
+// commands select subjobs with -t.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -380,7 +380,7 @@ function qsig(machine: FakeMachine, operator: boolean, call: Call): Answer {
     const name = valueOf(options, 's') ?? 'SIGTERM'
     const stops = name === 'suspend' || name === 'resume'
     if (stops && !operator) return 15007
-    // An array as a whole takes no signal.
+    // A whole array cannot be signaled.
     if (id.includes('[]')) return 15004
     const active = tasks.filter(isActive)
     if (active.length === 0) return 15016

@@ -1,5 +1,5 @@
-// The access matrix of the local API: every route against every kind of caller, through the real
-// listeners. A new route fails this test until it has a row.
+// Tests the access matrix of the local API: every route against every kind of caller, through the
+// real listeners. A new route fails this test until it has a row.
 
 import { request, type RequestOptions } from 'node:http'
 import { join } from 'node:path'

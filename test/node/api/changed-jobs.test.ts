@@ -1,4 +1,4 @@
-// When an open page of the console is told of changes, and of which jobs.
+// Tests when an open console page is notified of changes, and of which jobs.
 
 import { nextChanges } from '../../../node/api/changed-jobs.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
@@ -6,7 +6,7 @@ import { openWatchers } from '../../../node/loop/watchers.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('changes of jobs')
+const t = suite('job change notifications')
 
 function scene() {
   const watchers = openWatchers()
@@ -33,9 +33,9 @@ function scene() {
   return { parts, change, ask, looks: () => looks }
 }
 
-t('own jobs are told of at once, those of others after a while', async () => {
+t("reports changes to the user's own jobs immediately, and others after a delay", async () => {
   const { change, ask, looks } = scene()
-  assert.equal(await ask(''), { at: '7.0' }, 'a first question is answered at once')
+  assert.equal(await ask(''), { at: '7.0' }, 'the first request returns immediately')
   const waiting = ask('7.0')
   change('of ada')
   assert.equal(await waiting, { at: '7.1', jobs: { own: ['of ada'], others: [] } })
@@ -49,7 +49,7 @@ t('own jobs are told of at once, those of others after a while', async () => {
   assert.equal(unseen.jobs, { own: ['of ada'], others: [] })
 })
 
-t('pages that ask at once are told in turn, and owners wait for no others', async () => {
+t('staggers the responses to concurrent pages, but does not delay owners', async () => {
   const { parts, change } = scene()
   change('of ada')
   const { signal } = new AbortController()
@@ -69,10 +69,10 @@ t('pages that ask at once are told in turn, and owners wait for no others', asyn
   assert.equal(own, [0, 400, 800, 1_000])
 })
 
-t('a page that knows too little asks for everything', async () => {
+t('a page with an outdated position gets no job list, so it reloads everything', async () => {
   const { change, ask } = scene()
-  assert.equal(await ask('6.0'), { at: '7.0' }, 'of the node before')
+  assert.equal(await ask('6.0'), { at: '7.0' }, 'the position is from before the restart')
   for (let at = 0; at < 300; at++) change(`job ${at}`)
-  assert.equal(await ask('7.3'), { at: '7.300' }, 'more have changed than are kept')
+  assert.equal(await ask('7.3'), { at: '7.300' }, 'more jobs have changed than are retained')
   assert.equal((await ask('7.299')).jobs, { own: [], others: ['job 299'] })
 })

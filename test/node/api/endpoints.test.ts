@@ -1,4 +1,4 @@
-// What each endpoint of the local API reads from a request, and what it refuses.
+// Tests how each endpoint of the local API parses a request, and what it rejects.
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import { filesBelow, read as readFile } from '../../docs/pages.ts'
@@ -6,7 +6,10 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('endpoints')
 
-/** `place` stands in the path's variable place, behind it the parameters. */
+/**
+ * `pathParam` is the value of the path's variable segment. Query parameters follow the path in
+ * `route`.
+ */
 function read(route: string, pathParam = '', body = ''): unknown {
   const [path = '', query] = route.split('?')
   const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === path)!
@@ -18,7 +21,7 @@ function read(route: string, pathParam = '', body = ''): unknown {
   return asked.ok ? asked.value : `${asked.refusal.reason}: ${asked.refusal.detail}`
 }
 
-t('read parameters, with defaults for those that are absent', () => {
+t('parse query parameters, and apply defaults for missing ones', () => {
   const none = {
     user: undefined,
     name: undefined,
@@ -91,7 +94,7 @@ t('read parameters, with defaults for those that are absent', () => {
   })
 })
 
-t('read bodies', () => {
+t('parse request bodies', () => {
   assert.equal(read('POST /v1/jobs', '', 'a note'), { job: 'a note' })
   assert.equal(read('POST /v1/jobs', '', '{"job":"a note","alter":"wishes"}'), {
     job: 'a note',
@@ -105,7 +108,7 @@ t('read bodies', () => {
   assert.equal(read('POST /v1/invites', '', '{"valid_seconds":3600}'), { valid_seconds: 3_600 })
 })
 
-t('say what was expected of what they cannot read', () => {
+t('reject invalid input with a message that states what was expected', () => {
   for (const [route, place, body, detail] of [
     ['GET /v1/jobs/:id', 'xyz1', '', 'expected a job id of 4 to 12 hexadecimal digits, got "xyz1"'],
     ['PUT /v1/chunks/:hash', 'AB', '', 'expected a hash of 64 hexadecimal digits, got "AB"'],
@@ -156,7 +159,7 @@ t('record each change by the administrator as the equivalent command', () => {
   }
 })
 
-t('are there for every path that the command line names', () => {
+t('exist for every path that the command line uses', () => {
   const known = new Set(endpoints.map(({ path }) => path.replace(/:\w+/, '*')))
   const named = filesBelow('cli', '.ts').flatMap((file) =>
     [...readFile(file).matchAll(/['`](?:[A-Z]+ )?(\/v1\/[^'`]*)['`]/g)].map(

@@ -34,7 +34,7 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
   const [large, refused] = [fileOf(8_000), fileOf(2_000)]
   const first = await submitWith(ada, large)
   const second = await submitWith(ada, large)
-  // The files still count after the job that brought them has finished.
+  // The files still count after the job that uploaded them has finished.
   await cancel(site, first, ada)
   const refusal =
     /would leave only 2\d\d(\.\d)? KiB of the spool free, and ada has other unfinished jobs/
@@ -42,7 +42,7 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
   await site.stop()
   await site.start()
   await assert.rejects(submitWith(ada, refused), refusal)
-  // The rejected upload makes way at once.
+  // The space of the rejected upload is released immediately.
   const other = await submitWith(bob, fileOf(1_500))
   // A job that adds no files is accepted.
   const third = await submitWith(ada, large)

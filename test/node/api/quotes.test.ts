@@ -1,4 +1,4 @@
-// How many quotes a user gets, and how long one is remembered.
+// Tests the rate limit on a user's quotes, and how long a quote is cached.
 
 import { openQuotes } from '../../../node/api/quotes.ts'
 import type { Loop, LoopEvent } from '../../../node/loop/loop.ts'
@@ -11,7 +11,7 @@ import { selfOf } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { identityOf } from '../../sim/site/identity.ts'
 
-const t = suite('quotes of a node')
+const t = suite('quotes in the daemon')
 
 const plan = {
   shares: [],
@@ -21,7 +21,7 @@ const plan = {
   rank: 0n,
 }
 
-/** A core that has the same plan for everybody. */
+/** A stub core that returns the same plan for every request. */
 function quotes(
   nextEpochMs?: number,
 ): { readonly asked: LoopEvent[] } & ReturnType<typeof openQuotes> {
@@ -57,7 +57,7 @@ function quotes(
 
 const { document } = jobWith({})
 
-t('a quote is found again by what was asked for, whatever its moment and data', async () => {
+t('a cached quote is found by its parameters, regardless of begin time and data', async () => {
   const node = quotes()
   const other: JobDocument = {
     ...document,
@@ -73,7 +73,7 @@ t('a quote is found again by what was asked for, whatever its moment and data', 
   assert.refused(await node.cached(quoteKey(document, { sites_max: 1 }), undefined), 'not_found')
 })
 
-t('plans that keep other times are another quote', async () => {
+t('a different deadline expression does not match a cached quote', async () => {
   const node = quotes()
   const [until6, until7] = [{ deadline_ms: 6 }, { deadline_ms: 7 }]
   const answer = await node.request(document, until6, 'in 2h')
@@ -85,7 +85,7 @@ t('plans that keep other times are another quote', async () => {
   assert.refused(await node.cached(quoteKey(document, {}), undefined), 'not_found')
 })
 
-t('[QUOTE-4] a user has 60 a minute, whatever others ask', async () => {
+t('[QUOTE-4] each user gets 60 quotes per minute, independently of other users', async () => {
   const node = quotes()
   for (let count = 0; count < 60; count++) assert.ok((await node.request(document, {})).ok)
   assert.refused(await node.request(document, {}), 'busy')
@@ -93,7 +93,7 @@ t('[QUOTE-4] a user has 60 a minute, whatever others ask', async () => {
   assert.equal(node.asked.length, 61)
 })
 
-t('what cannot be a job is refused without asking anybody', async () => {
+t('rejects an invalid job without contacting any site', async () => {
   const node = quotes()
   assert.refused(await node.request({ ...document, tasks: '3-1' }, {}), 'malformed')
   assert.refused(await node.request({ ...document, requirements: '1 +' }, {}), 'bad_expression')

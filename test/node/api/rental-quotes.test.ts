@@ -64,20 +64,20 @@ t('[RENT-5] follows the smallest next start, and drops dominated plans', async (
   assert.equal(quote.resumeEpochMs, undefined)
 })
 
-t('[RENT-5] ends after 16 rounds, and reports where', async () => {
+t('[RENT-5] stops after 16 rounds, and reports how far it searched', async () => {
   const { minutes, quote } = await search(10, 600, (minute) => ({ sites: [bid('b', minute + 1)] }))
   assert.equal([minutes.length, quote.lastStartEpochMs, quote.resumeEpochMs], [16, at(25), at(26)])
   const stuck = await search(10, 600, () => ({ sites: [bid('b', 10)] }))
   assert.equal(stuck.minutes, [10])
 })
 
-t('the first start from now leaves a minute to book it', async () => {
+t('the earliest start leaves a minute to book it', async () => {
   const round = (): Round => ({ plans: { b: 5 }, sites: [bid('b')] })
   assert.equal((await search(0, 600, round)).lines, ['1 b 2 5'])
   assert.equal((await search(0, 1, round)).minutes, [0])
 })
 
-t('a silent site is called once, and is still reported', async () => {
+t('an unresponsive site is called once, and is still reported', async () => {
   const silent: QuotedSite = { site: 'c', verdict: 'silent' }
   const excluded: QuotedSite = { site: 'c', verdict: 'unfit', reason: 'placement' }
   const { rounds, quote } = await search(10, 600, (minute) => ({

@@ -164,7 +164,7 @@ t('[GATE-7] revocation aborts the streams of every route, for every caller', asy
 })
 
 t(
-  '[NAME-6] revocation aborts downloads, and cancels tickets and sessions for good',
+  '[NAME-6] revocation aborts downloads, and permanently cancels tickets and sessions',
   async (ctx) => {
     await forEachRevocation(browsers, async (client, revoke, owner) => {
       const [started, pending] = [await ticketsOf(client), await ticketsOf(client)]
@@ -187,7 +187,7 @@ t(
   },
 )
 
-t('[NAME-6] a link from gridnode open ends with the key that requested it', async () => {
+t('[NAME-6] a link from gridnode open is revoked with the key that requested it', async () => {
   const logins = kinds.filter((kind) => callers[kind][0] === 'logout')
   await forEachRevocation(logins, async (client, revoke) => {
     const [before, after] = [await site.link(client), await site.link(client)]

@@ -1,4 +1,5 @@
-// The config file: what is read, what is refused and in which words, and the file that init writes.
+// Tests the config file: what is accepted, what is rejected and with which message, and the file
+// that init writes.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,7 +32,7 @@ function faults(text: string): string {
 
 const t = suite('config')
 
-t('has a default for all but the name and the addresses', () => {
+t('has a default for every key except the name and the addresses', () => {
   const config = read(smallest)
   assert.equal(config.scheduler, {
     kind: 'embedded',
@@ -51,7 +52,7 @@ t('has a default for all but the name and the addresses', () => {
   assert.equal(config.api.socketMode, 0o600)
 })
 
-t('the file that init writes says every key, with the value it has by default', () => {
+t('the file that init writes shows every key with its default value', () => {
   const text = configText(choices, machine)
   const written = read(text)
   const own = new Set(schedulerKeys('embedded', machine))
@@ -93,7 +94,7 @@ t('the file that init writes says every key, with the value it has by default', 
   for (const key of ['conf', 'bin', 'partition']) assert.match(text, new RegExp(`^#${key} = `, 'm'))
 })
 
-t('the file that init writes leaves out no key', () => {
+t('the file that init writes omits no key', () => {
   const text = configText(choices, machine)
   for (const section of [
     'site',
@@ -120,7 +121,7 @@ t('the file that init writes leaves out no key', () => {
   }
 })
 
-t('every key says what it means, which values it takes and what counts without it', () => {
+t('every key documents its meaning, its valid values and its default', () => {
   const keys = configKeys(machine)
   for (const { section, name, means, takes } of keys) {
     assert.match(means, /^[A-Z].*\.$/, `${section}.${name}`)
@@ -142,7 +143,7 @@ t('every key says what it means, which values it takes and what counts without i
   assert.equal(told('network', 'listen')?.[1], 'required')
 })
 
-t('reads every unit', () => {
+t('parses every unit', () => {
   const config = read(`${smallest}
 [scheduler]
 kind = "slurm"
@@ -196,7 +197,7 @@ spool_max = "512MiB"
   assert.equal(config.staging.spoolBytesMax, 512 * 2 ** 20)
 })
 
-t('the ledger is served where it is told to, and nowhere else', () => {
+t('the ledger is served only on the configured address', () => {
   const listenOf = (value: string) => read(`${smallest}[ledger]\nlisten = ${value}\n`).ledger.listen
   assert.equal(read(smallest).ledger.listen, 'off')
   assert.equal(listenOf('"127.0.0.1:7780"'), { host: '127.0.0.1', port: 7_780 })
@@ -221,7 +222,7 @@ t('the ledger is served where it is told to, and nowhere else', () => {
   }
 })
 
-t('reports every problem of a file at once, by line', () => {
+t('reports all errors in a file at once, with line numbers', () => {
   const message = faults(`# a comment
 [site]
 name = "Site A"
@@ -273,7 +274,7 @@ to 30d, got "10 parsecs"
   )
 })
 
-t('a file that is empty, no TOML, or not there', (ctx) => {
+t('reports a file that is empty, invalid TOML, or missing', (ctx) => {
   assert.equal(
     faults(''),
     `the config has 2 errors:
@@ -296,7 +297,7 @@ addresses on which other sites connect`,
   assert.throws(() => readConfig(latin), /:1: expected UTF-8 text/)
 })
 
-t('names lines across strings, lists and dotted keys', () => {
+t('reports correct line numbers across strings, lists and dotted keys', () => {
   const text = `title = """
 [market]
 window = 1
@@ -321,7 +322,7 @@ name = 'bad name'
   }
 })
 
-t('refuses addresses that cannot be listened on', () => {
+t('rejects invalid listen addresses', () => {
   const bad = [
     'tcp://1.2.3.4',
     '/ip4/1.2.3/tcp/1',
@@ -341,7 +342,7 @@ t('refuses addresses that cannot be listened on', () => {
   assert.equal(announced.network.announce, ['/dns/a.example/tcp/7700'])
 })
 
-t('the console is brought to others only where nobody reads along', () => {
+t('the console can be exposed only over loopback or an encrypted connection', () => {
   const of = (...lines: readonly string[]) => `${smallest}[console]\n${lines.join('\n')}\n`
   const { console } = read(smallest)
   assert.equal(console, {
@@ -375,7 +376,7 @@ t('the console is brought to others only where nobody reads along', () => {
   assert.match(faults(`${smallest}[limits]\nconsole_connections = 3\n`), 'from 4 to 10000')
 })
 
-t('refuses values that contradict each other', () => {
+t('rejects values that contradict each other', () => {
   assert.match(
     faults(`${smallest}[market]\nwindow = "30s"\n`),
     'market.bid_validity: must be longer',
@@ -388,7 +389,7 @@ t('refuses values that contradict each other', () => {
   assert.match(faults(`${smallest}[attributes]\nx = 2026-01-01\n`), 'got a date')
 })
 
-t('what a project gets stands at one site; of a slice there is always an end', () => {
+t("only a project's authority sets its allowance, which needs a hard limit if shared", () => {
   const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
   const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
   const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!.projects.get(
@@ -408,7 +409,7 @@ t('what a project gets stands at one site; of a slice there is always an end', (
   assert.equal(read(`${smallest}[people]\nown_work = 0.5`).people?.ownWorkPermille, 500)
 })
 
-t('lines of the manual can stand below the file that init writes', () => {
+t("the manual's examples can be appended to the file that init writes", () => {
   const written = configText(choices, machine)
   assert.ok(!written.includes('undefined'))
   const more = '[people]\ngets = "9 cr a month"\n[project.physics]\npeople = ["ada"]\n'
@@ -440,7 +441,7 @@ t('init can set any key', () => {
   assert.match(faults(configText(wrong, machine)), 'did you mean')
 })
 
-t('whatever a file holds, the answer is a config or a list of faults with lines', () => {
+t('any input yields either a config or a list of errors with line numbers', () => {
   const template = configText(choices, machine).replace(/^#(?=[a-z])/gm, '')
   const pieces = [
     '[',

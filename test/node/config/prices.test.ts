@@ -1,4 +1,5 @@
-// The price list in the config: what its keys mean to others, and each fault in its own words.
+// Tests the price list in the config: what its keys mean for other sites, and the message for each
+// error.
 
 import { parseConfig, type Config } from '../../../node/config/config.ts'
 import { messageOf } from '../../../node/system/failure.ts'
@@ -28,7 +29,7 @@ function fault(text: string, zone?: string): string {
   return assert.fail('it was taken')
 }
 
-t('rows keep their order, and have from [tariff] what they do not say', () => {
+t('rows keep their order, and inherit unset values from [tariff]', () => {
   const { prices, tariff } = read(`
 [queues]
 utc_offset = "+01:00"
@@ -77,7 +78,7 @@ load_factor_max = 1
   assert.equal(read('').prices, { offset_minutes: 0, rows: [] })
 })
 
-t('guests have hours and cores, or no limit', () => {
+t('guests are limited by hours and cores, or are unlimited', () => {
   assert.equal(read('').guests, undefined)
   assert.equal(read('[guests]\nhours = ["sun 22:00-06:00"]\ncores = 64\n').guests, {
     hours: [{ from: 6 * 1_440 + 1_320, until: 7 * 1_440 + 360 }],
@@ -87,7 +88,7 @@ t('guests have hours and cores, or no limit', () => {
   assert.match(fault('[guests]\nhours = ["nights"]\n'), /^guests\.hours: expected days and hours/)
 })
 
-t('rentals have limits, rows of their own, and need a way to reserve', () => {
+t('rentals have limits and their own rows, and require a way to reserve cores', () => {
   assert.equal(read('').rentals, undefined)
   const { rentals, prices } = read(
     '[rentals]\ncores = 64\nbooked_max = 500\n[price.all]\n[price.rent]\nfor = "rentals"\n',
@@ -118,7 +119,7 @@ t('rentals have limits, rows of their own, and need a way to reserve', () => {
   assert.equal(fault(on('htcondor')), 'rentals.cores: HTCondor cannot rent out cores')
 })
 
-t('each fault names its key, what was expected and what came', () => {
+t('each error states the key, the expected value and the actual value', () => {
   const of = (line: string): string => fault(`[price.night]\n${line}\n`)
   assert.equal(
     of('hours = ["nights"]'),
@@ -182,7 +183,7 @@ t('a named time zone applies to prices, guests and queues, with its daylight sav
   )
 })
 
-t('utc_offset overrides the zone, and wrong zones are refused', () => {
+t('utc_offset overrides the time zone, and invalid zones are rejected', () => {
   assert.equal(read('[queues]\nutc_offset = "-03:30"\n', 'Europe/Berlin').prices, {
     offset_minutes: -210,
     rows: [],

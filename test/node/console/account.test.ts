@@ -1,4 +1,4 @@
-// What a browser may do with the keys of its person.
+// Tests what a browser may do with the keys of its user.
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
@@ -21,9 +21,9 @@ import { signVouch } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
-const t = suite('keys of a person in the console')
+const t = suite('user keys in the console')
 
-t('a browser takes keys back, and lets none in', async () => {
+t('a browser can revoke keys, but cannot add any', async () => {
   const site = 'a.example' as SiteName
   const pair = keyPairFromSeed(randomBytes(32))
   const key = toHex(pair.publicKey)

@@ -1,5 +1,5 @@
-// The books in the web console, after a job that another site has run: what the administrator and
-// an auditor see is what the commands say.
+// Tests accounting in the web console after a job has run at another site. The administrator and an
+// auditor must see the same values that the commands print.
 // full suite only
 // takes 60 s
 
@@ -20,14 +20,14 @@ import { opensHashes } from './rig/opened-entries.ts'
 import { giveTrouble } from './rig/troubled-site.ts'
 import { saysWhatTheCommandSays } from './rig/verify-in-browser.ts'
 
-const t = suite('the books in a browser')
+const t = suite('accounting in a browser')
 
 const stat = (label: string, value: string): string =>
   `.stat:has-text("${label}"):has-text("${value}")`
 const section = (name: string): string => `nav[aria-label=pages] a:has-text("${name}")`
 const tab = (name: string): string => `nav[aria-label=section] a:text-is("${name}")`
 
-t('what a job has cost at another site, for the administrator and for an auditor', async (ctx) => {
+t('the administrator and an auditor see the cost of a job at another site', async (ctx) => {
   const browser = await openChromium(ctx)
   const {
     sites: [site, other],
@@ -125,7 +125,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('tbody tr:first-child :text("gridnode drain")')
   await mailsOfAllJobs(ctx, page, site!, as)
 
-  // By another port the browser is another one.
+  // On another port, the browser has a separate identity.
   await page.goto(await openConsole(ctx, site!, folder, ['--as', 'auditor', '--for', '30d']))
   await page.waitForSelector('text=Not verified yet')
   await page.click(section('Billing'))
@@ -172,7 +172,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text="Balances"')
   await hasNoFaults(page)
 
-  // A page that no node has sent.
+  // This page is not served by a daemon.
   await page.goto(await openConsole(ctx, site!, folder, ['--offline']))
   await page.waitForSelector('text=your own copy of the program')
   await hasNoFaults(page)

@@ -1,5 +1,5 @@
-// What auditors have in the console: proofs of lies with their signed texts, and a check of ledgers
-// that says where a browser's memory ends.
+// Tests the console's features for auditors: evidence with its signed notes, and a ledger check
+// that reports when it would exceed the browser's memory.
 
 import { checkMemory } from '../../../node/console/page/accounting/browser-memory.ts'
 import { differences, signedTexts } from '../../../node/console/page/accounting/evidence-notes.ts'
@@ -13,7 +13,7 @@ const [credit, other] = ledgerExamples().filter(({ kind }) => kind.startsWith('c
 const first = credit!.note
 const second = first.replace(/"limit":"\d+"/, '"limit":"7"')
 
-t('the texts are those that were signed, letter by letter', () => {
+t('shows the signed notes of the evidence verbatim', () => {
   assert.equal(other, undefined)
   assert.equal(signedTexts(encodeEvidence({ kind: 'double_number', first, second })), [
     { name: 'first', text: first },
@@ -26,7 +26,7 @@ t('the texts are those that were signed, letter by letter', () => {
   })
 })
 
-t('statements are compared field by field, and other texts not at all', () => {
+t('compares statements field by field, but not other notes', () => {
   const limit = /"limit":"(\d+)"/.exec(first)![1]
   assert.equal(differences(first, second), [{ field: 'limit', first: limit, second: '7' }])
   assert.equal(differences(first, first), [])
@@ -34,7 +34,7 @@ t('statements are compared field by field, and other texts not at all', () => {
   assert.equal(differences(head, head.replace('7', '8')), [])
 })
 
-t('ledgers for which a browser has no memory are for the command line', () => {
+t('refers to the command line for ledgers that are too large for a browser', () => {
   checkMemory(4_000_000)
   assert.throws(() => checkMemory(4_000_001), /gridnode verify/)
 })

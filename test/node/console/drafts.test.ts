@@ -1,4 +1,4 @@
-// A job as it is written in the console: what the site understands of it, and what is wrong.
+// Tests job drafts in the console: how the site parses them, and which errors it reports.
 
 import { spawnSync } from 'node:child_process'
 import { readDraft, type Draft } from '../../../node/api/submit/job-draft.ts'
@@ -23,7 +23,7 @@ import { promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 import { dependenciesOf } from '../api/submit/draft-dependencies.ts'
 
-const t = suite('drafts of the console')
+const t = suite('console drafts')
 const now = { year: 2026, month: 11, day: 20, hour: 14, minute: 0, second: 0 }
 const earlier = [{ id: '3f2a91c0b7d4' }]
 const around = {
@@ -40,7 +40,7 @@ function read(script: string, part: Partial<Draft> = {}) {
   return readDraft(draft, { ...around, after })
 }
 
-t('the script, then the options beside it', () => {
+t("applies the script's directives, then the options of the form", () => {
   const { rows, faults, job } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -d afterok:sweep\n./a', {
     options: [
       { name: 'cores', value: '4' },
@@ -73,7 +73,7 @@ t('the script, then the options beside it', () => {
   assert.equal(document['after'], [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }])
 })
 
-t('faults are named by their line or their field, and nothing can be handed in', () => {
+t('reports errors by line or field, and blocks the submission', () => {
   const selecting = read('#!/bin/sh\n#SBATCH --constraint=skylake\n')
   assert.equal(selecting.job?.document['place'], 'home')
   assert.match(selecting.notes[0]!.words, 'the job runs at this site')
@@ -92,7 +92,7 @@ t('faults are named by their line or their field, and nothing can be handed in',
   assert.match(read('#!/bin/sh\n', { args: "'" }).faults[0]!.words, 'quote')
 })
 
-t('an earlier job comes back as its script and what was said beside it', () => {
+t('restores an earlier job as its script and its separate options', () => {
   const script = '#!/bin/sh\n#GRID --cores 2 --out a\n./a "$1"\n'
   const options = [
     { name: 'array', value: '1-4,9%2' },
@@ -137,7 +137,7 @@ t('an earlier job comes back as its script and what was said beside it', () => {
   assert.equal(late.leftOut, ['dependencies', 'deadline', 'rerun setting'])
 })
 
-t('what it may cost, in the words of the page', () => {
+t('formats the maximum cost and the expected start for the page', () => {
   const site = { site: 'b.example', cost: '6420000', slots: 1, queued: 0, speedPermille: 1_000 }
   const prices = {
     tasks: 1,
@@ -172,7 +172,7 @@ t('what it may cost, in the words of the page', () => {
   )
 })
 
-t('files get the names that the script wants', () => {
+t('dropped files get the names that the script expects', () => {
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const dropped = {
     files: [file('set 1/a'), file('set 1/b/c'), file('d.csv')],
@@ -193,7 +193,7 @@ t('files get the names that the script wants', () => {
   assert.equal(missing, ['more'])
 })
 
-t('a job as a command comes to gridnode as it was written', () => {
+t('a draft exported as a command reaches gridnode with its arguments intact', () => {
   const script = '#!/bin/sh\n#GRID --in data\necho "$HOME" `id` $1 \\ !!\nEND'
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const written = {
@@ -261,7 +261,7 @@ t('a job as a command comes to gridnode as it was written', () => {
   )
 })
 
-t('answers to a template are variables and options like others', () => {
+t('template parameters become ordinary variables and options', () => {
   const [cores, model] = promptsOf('#!/bin/sh\n#GRID-ASK cores "?"\n#GRID-ASK MODEL "?"\n')
   const said = withPromptValue(
     withPromptValue({ env: 'A=1\nMODEL=x' }, cores!, '4'),

@@ -1,4 +1,5 @@
-// The check of one entry in the browser: what holds is said, and whatever was changed is found.
+// Tests the verification of one entry in the browser: passed checks are listed, and any change is
+// detected.
 
 import { checkEntry } from '../../../node/console/page/accounting/entry-check.ts'
 import type { EntryProof } from '../../../protocol/api/ledger.ts'
@@ -15,7 +16,7 @@ import { parseNote, signNote } from '../../../protocol/base/note.ts'
 import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('an entry is checked in the browser')
+const t = suite('entry verification in the browser')
 
 const keyOf = (name: string, seed: number) => ({
   name,
@@ -28,7 +29,7 @@ const named = ({ name, key }: ReturnType<typeof keyOf>) => ({
 const [signer, log, other] = [keyOf('a/gridnode/s1', 1), keyOf('a/log', 2), keyOf('b/log', 3)]
 const note = signNote('gridnode/v1/accept\n{"n":1}\n', signer!)
 
-/** Where `note` is the second of three entries. */
+/** Builds a log in which `note` is the second of three entries. */
 function placeIn(site: string, by: ReturnType<typeof keyOf>): EntryProof['here'] {
   const nodes = new Map<string, Uint8Array>()
   let frontier: Frontier = emptyFrontier
@@ -61,7 +62,7 @@ const proof: EntryProof = {
 const holds = (one: EntryProof, shown = note): boolean[] =>
   checkEntry(one, shown).map((line) => line.isValid)
 
-t('says what holds', () => {
+t('lists the checks that a valid entry passes', () => {
   assert.equal(checkEntry(proof, note), [
     { isValid: true, text: 'The signature of a/gridnode/s1 is valid.' },
     {
@@ -74,7 +75,7 @@ t('says what holds', () => {
   assert.equal(holds(own), [true, true])
 })
 
-t('finds another text, another key, another place and another head', () => {
+t('detects a wrong text, key, index or head', () => {
   assert.equal(holds(proof, `${note} `), [false])
   const changed = note.replace('"n":1', '"n":2')
   assert.equal(holds({ ...proof, note: changed }, changed), [false, false, false])

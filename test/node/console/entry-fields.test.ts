@@ -1,4 +1,4 @@
-// What the console says of the fields of an entry of the ledger.
+// Tests how the console displays the fields of a ledger entry.
 
 import { fieldsOf, valueText } from '../../../node/console/page/accounting/entry-fields.ts'
 import { entrySummary } from '../../../node/console/page/accounting/entry-summary.ts'
@@ -18,7 +18,7 @@ const entry = (kind: string, body: LedgerEntryRow['body']): LedgerEntryRow => ({
   body,
 })
 
-t('keys are listed one by one, and a list that is empty is left out', () => {
+t('lists keys individually, and omits an empty list', () => {
   const genesis = entry('genesis', { from: 'a', root: one, keys: { log: other }, closes: [] })
   assert.equal(fieldsOf(genesis), [
     ['root', one],
@@ -27,7 +27,7 @@ t('keys are listed one by one, and a list that is empty is left out', () => {
   assert.equal(entrySummary({ ...genesis, kind: 'another' }), 'root 1e831e83 · ledger key 9a4c9a4c')
 })
 
-t('prices are credits, and what is listed has words in place of braces', () => {
+t('shows prices in credits, and lists as plain text instead of JSON', () => {
   assert.equal(
     entrySummary(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
     '36.00 cr per core-hour, 0.02 cr per GiB-hour, 0.00 cr per task',
@@ -42,7 +42,7 @@ t('prices are credits, and what is listed has words in place of braces', () => {
   )
 })
 
-t('a list says in words what an entry comes to', () => {
+t('summarizes each entry in one line for the list', () => {
   const text = (kind: string, body: LedgerEntryRow['body']): string =>
     entrySummary({ ...entry(kind, body), to: 'b' })
   assert.equal(

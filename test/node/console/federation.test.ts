@@ -1,5 +1,5 @@
-// The federation in the console: what a site sees of the others, and where they stand in the
-// picture.
+// Tests the federation view of the console: what a site shows about its peers, and their positions
+// in the diagram.
 
 import { federationMap, type MapSite } from '../../../node/console/page/sites/federation-map.ts'
 import {
@@ -54,7 +54,7 @@ t('each site has a row with its link, its offer, its account and its payments', 
     rows.map(({ site, traded, coresFree, asks }) => ({ site, traded, coresFree, asks })),
     [
       { site: 'b', traded: 3n, coresFree: 1_104, asks: '2400000' },
-      // What it offered before it went away counts no more.
+      // The offer of a site that went down is ignored.
       { site: 'c', traded: 0n, coresFree: undefined, asks: undefined },
     ],
   )
@@ -67,7 +67,7 @@ t('each site has a row with its link, its offer, its account and its payments', 
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })
 
-t('a limit is used by what is owed and held, less what the other one owes', () => {
+t("credit in use is the debt plus the holds, minus the other site's debt", () => {
   assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }), {
     who: 'they',
     percent: 50,
@@ -86,7 +86,7 @@ const site = (at: number, more: Partial<MapSite> = {}): MapSite => ({
   ...more,
 })
 
-t('the picture has the 24 largest sites in the order of their names, and counts the others', () => {
+t('the diagram shows the 24 largest sites in name order, and counts the others', () => {
   const sites = Array.from({ length: 55 }, (_, at) => site(at))
   for (const isNarrow of [false, true]) {
     const { width, height, places, others } = federationMap('a', sites, isNarrow)
@@ -96,16 +96,16 @@ t('the picture has the 24 largest sites in the order of their names, and counts 
     )
     assert.equal(others?.count, 31)
     const spots = [...places, others!].map(({ x, y }) => `${x} ${y}`)
-    assert.equal(new Set(spots).size, 25, 'each has a place of its own')
+    assert.equal(new Set(spots).size, 25, 'each site has a distinct position')
     assert.ok(
       [...places, others!].every(({ x, y }) => x > 0 && x < width && y >= 22 && y <= height - 22),
-      'nothing is cut',
+      'nothing is clipped',
     )
   }
   assert.equal(federationMap('a', sites.slice(0, 24), false).others, undefined)
 })
 
-t('a line is as wide as the money, and its arrow points to who is owed', () => {
+t("a line's width reflects the amount, and its arrow points to the creditor", () => {
   const rows = [site(1, { balance: -1n }), site(0), site(10, { balance: 1n })]
   const [none, ...paid] = federationMap('a', rows, true).places
   assert.equal([none!.width, ...paid.map(({ width }) => width)], [1.5, 2.55, 12])

@@ -1,5 +1,5 @@
-// Tests `gridnode audit`: a live log through the node's API, a site that lies, one that hides
-// entries, one that is only newer, and one that cannot be reached.
+// Tests `gridnode audit` on live logs through the daemon's API: a site that is dishonest, hides
+// entries, only has newer entries, or is unreachable.
 
 import { openLiveLog } from '../../../../node/ledger/live-log.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
@@ -67,7 +67,7 @@ function fromFiles(files: Files): Read {
   return async (path) => files.get(path)
 }
 
-t('two honest sites', async (ctx) => {
+t('passes for two honest sites', async (ctx) => {
   const both = world()
   const logs = { home: await liveFiles(ctx, both.home), host: await liveFiles(ctx, both.host) }
   const { directory, asked } = await fixtureNode(ctx, routes(both, logs))
@@ -90,7 +90,7 @@ t('two honest sites', async (ctx) => {
   )
 })
 
-t('a site that has newer statements of ours is no fault, ours that it lacks is', async (ctx) => {
+t('accepts a peer log that is newer, but fails if the peer hides statements', async (ctx) => {
   const both = world()
   const { home, host } = both
   const older = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
@@ -118,7 +118,7 @@ t('a site that has newer statements of ours is no fault, ours that it lacks is',
   for (const { site, rule } of hiding.findings) assert.equal([site, rule], ['host.example', 'I3'])
 })
 
-t('a changed byte is found', async (ctx) => {
+t('detects a changed byte', async (ctx) => {
   const both = world()
   const files = await exportOf(both.host, ctx.tmp())
   const [path, bytes] = [...files].find(([name]) => name.startsWith('tile/entries/'))!
@@ -134,7 +134,7 @@ t('a changed byte is found', async (ctx) => {
   assert.match(ran.out, /verification failed/)
 })
 
-t('a site that is away, one that is none, and none at all', async (ctx) => {
+t('reports an unreachable site, a non-member and a missing site name', async (ctx) => {
   const both = world()
   const logs = { home: await liveFiles(ctx, both.home), host: await liveFiles(ctx, both.host) }
   const { directory } = await fixtureNode(ctx, {

@@ -1,5 +1,5 @@
-// Tests `gridnode evidence`: the proofs that the node has, the document for an auditor, and its
-// check without a node.
+// Tests `gridnode evidence`: the evidence that the daemon stores, the document for an auditor, and
+// its verification without a daemon.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -45,7 +45,7 @@ function node(ctx: Context): ReturnType<typeof fixtureNode> {
   })
 }
 
-t('lists what is known, and one site or document of it', async (ctx) => {
+t('lists all evidence, or that of one site or document', async (ctx) => {
   const { directory } = await node(ctx)
   const all = await run(ctx, ['evidence', '--dir', directory], wide)
   assert.equal([all.code, all.err], [0, ''])
@@ -61,7 +61,7 @@ t('lists what is known, and one site or document of it', async (ctx) => {
   assert.match(none.err, /no evidence found for 'z\.example'/)
 })
 
-t('writes one document, never over another file', async (ctx) => {
+t('writes one document, and never overwrites a file', async (ctx) => {
   const { directory } = await node(ctx)
   const file = join(ctx.tmp(), 'lie.json')
   const args = ['evidence', '--dir', directory, '--export', file]
@@ -73,7 +73,7 @@ t('writes one document, never over another file', async (ctx) => {
   assert.match(again.err, /cannot write /)
 })
 
-t('checks a document by exported ledgers alone', async (ctx) => {
+t('verifies a document using only exported ledgers', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example')
   const first = tell(host!, home!, {
     kind: 'credit',
@@ -120,7 +120,7 @@ t('checks a document by exported ledgers alone', async (ctx) => {
   assert.match(unusable.err, /host\.example/)
 })
 
-t('peers and offers show whose credit is frozen', async (ctx) => {
+t('peers and offers mark sites whose credit is frozen', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {
     'GET /v1/peers': { json: peerRows.map((peer) => ({ ...peer, frozen: true })) },
     'GET /v1/offers': { json: [{ ...offerRow, own: false, frozen: true }] },

@@ -1,5 +1,5 @@
 // Tests `gridnode ledger receipt`, `digest`, `documents`, `snapshot` and `prune`: the requests to
-// the node, what is printed and written, and wrong usage.
+// the daemon, the output and files, and usage errors.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -24,11 +24,11 @@ import {
 } from '../../../protocol/rules/ledger/sites.ts'
 import { fixtureNode, run } from '../../fixture-node.ts'
 
-const t = suite('what a site keeps, on the command line')
+const t = suite('ledger retention commands')
 
 const sid = 'ab'.repeat(32)
 
-t('a receipt is shown, written once, and checked by exported ledgers alone', async (ctx) => {
+t('a receipt is shown, written once, and verified using only exported ledgers', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const said = tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(3) })
   const live = await openLiveLog({
@@ -74,7 +74,7 @@ t('a receipt is shown, written once, and checked by exported ledgers alone', asy
   assert.equal([moved.code, (JSON.parse(moved.out) as { holds: boolean }).holds], [1, false])
 })
 
-t('a digest is a table, or documents that open it', async (ctx) => {
+t('a digest is printed as a table, or as the documents that it commits to', async (ctx) => {
   const record = formatDigestRecord({
     job: '0123456789ab' as JobId,
     user: 'ada',
@@ -106,7 +106,7 @@ t('a digest is a table, or documents that open it', async (ctx) => {
   }
 })
 
-t('documents go into a file of their own, and what is gone is said beside', async (ctx) => {
+t('documents are written to a new file, and missing ones are reported on stderr', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {
     'GET /v1/ledger/documents': {
       json: { lines: ['{"a":1}', '{"b":2}'], missing: ['it is gone'] },
@@ -123,7 +123,7 @@ t('documents go into a file of their own, and what is gone is said beside', asyn
   assert.ok(existsSync(join(cwd, 'private')))
 })
 
-t('snapshot and prune ask the node for what they say', async (ctx) => {
+t('snapshot and prune send the corresponding requests to the daemon', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
     'POST /v1/ledger/snapshot': { json: { sid, size: 12, state: 'cd'.repeat(32) } },
     'POST /v1/ledger/prune': { json: { below: 256 } },

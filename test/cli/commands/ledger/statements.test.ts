@@ -1,5 +1,5 @@
 // Tests `gridnode ledger open` and the statements that an operator issues: the requests to the
-// node, and what is printed.
+// daemon, and the output.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,11 +8,11 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureNode, run } from '../../fixture-node.ts'
 
-const t = suite('ledger words')
+const t = suite('ledger statement commands')
 const sid = 'ab12cd34ef56ab78'.repeat(4)
 const id = sid.slice(0, 16)
 
-/** What a command asks of the node. */
+/** Returns the request that a command sends to the daemon. */
 async function asks(ctx: Context, ...words: readonly string[]): Promise<unknown> {
   let asked: unknown
   const { directory } = await fixtureNode(ctx, {
@@ -27,7 +27,7 @@ async function asks(ctx: Context, ...words: readonly string[]): Promise<unknown>
   return asked
 }
 
-t('ask the node for what they say', async (ctx) => {
+t('send the corresponding request to the daemon', async (ctx) => {
   const file = join(ctx.tmp(), 'file')
   writeFileSync(file, 'bytes\n')
   assert.equal(await asks(ctx, 'accept', id), { verb: 'accept', hold: id })
@@ -84,7 +84,7 @@ t('ask the node for what they say', async (ctx) => {
   })
 })
 
-t('say what is missing', async (ctx) => {
+t('report missing and invalid arguments', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {})
   const wrong: readonly (readonly [readonly string[], RegExp])[] = [
     [['accept'], /expected HOLD and CREDITS, got nothing/],
@@ -103,7 +103,7 @@ t('say what is missing', async (ctx) => {
   }
 })
 
-t('print a ruling and nothing else, so that it can go to a file', async (ctx) => {
+t('print only the ruling, so that it can be redirected to a file', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {
     'POST /v1/ledger/word': { json: { sids: [], detail: 'ruled', note: 'a\n\nb\n', left: [] } },
   })
@@ -111,7 +111,7 @@ t('print a ruling and nothing else, so that it can go to a file', async (ctx) =>
   assert.equal(ran.out, 'a\n\nb\n')
 })
 
-t('list what is open, how long, and what to do', async (ctx) => {
+t('list open items with their age and the suggested action', async (ctx) => {
   const row: OpenRow = {
     kind: 'claim',
     sid,

@@ -1,5 +1,5 @@
-// Tests the offline verification of exported ledgers: correct ones pass, every changed byte is
-// found, and contradictions between two ledgers are named.
+// Tests the offline verification of exported ledgers: valid ones pass, every changed byte is
+// detected, and contradictions between two ledgers are reported.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -86,7 +86,7 @@ async function verifyFiles(...all: readonly Files[]): Promise<VerifyReport> {
   return verifyLogs(all.map((files, at) => memoryFiles(`log-${at}`, files)))
 }
 
-t('two honest ledgers verify, and the report says who owes what', async (ctx) => {
+t('two honest ledgers pass, and the report shows their balances', async (ctx) => {
   const { home, host } = world()
   const folder = ctx.tmp()
   const logs = []
@@ -134,14 +134,14 @@ t('two honest ledgers verify, and the report says who owes what', async (ctx) =>
   )
 })
 
-t('one ledger alone verifies, and what could not be compared is noted', async (ctx) => {
+t('a single ledger passes, with a note on what could not be compared', async (ctx) => {
   const { home } = world()
   const report = await verifyFiles(await exportOf(home, ctx.tmp()))
   assert.equal(report.verdict, 'holds')
   assert.match(report.notes.join(), /the ledger of host\.example was not provided/)
 })
 
-t('a damaged cosignature counts for nothing and is named', async (ctx) => {
+t('a damaged cosignature is ignored and reported', async (ctx) => {
   const { home, host } = world()
   const files = await exportOf(home, ctx.tmp())
   const head = Buffer.from(files.get('checkpoint')!).toString()
@@ -164,7 +164,7 @@ t('a damaged cosignature counts for nothing and is named', async (ctx) => {
   ])
 })
 
-t('every byte of a small export matters', async (ctx) => {
+t('detects a change to any byte of a small export', async (ctx) => {
   const [home] = federation('home.example') as [TestSite]
   say(home, tariffInput({ task: 1, core: 2, gib: 3 }))
   say(home, { kind: 'credit', to: home.name, at: start, limit: credits(5) })
@@ -181,7 +181,7 @@ t('every byte of a small export matters', async (ctx) => {
   }
 })
 
-t('a changed entry is named by site and number', async (ctx) => {
+t('reports a changed entry by site and index', async (ctx) => {
   const { home, host } = world()
   const files = await exportOf(home, ctx.tmp())
   const path = [...files.keys()].find((name) => name.startsWith('tile/entries/')) as string
@@ -202,7 +202,7 @@ t('a changed entry is named by site and number', async (ctx) => {
   assert.match(text(report), new RegExp(`home\\.example ${hold} I1: invalid signature of`))
 })
 
-t('missing and cut files are named', async (ctx) => {
+t('reports missing and truncated files', async (ctx) => {
   const { home } = world()
   const files = await exportOf(home, ctx.tmp())
   for (const path of files.keys()) {
@@ -219,7 +219,7 @@ t('missing and cut files are named', async (ctx) => {
   assert.match(text(await verifyFiles(without)), new RegExp(`the file ${tile} is missing`))
 })
 
-t('what is no ledger is unusable, not broken', async (ctx) => {
+t('reports a path that is not a ledger as unusable, not as broken', async (ctx) => {
   const folder = ctx.tmp()
   mkdirSync(join(folder, 'empty'))
   writeFileSync(join(folder, 'file'), 'x')
@@ -236,7 +236,7 @@ t('what is no ledger is unusable, not broken', async (ctx) => {
   assert.equal(verifyExitCode(await verifyLogs([])), 2)
 })
 
-t('statements under way are noted; statements that their author hides are found', async (ctx) => {
+t('notes statements in transit, and detects statements that their issuer hides', async (ctx) => {
   const { home, host } = world()
   const older = await exportOf(home, ctx.tmp())
   const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
@@ -270,7 +270,7 @@ t('two exports of one ledger agree, or prove a fork', async (ctx) => {
   )
 })
 
-t('a head that another site has noted must be one that the log has had', async (ctx) => {
+t("a head recorded by another site must be in the log's history", async (ctx) => {
   const { home, host } = world()
   const seen = must(parseCheckpointOf(await exportOf(host, ctx.tmp())))
   const { origin, size } = seen
@@ -299,7 +299,7 @@ t('a head that another site has noted must be one that the log has had', async (
   )
 })
 
-t('documents open what the ledgers commit to, and a file names its bad lines', async (ctx) => {
+t("checks documents against the ledger's commitments, and reports invalid lines", async (ctx) => {
   const { home, host, deal } = world()
   const document = { salt: '11'.repeat(16), tasks: '1-10' }
   tell(home, host, holdInput(deal, 100, { doc: trancheCommitment(document) }))
@@ -311,7 +311,7 @@ t('documents open what the ledgers commit to, and a file names its bad lines', a
   const good = await report()
   assert.equal([good.verdict, good.documents], ['holds', { given: 1, opened: 1 }])
   writeFileSync(path, `\ufeff${line}\r\n\r\n`)
-  assert.equal(await report(), good, 'as an editor of Windows saves it')
+  assert.equal(await report(), good, 'with a byte order mark and CRLF line ends')
   writeFileSync(path, `${line}\nno document\n${line.replace('1-10', '1-11')}`)
   const bad = await report()
   assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
@@ -322,7 +322,7 @@ t('documents open what the ledgers commit to, and a file names its bad lines', a
   )
 })
 
-t('two statements with one number are found between the ledgers', async (ctx) => {
+t('detects two statements with the same number across ledgers', async (ctx) => {
   const { home, host } = world()
   const branch: TestSite = { ...home, tables: copyOf(home) }
   const told = say(branch, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
@@ -336,7 +336,7 @@ t('two statements with one number are found between the ledgers', async (ctx) =>
   )
 })
 
-t('an entry that breaks a rule is found although tree and signatures hold', async (ctx) => {
+t('detects an entry that breaks a rule, even if the tree and signatures are valid', async (ctx) => {
   const { home, host, deal } = world()
   const hold = tell(home, host, holdInput(deal, 2_000_000)).sid
   tell(host, home, heldInput(deal, hold))
@@ -379,7 +379,7 @@ t('a log of several tiles verifies tile by tile', async (ctx) => {
   assert.match(text(broken), /hash 1 of tile\/1\/000\.p\/2 does not match the entries below it/)
 })
 
-t('a bundle of strangers in place of the entries is told from damage', async (ctx) => {
+t('detects entry bundles that were replaced by those of another log or by junk', async (ctx) => {
   const { home, host } = world()
   const files = await exportOf(home, ctx.tmp())
   const others = await exportOf(host, ctx.tmp())
@@ -401,7 +401,7 @@ function copyOf(at: TestSite): TestSite['tables'] {
   return new Map([...at.tables].map(([table, records]) => [table, new Map(records)]))
 }
 
-/** Takes the last entry back, as a liar would with its own database. */
+/** Removes the last entry, as a dishonest site could in its own database. */
 function forgetLast(at: TestSite): void {
   const entries = [...view(at).entries('ledgerEntries')].map(([, note]) => note)
   const last = must(parseStatement(entries.pop() as string))

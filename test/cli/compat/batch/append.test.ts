@@ -1,5 +1,5 @@
-// Tests output files that are appended to: which options ask for it, and that a task's output is
-// appended once, wherever a copy-back is interrupted.
+// Tests appending to output files: which options request it, and that a task's output is appended
+// once, wherever a copy-back is interrupted.
 
 import { spawnSync } from 'node:child_process'
 import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -47,7 +47,7 @@ const cases: readonly (readonly [string, string, readonly string[], string, stri
   ],
 ]
 
-t('each scheduler appends where its own command does', async (ctx) => {
+t("each batch command appends in the same cases as the scheduler's own command", async (ctx) => {
   for (const [command, directive, args, ...expected] of cases) {
     const rig = await openRig(ctx)
     put(rig, { ...earlier, 'job.sh': `#!/bin/sh\n${directive}\ntrue\n` })
@@ -59,7 +59,7 @@ t('each scheduler appends where its own command does', async (ctx) => {
   }
 })
 
-t('what a task writes to its output file by name is in that file once', async (ctx) => {
+t('text that a task writes to its output file by name appears there once', async (ctx) => {
   for (const [written, stdout, expected] of [
     ['step\n', '', 'step\n'],
     ['step\n', 'script\n', 'script\nstep\n'],
@@ -134,7 +134,7 @@ function appender(home: string) {
     )
 }
 
-t('a failed download leaves the file as it was', async (ctx) => {
+t('a failed download leaves the file unchanged', async (ctx) => {
   const home = ctx.tmp()
   writeFileSync(join(home, 'log'), 'earlier\n')
   await assert.rejects(
@@ -148,7 +148,7 @@ t('a failed download leaves the file as it was', async (ctx) => {
   assert.equal(readFileSync(join(home, 'log'), 'utf8'), 'earlier\na\n')
 })
 
-t('an append that stops halfway is completed by the next one, of any job', async (ctx) => {
+t('an interrupted append is completed by the next append of any job', async (ctx) => {
   const source = join(import.meta.dirname, '../../../../cli/compat/batch')
   const before = '-'.repeat(1_500)
   const text = 'a'.repeat(1_000)
@@ -162,7 +162,7 @@ t('an append that stops halfway is completed by the next one, of any job', async
       const records = openRecords({ env: process.env, nowEpochMs: Date.now })
       const append = { record: { job: 'a', brought: [] }, task: 0, key: '', target: 'log' }
       await appendOutput(records, append, (handle) => handle.writeFile('${text}'))`
-    // The limit on the size of files acts as a full disk does.
+    // The file size limit simulates a full disk.
     spawnSync('prlimit', ['--fsize=2000', process.execPath, '--input-type=module', '-e', program], {
       cwd: home,
       env: { HOME: home, PATH: '/usr/bin:/bin' },

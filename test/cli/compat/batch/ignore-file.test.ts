@@ -135,7 +135,7 @@ t('reads lines that end with CR alone, and comments in Latin-1', (ctx) => {
   )
 })
 
-t('refuses likely mistakes with the line and the fix', (ctx) => {
+t('rejects likely mistakes, and reports the line and the fix', (ctx) => {
   const cases = [
     ['*.{pem,key}', "one pattern per line ('*.pem', '*.key')"],
     ['run{1..3}', 'braces are not expanded'],
@@ -169,7 +169,7 @@ t('refuses likely mistakes with the line and the fix', (ctx) => {
   assert.match(refusalOf(root), /line 1: .*write '\/secret.env'\n.*line 2: .*write 'keys\/\*.pem'$/)
 })
 
-t('accepts the escapes that the refusals name, and lines of common templates', (ctx) => {
+t('accepts the escapes that its errors suggest, and lines of common templates', (ctx) => {
   const names = {
     'a\\{1,2}': 'a{1,2}',
     'take \\#1': 'take #1',
@@ -190,7 +190,7 @@ t('accepts the escapes that the refusals name, and lines of common templates', (
   }
 })
 
-t('refuses a file that cannot be read as text', (ctx) => {
+t('rejects a file that cannot be read as text', (ctx) => {
   assert.match(refusalOf(rootWith(ctx, Buffer.from('\ufeffa\n', 'utf16le'))), 'save it as UTF-8')
   assert.match(refusalOf(rootWith(ctx, Buffer.from('für\n', 'latin1'))), /line 1: .*not valid UTF/)
   assert.match(refusalOf(rootWith(ctx, 'a\n'.repeat(200_000))), 'at most 256')
@@ -200,7 +200,7 @@ t('refuses a file that cannot be read as text', (ctx) => {
   assert.match(refusalOf(root), 'FILE cannot be read')
 })
 
-t('decides what sbatch sends, and a refused line submits nothing', async (ctx) => {
+t('selects the files that sbatch sends, and an invalid line prevents submission', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, {
     '.gridnodeignore': '[Ss]ecrets/\n*.py[cod]\n*.csv\n!small.csv\nmy\\ data\nlinked/\n',
@@ -229,15 +229,18 @@ t('decides what sbatch sends, and a refused line submits nothing', async (ctx) =
   ])
 })
 
-t('a line that is refused after submission delays the results and says why', async (ctx) => {
-  const rig = await openRig(ctx)
-  await rig.call('slurm/sbatch', '--wrap', 'true')
-  put(rig, { '.gridnodeignore': './key\n' })
-  rig.left = { result: '1' }
-  const shown = await rig.call('slurm/squeue')
-  assert.equal(shown.code, 0)
-  assert.match(shown.err, /cannot copy results back yet: .*line 1: '.\/key'/)
-  put(rig, { '.gridnodeignore': '/key\n' })
-  await rig.call('slurm/squeue')
-  assert.equal(readFileSync(join(rig.cwd, 'result'), 'utf8'), '1')
-})
+t(
+  'a line that becomes invalid after submission delays the results, with a message',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    await rig.call('slurm/sbatch', '--wrap', 'true')
+    put(rig, { '.gridnodeignore': './key\n' })
+    rig.left = { result: '1' }
+    const shown = await rig.call('slurm/squeue')
+    assert.equal(shown.code, 0)
+    assert.match(shown.err, /cannot copy results back yet: .*line 1: '.\/key'/)
+    put(rig, { '.gridnodeignore': '/key\n' })
+    await rig.call('slurm/squeue')
+    assert.equal(readFileSync(join(rig.cwd, 'result'), 'utf8'), '1')
+  },
+)

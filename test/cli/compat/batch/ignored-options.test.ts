@@ -1,11 +1,11 @@
-// Tests that the batch commands name the options that they ignore.
+// Tests that the batch commands report the options that they ignore.
 
 import { assert, suite } from '../../../harness.ts'
 import { openRig, put } from './submit-rig.ts'
 
 const t = suite('ignored options of the batch commands')
 
-t('are named on standard error, from the script and from the command line', async (ctx) => {
+t('are reported on standard error, from the script and from the command line', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, {
     's.sh': '#!/bin/sh\n#SBATCH --qos=long\ntrue\n#SBATCH -n 4\n',

@@ -8,9 +8,9 @@ import { activeJob } from '../../fixtures.ts'
 import { call, rows } from './rows.ts'
 import { openRig, put } from './submit-rig.ts'
 
-const t = suite('jobs named to batch commands')
+const t = suite('job ids and names in batch commands')
 
-t('some tasks of an array are asked for in the words of each scheduler', async (ctx) => {
+t("selects a subset of array tasks in each scheduler's syntax", async (ctx) => {
   const rig = await openRig(ctx)
   const forms: readonly (readonly [command: string, tasks: string | undefined])[] = [
     ['slurm/scancel 1007', undefined],
@@ -45,7 +45,7 @@ t('some tasks of an array are asked for in the words of each scheduler', async (
   }
 })
 
-t('a task that waits is there, and one that was cancelled waits no more', async (ctx) => {
+t('shows a waiting task as pending, and a cancelled one as cancelled', async (ctx) => {
   const squeue = async (id: string): Promise<string> =>
     (await call(ctx, 'slurm/squeue', ['-h', '-t', 'all', '-o', '%i %t', '-j', id])).out
   assert.equal(await squeue('1007_5'), '1007_5 PD\n')
@@ -63,7 +63,7 @@ t('a task that waits is there, and one that was cancelled waits no more', async 
   assert.equal([none.code, none.err], [1, 'slurm_load_jobs error: Invalid job id specified\n'])
 })
 
-t('who ends jobs in a state ends no other tasks of them', async (ctx) => {
+t('scancel with a state filter cancels only the tasks in that state', async (ctx) => {
   const tasks: unknown[] = []
   const { parseSealed } = await import('../../../../protocol/base/envelope.ts')
   await call(ctx, 'slurm/scancel', ['-t', 'PENDING', '-n', 'many'], {
@@ -76,7 +76,7 @@ t('who ends jobs in a state ends no other tasks of them', async (ctx) => {
   assert.equal(tasks, ['4-10'])
 })
 
-t('bkill and its like ask which jobs are meant', async (ctx) => {
+t('bkill, bstop and bresume require a job id', async (ctx) => {
   const rig = await openRig(ctx)
   for (const command of ['bkill', 'bstop', 'bresume']) {
     const ran = await rig.call(`lsf/${command}`)
@@ -85,7 +85,7 @@ t('bkill and its like ask which jobs are meant', async (ctx) => {
   }
 })
 
-t('bkill by a name ends the last job that fits, and with 0 all of them', async (ctx) => {
+t('bkill by name cancels the last matching job, or all of them with id 0', async (ctx) => {
   const open = rows
     .filter(({ endedEpochMs }) => endedEpochMs === undefined)
     .map((row) => ({
@@ -106,7 +106,7 @@ function named(job: string, name: string, over: Partial<JobSummary> = {}): JobSu
   return { ...activeJob, job, name, ...over }
 }
 
-t('Grid Engine waits for all jobs of a name, and for none that is over', async (ctx) => {
+t('a Grid Engine dependency by name waits for all unfinished jobs of that name', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { 'a.sh': 'true\n' })
   rig.jobs.push(
@@ -132,7 +132,7 @@ t('Grid Engine waits for all jobs of a name, and for none that is over', async (
   )
 })
 
-t('LSF waits for the last job of a name, also when it is over', async (ctx) => {
+t('an LSF dependency by name refers to the last such job, even if it has finished', async (ctx) => {
   const rig = await openRig(ctx)
   rig.jobs.push(named('00000000000a', 'align', { endedEpochMs: 1 }), named('00000000000b', 'align'))
   const after = async (condition: string): Promise<unknown> => {
@@ -146,12 +146,12 @@ t('LSF waits for the last job of a name, also when it is over', async (ctx) => {
   assert.match(none.err, 'dependency nobody not found among your jobs at this site')
 })
 
-t('bjobs and bkill take * in a name', async (ctx) => {
+t('bjobs and bkill accept * in a job name', async (ctx) => {
   const { out } = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', 'jobid', '-J', 'w*s'])
   assert.equal(out, `${decimalOf('0000000003e9')}\n`)
 })
 
-t('an id fits 32 bits for those who ask for it', async (ctx) => {
+t('job ids fit in 32 bits with GRIDNODE_SHORT_IDS', async (ctx) => {
   const rig = await openRig(ctx)
   rig.env['GRIDNODE_SHORT_IDS'] = 'on'
   put(rig, { 'job.sh': '#!/bin/sh\ntrue\n' })

@@ -1,4 +1,5 @@
-// A node's answers for the batch commands: one job in each state, and an array in several.
+// Fixture responses for the batch commands: one job in each state, and an array with tasks in
+// several states.
 
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import type { Context } from '../../../harness.ts'
@@ -123,7 +124,7 @@ export const rows: readonly BatchRow[] = [
 
 const info: Answer = { json: { site: 'a.example', federationName: 'fed', version: '0.1.0' } }
 
-/** As the node chooses among them. */
+/** Filters the rows as the daemon does. */
 function batch({ query }: Asked): Answer {
   const named = query['jobs']?.split(',')
   return {
@@ -136,7 +137,7 @@ function batch({ query }: Asked): Answer {
   }
 }
 
-/** A batch command of a flavour, as a client calls it. */
+/** Runs a batch command of one flavor, as a client would. */
 export async function call(
   ctx: Context,
   as: string,

@@ -1,5 +1,5 @@
-// Tests which files are sent with a batch job, and how its changes are copied back, with a node
-// that answers with trees of the test.
+// Tests which files are sent with a batch job, and how its changes are copied back, against a
+// fixture daemon that serves the test's trees.
 
 import { spawnSync } from 'node:child_process'
 import {
@@ -28,7 +28,7 @@ const t = suite('the directory of a batch job')
 
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 
-t('goes along but for what is ignored, and links that lead out of it', async (ctx) => {
+t('is sent without ignored files and links that point outside it', async (ctx) => {
   const rig = await openRig(ctx)
   const ignore = { '.gridnodeignore': '*.tmp\n/big\n' }
   put(rig, { ...script, ...ignore, 'a/b': '1', 'a/c.tmp': '2', 'big/x': '3' })
@@ -52,7 +52,7 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
   assert.ok(names.includes('COLOUR') && !names.includes('SECRET_TOKEN') && !names.includes('HOME'))
 })
 
-t('a script in Latin-1 is taken, and the job carries its bytes', async (ctx) => {
+t('a Latin-1 script is accepted, and the job preserves its bytes', async (ctx) => {
   const rig = await openRig(ctx)
   writeFileSync(join(rig.cwd, 'job.sh'), '#!/bin/sh\n#SBATCH -n 4\necho für\n', 'latin1')
   assert.equal((await rig.call('slurm/sbatch', 'job.sh')).code, 0)
@@ -63,7 +63,7 @@ t('a script in Latin-1 is taken, and the job carries its bytes', async (ctx) => 
   assert.equal(spawnSync('sh', [path]).stdout.toString('latin1'), 'für\n')
 })
 
-t('comes back: what is new, changed and deleted; the rest is not touched', async (ctx) => {
+t('new, changed and deleted files are copied back, and others are left untouched', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { ...script, same: 's', old: 'o', 'd/gone': 'g', later: 'l' })
   await rig.call('slurm/sbatch', '-o', 'log/%j', 'job.sh')
@@ -80,7 +80,7 @@ t('comes back: what is new, changed and deleted; the rest is not touched', async
   assert.equal([text('old'), text('n/e/w'), text(`log/${id}`)], ['new', 'n', 'said'])
   assert.equal(readdirSync(rig.cwd).toSorted(), ['empty', 'job.sh', 'log', 'n', 'old', 'same'])
   assert.equal(statSync(join(rig.cwd, 'same')).mtimeMs, mtimeMs)
-  // Once: what is changed from now on is not overwritten by the same job again.
+  // Results are copied back once, so the same job does not overwrite later changes.
   writeFileSync(join(rig.cwd, 'old'), 'mine')
   assert.equal(await ask(), 'COMPLETED\n')
   assert.equal(text('old'), 'mine')
@@ -102,7 +102,7 @@ t(
   },
 )
 
-t('output goes where a link leads, and into a pipe', async (ctx) => {
+t('output is written through a symbolic link, and into a pipe', async (ctx) => {
   const rig = await openRig(ctx)
   const elsewhere = join(ctx.tmp(), 'log')
   writeFileSync(elsewhere, 'before', { mode: 0o600 })
@@ -125,13 +125,13 @@ t('output goes where a link leads, and into a pipe', async (ctx) => {
   assert.equal(statSync(elsewhere).mode & 0o777, 0o600)
 })
 
-t('a file that another replaces while the directory is listed goes along whole', async (ctx) => {
+t('a file that is replaced while the directory is listed is sent intact', async (ctx) => {
   const [root, home] = [ctx.tmp(), ctx.tmp()]
   writeFileSync(join(root, 'f'), 'short')
   const terminal = {
     env: { HOME: home },
     cwd: root,
-    // Asked between the names and the contents.
+    // This is called between listing the names and reading the contents.
     nowEpochMs() {
       writeFileSync(join(home, 'next'), 'much longer')
       renameSync(join(home, 'next'), join(root, 'f'))
@@ -144,13 +144,13 @@ t('a file that another replaces while the directory is listed goes along whole',
   ])
 })
 
-t("what was changed here meanwhile stays, and the task's lies beside it", async (ctx) => {
+t("a file changed locally is kept, and the task's version is saved next to it", async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { ...script, both: '0', deleted: '0', agreed: '0' })
   await rig.call('slurm/sbatch', 'job.sh')
   const id = decimalOf(rig.job().id)
   put(rig, { both: 'here', deleted: 'here', agreed: 'same', made: 'here' })
-  // As another task of the job has left it there.
+  // Simulates a copy left by another task of the job.
   put(rig, { [`made.gridnode-${id}`]: 'of another' })
   rig.left = { ...script, both: 'there', agreed: 'same', made: 'there' }
   const ran = await rig.call('slurm/squeue', '-h')
@@ -174,7 +174,7 @@ t("what was changed here meanwhile stays, and the task's lies beside it", async 
   assert.equal(readFileSync(join(rig.cwd, `made.gridnode-${id}`), 'utf8'), 'of another')
 })
 
-t('of many versions of a file the first ones lie beside it, and that is said', async (ctx) => {
+t('keeps only the first of many conflicting versions of a file, and reports that', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   await rig.call('slurm/sbatch', 'job.sh')
@@ -194,7 +194,7 @@ t('of many versions of a file the first ones lie beside it, and that is said', a
   assert.equal(new Set(texts), new Set(Array.from({ length: 17 }, (_, task) => `by ${task}`)))
 })
 
-t('no result leaves the directory, by its name or by a link', async (ctx) => {
+t('no result is written outside the directory, by its path or through a link', async (ctx) => {
   const rig = await openRig(ctx)
   const outside = ctx.tmp()
   put(rig, script)
@@ -210,7 +210,7 @@ t('no result leaves the directory, by its name or by a link', async (ctx) => {
   assert.equal([readdirSync(outside), existsSync(join(rig.cwd, '../escaped'))], [[], false])
 })
 
-t('a job handed in below the top starts where it was handed in', async (ctx) => {
+t('a job submitted in a subdirectory starts in that subdirectory', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
   await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
@@ -219,7 +219,7 @@ t('a job handed in below the top starts where it was handed in', async (ctx) => 
   assert.equal(body['script'], `#!/bin/bash\ncd '${rig.cwd}/sub' || exit 1\npwd\n`)
 })
 
-t('a directory that is too much is refused', async (ctx) => {
+t('rejects a system directory such as /etc', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   const system = await rig.call('slurm/sbatch', '--chdir', '/etc', 'job.sh')
@@ -227,7 +227,7 @@ t('a directory that is too much is refused', async (ctx) => {
   assert.match(system.err, 'cannot send all of /etc with the job; submit from a project directory')
 })
 
-t('commands and scripts of each dialect', async (ctx) => {
+t('submits commands and scripts in each dialect', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { ...script, plain: 'echo $1\n' })
   const said = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
@@ -264,7 +264,7 @@ t('commands and scripts of each dialect', async (ctx) => {
   assert.equal(own[2], ['a b', 'c#1'])
 })
 
-t('bsub says that it runs a job script as a command', async (ctx) => {
+t('bsub notes that it runs a job script as a command', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { 'job.sh': '#!/bin/sh\n#BSUB -J a\ntrue\n' })
   const ran = await rig.call('lsf/bsub', './job.sh')
@@ -278,7 +278,7 @@ t('bsub says that it runs a job script as a command', async (ctx) => {
   )
 })
 
-t('variables of sbatch count over the script, requests of qsub and bsub under it', async (ctx) => {
+t('sbatch variables override the script, which overrides qsub and bsub defaults', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, {
     'slurm.sh': '#!/bin/sh\n#SBATCH -J own -t 10 -c 2 -C ib\ntrue\n',
@@ -314,7 +314,7 @@ t('variables of sbatch count over the script, requests of qsub and bsub under it
   assert.equal((await asked('lsf/bsub', '-J', 'z', 'true')).slice(0, 3), ['z', 'theirs', 'long'])
 })
 
-t('qsub knows the prefix of directives, bsub when to be quiet, both job-defaults', async (ctx) => {
+t('qsub honors the directive prefix, bsub quiet mode, and both read job-defaults', async (ctx) => {
   const rig = await openRig(ctx)
   writeFileSync(join(rig.node.directory, 'job-defaults'), '--walltime 2h --project ours\n')
   put(rig, { 'pbs.sh': '#!/bin/sh\n#PBS -N one\n#OTHER -N two -l walltime=60\ntrue\n' })
@@ -338,7 +338,7 @@ t('qsub knows the prefix of directives, bsub when to be quiet, both job-defaults
   assert.equal(await rig.call('lsf/bsub', '-J', 'n', 'true'), { code: 0, out: '', err: '' })
 })
 
-t('hashes are remembered as long as nothing has changed', async (ctx) => {
+t('hashes are cached until a file changes', async (ctx) => {
   const [root, home] = [ctx.tmp(), ctx.tmp()]
   for (let i = 0; i < 250; i++) writeFileSync(join(root, `f${i}`), `text ${i}`)
   const terminal = {
@@ -361,7 +361,7 @@ t('hashes are remembered as long as nothing has changed', async (ctx) => {
   assert.equal((await list())['f7'], sha256Hex('next 7'))
 })
 
-t('no task changes, deletes or makes what says what stays here', async (ctx) => {
+t('a task cannot change, delete or create a .gridnodeignore file', async (ctx) => {
   const ignore = { '.gridnodeignore': '/secret\n' }
   for (const left of [{ '.gridnodeignore': '', 'd/.gridnodeignore': '*' }, {}]) {
     const rig = await openRig(ctx)

@@ -1,5 +1,5 @@
-// A directory from which batch commands submit jobs, and a node that answers with trees of the
-// test.
+// Provides a directory from which batch commands submit jobs, and a fixture daemon that serves the
+// test's trees.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
@@ -36,18 +36,20 @@ type Files = Readonly<Record<string, string>>
 export interface Rig {
   readonly node: FixtureNode
   readonly cwd: string
-  /** Of the commands. */
+  /** The environment of the commands. */
   readonly env: Record<string, string>
-  /** Of the job that was handed in last. */
+  /** Returns the id and body of the last submitted job. */
   job(): { readonly id: string; readonly body: Readonly<Record<string, unknown>> }
-  /** Files as the task left them, or each of several; undefined = it still runs. */
+  /**
+   * The files that the task left, or a list with those of each task. Undefined while the job runs.
+   */
   left: Files | readonly Files[] | undefined
   directories: string[]
-  /** What the node says of the jobs that it is asked for by their names or ids. */
+  /** The jobs that the daemon returns for queries by name or id. */
   readonly jobs: JobSummary[]
-  /** What was asked of jobs, as it was signed. */
+  /** The signed bodies of the job control requests. */
   readonly requests: Record<string, unknown>[]
-  /** Done before a file of the task is answered. */
+  /** Runs before the daemon serves a file of the task. */
   meanwhile?: () => Promise<unknown>
   call(as: string, ...args: readonly string[]): Promise<Ran>
 }
@@ -69,7 +71,7 @@ export async function openRig(
     GRIDNODE_BATCH_HELPER: 'off',
   }
   const job = (): { id: string; body: Record<string, unknown> } => {
-    if (!sealed?.ok) throw new Error('nothing was handed in')
+    if (!sealed?.ok) throw new Error('no job was submitted')
     return { id: sealed.value.sid.slice(0, 12), body: sealed.value.body as Record<string, unknown> }
   }
   const trees = {

@@ -18,7 +18,7 @@ import { listDirectory, openRig, put, sent, type Rig } from './submit-rig.ts'
 const t = suite('the shared directory of a batch job')
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 
-/** The process that stays behind, as far as it looks again. */
+/** Emulates the background helper's rescan of the directory. */
 async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Promise<number>> {
   rig.env['GRIDNODE_BATCH_HELPER'] = ''
   const terminalAt = (ms: number) =>
@@ -40,7 +40,7 @@ async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Prom
   }
 }
 
-t('what is written just after the submission reaches the job', async (ctx) => {
+t('a file written just after submission reaches the job', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   const look = await helper(ctx, rig)
@@ -62,7 +62,7 @@ t('what is written just after the submission reaches the job', async (ctx) => {
   assert.equal(rig.requests[1]?.['change'], { begin_ms: fixtureEpochMs + 3_600_000 })
 })
 
-t('who waits for the job, or has no helper, begins at once', async (ctx) => {
+t('a job has no start delay if the command waits for it or has no helper', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   await rig.call('slurm/sbatch', 'job.sh')
@@ -73,7 +73,7 @@ t('who waits for the job, or has no helper, begins at once', async (ctx) => {
   assert.equal(rig.job().body['begin_ms'], undefined)
 })
 
-t('each kind of thing that stays behind is named, and links inside stay links', async (ctx) => {
+t('reports each kind of file that is not sent, and preserves internal links', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { ...script, 'data/a': '1' })
   const here = rig.cwd
@@ -107,35 +107,32 @@ t("the user's keys and token are never sent with the directory", async (ctx) => 
   assert.equal([code, sent(rig)], [0, { ...script, '.config/other': '1', 'token.txt': '2' }])
 })
 
-t(
-  'files of sibling directories that the script names go along, and nothing else of them',
-  async (ctx) => {
-    const rig = await openRig(ctx)
-    put(rig, { 'steps/a/out.txt': '1', 'steps/a/other': '2', 'steps/b/x': '3', 'ref/d/e': '4' })
-    put(rig, { 'env/bin/python': '', 'env/lib/x': '' })
-    const submit = async (text: string): Promise<readonly unknown[]> => {
-      const { err } = await rig.call('slurm/sbatch', '--chdir', 'steps/b', '--wrap', text)
-      return [rig.job().body['seen_at'], sent(rig), err]
-    }
-    assert.equal(await submit('ln -s ../a/out.txt f; cat f'), [
-      `${rig.cwd}/steps`,
-      { 'b/x': '3', 'a/out.txt': '1' },
-      `gridnode: sending 2 B: the job's directory, ${rig.cwd}/steps/a/out.txt (1 B); ` +
-        `results also return to ${rig.cwd}/steps/a\n`,
-    ])
-    assert.match(String(rig.job().body['script']), `cd '${rig.cwd}/steps/b' || exit 1\n`)
-    const both = `ln -s ${rig.cwd}/ref/d "${rig.cwd}/steps/a/out.txt" .`
-    assert.equal(await submit(both), [
-      rig.cwd,
-      { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' },
-      `gridnode: sending 3 B: the job's directory, ${rig.cwd}/ref/d (1 B), ` +
-        `${rig.cwd}/steps/a/out.txt (1 B); results also return to ${rig.cwd}/ref/d, ${rig.cwd}/steps/a\n`,
-    ])
-    // A directory with software in it is not hidden by the job's own.
-    const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
-    assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }], String(told))
-    assert.match(String(told), `${rig.cwd}/env is an installation that is not sent`)
-    assert.match(String(told), `${rig.cwd}/ref/d/e is outside the job's directory, and is not sent`)
-    assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
-  },
-)
+t('sends only those files of sibling directories that the script names', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, { 'steps/a/out.txt': '1', 'steps/a/other': '2', 'steps/b/x': '3', 'ref/d/e': '4' })
+  put(rig, { 'env/bin/python': '', 'env/lib/x': '' })
+  const submit = async (text: string): Promise<readonly unknown[]> => {
+    const { err } = await rig.call('slurm/sbatch', '--chdir', 'steps/b', '--wrap', text)
+    return [rig.job().body['seen_at'], sent(rig), err]
+  }
+  assert.equal(await submit('ln -s ../a/out.txt f; cat f'), [
+    `${rig.cwd}/steps`,
+    { 'b/x': '3', 'a/out.txt': '1' },
+    `gridnode: sending 2 B: the job's directory, ${rig.cwd}/steps/a/out.txt (1 B); ` +
+      `results also return to ${rig.cwd}/steps/a\n`,
+  ])
+  assert.match(String(rig.job().body['script']), `cd '${rig.cwd}/steps/b' || exit 1\n`)
+  const both = `ln -s ${rig.cwd}/ref/d "${rig.cwd}/steps/a/out.txt" .`
+  assert.equal(await submit(both), [
+    rig.cwd,
+    { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' },
+    `gridnode: sending 3 B: the job's directory, ${rig.cwd}/ref/d (1 B), ` +
+      `${rig.cwd}/steps/a/out.txt (1 B); results also return to ${rig.cwd}/ref/d, ${rig.cwd}/steps/a\n`,
+  ])
+  // A directory with software in it is not hidden by the job's own.
+  const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
+  assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }], String(told))
+  assert.match(String(told), `${rig.cwd}/env is an installation that is not sent`)
+  assert.match(String(told), `${rig.cwd}/ref/d/e is outside the job's directory, and is not sent`)
+  assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
+})

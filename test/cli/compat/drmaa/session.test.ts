@@ -1,4 +1,4 @@
-// Questions of a DRMAA client about its jobs, and how often the node is asked for them.
+// Tests the job queries of a DRMAA client, and how many requests to the daemon they cause.
 
 import type { Context } from '../../../../cli/base/command.ts'
 import { unreachable } from '../../../../cli/base/failure.ts'
@@ -6,9 +6,9 @@ import { drmaaSession } from '../../../../cli/compat/drmaa/session.ts'
 import { assert, suite } from '../../../harness.ts'
 import { rows } from '../batch/rows.ts'
 
-const t = suite('a session of DRMAA')
+const t = suite('DRMAA session')
 
-t('an array that has ended is asked for once, and open jobs each time', async (ctx) => {
+t('queries a finished array once, and unfinished jobs every time', async (ctx) => {
   const [open, ended] = ['ea', 'eb'].map((end) => rows.find(({ job }) => job.endsWith(end))!)
   const [task] = ended!.taskRows
   const array = {

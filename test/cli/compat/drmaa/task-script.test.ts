@@ -64,7 +64,7 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
     assert.equal(existsSync(join(cwd, endRecordName)), false)
   })
 
-  t(`${name}: an exit code, a signal and a failed start are told apart`, (ctx) => {
+  t(`${name}: distinguishes an exit code, a signal and a failed start`, (ctx) => {
     const cwd = ctx.tmp()
     writeFileSync(join(cwd, 'plain'), '#!/bin/sh\n')
     writeFileSync(join(cwd, 'orphan'), '#!/nowhere/sh\n', { mode: 0o755 })

@@ -1,11 +1,11 @@
-// Job templates of DRMAA, as a client's library sends them.
+// Tests DRMAA job templates, as a client's library sends them.
 
 import { readTemplate } from '../../../../cli/compat/drmaa/template.ts'
 import { beginEpochMs } from '../../../../cli/submit/start-conditions.ts'
 import { expandPattern } from '../../../../protocol/rules/jobs/output-paths.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('templates of DRMAA')
+const t = suite('DRMAA templates')
 const from = (
   pairs: readonly string[],
   more: { tasks?: string; dialect?: 'slurm' | 'grid_engine' } = {},
@@ -26,7 +26,7 @@ t('the native specification and the variables of the client are read', () => {
   assert.equal(generated.options, { workDirectory: '/data' })
 })
 
-t('attributes become options, and placeholders the patterns of the scheduler', () => {
+t("attributes map to options, and placeholders to the scheduler's patterns", () => {
   const pairs = [
     'drmaa_remote_command',
     'fit',
@@ -93,7 +93,7 @@ t('only the three placeholders are replaced in the path of an output file', () =
   }
 })
 
-t('tasks with working directories of their own share the directory above', () => {
+t('tasks with separate working directories share their parent directory', () => {
   const { generated, inTaskDirectory } = from(
     [
       'drmaa_remote_command',
@@ -113,7 +113,7 @@ t('tasks with working directories of their own share the directory above', () =>
   ])
 })
 
-t('a time with an offset from UTC is that instant in every time zone', () => {
+t('a time with a UTC offset is the same instant in every time zone', () => {
   const instant = (text: string): string => {
     const { begin } = from(['drmaa_remote_command', 'fit', 'drmaa_start_time', text]).generated
       .options
@@ -152,7 +152,7 @@ t('mail goes to a list of addresses, unless it is blocked', () => {
   })
 })
 
-t("a copy of the client's environment is treated as sbatch treats a login's", () => {
+t("the client's environment is handled as sbatch handles a login environment", () => {
   const own = ['HOME=/home/ada', 'PATH=/bin', 'BASH_FUNC_ml%%=() { :; }', 'A=1', 'B=2']
   const read = (given: readonly string[]) =>
     from([
@@ -176,7 +176,7 @@ t("a copy of the client's environment is treated as sbatch treats a login's", ()
   assert.equal(few.dropped, ['not a name'])
 })
 
-t('what cannot be read is named', () => {
+t('reports invalid attributes with the expected format', () => {
   const why = (pairs: readonly string[], tasks = ''): string => {
     try {
       from(['drmaa_remote_command', 'fit', ...pairs], { tasks })

@@ -5,7 +5,7 @@ import { call } from '../batch/rows.ts'
 
 const t = suite('LSF commands')
 
-t('bjobs prints what Toil asks for', async (ctx) => {
+t('bjobs prints the fields that Toil requests', async (ctx) => {
   const ran = await call(ctx, 'lsf/bjobs', [
     '-json',
     '-o',
@@ -36,7 +36,7 @@ t('bjobs prints what Toil asks for', async (ctx) => {
   assert.equal(RECORDS[4]?.['ERROR'], 'Job <4711> is not found')
 })
 
-t('bjobs prints its own format, and one with a delimiter', async (ctx) => {
+t('bjobs prints the default format, and a custom one with a delimiter', async (ctx) => {
   const usual = await call(ctx, 'lsf/bjobs', ['1001', '1002'])
   assert.equal(
     usual.out,
@@ -51,7 +51,7 @@ JOBID   USER    STAT  QUEUE      FROM_HOST   EXEC_HOST   JOB_NAME   SUBMIT_TIME
   assert.match(own.out, /^1001\|PEND\|-\n1002\|RUN\|b\.example\n/)
 })
 
-t('bjobs tells of a job in sentences', async (ctx) => {
+t('bjobs describes a job in the long format', async (ctx) => {
   const ran = await call(ctx, 'lsf/bjobs', ['-l', '1004'])
   assert.match(ran.out, 'Job <1004>, Job Name <bad>, User <alice>, Project <default>, Status <EXIT')
   assert.match(ran.out, 'Exited with exit code 7.')
@@ -59,18 +59,18 @@ t('bjobs tells of a job in sentences', async (ctx) => {
   assert.match(good.out, 'Done successfully.')
 })
 
-t('a job that is not there ends with 255', async (ctx) => {
+t('an unknown job causes exit code 255', async (ctx) => {
   const ran = await call(ctx, 'lsf/bjobs', ['4711'])
   assert.equal(ran, { code: 255, out: '', err: 'Job <4711> is not found\n' })
 })
 
-t('what is asked before a submission is answered', async (ctx) => {
+t('bparams, lsid and bqueues print what clients check before a submission', async (ctx) => {
   assert.match((await call(ctx, 'lsf/bparams', ['-a'])).out, '    RESOURCE_RESERVE_PER_SLOT = N\n')
   assert.match((await call(ctx, 'lsf/lsid', [])).out, /^IBM Spectrum LSF Standard 10\.1\.0\.12,/)
   assert.match((await call(ctx, 'lsf/bqueues', [])).out, /\ngridnode +30 +Open:Active /)
 })
 
-t('bjobs prints what AiiDA, Parsl and ReFrame ask for', async (ctx) => {
+t('bjobs prints the fields that AiiDA, Parsl and ReFrame request', async (ctx) => {
   const fields = 'id stat slots finish_time start_time %complete name delimiter="^^^"'
   const aiida = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', fields, '-ualice'])
   assert.equal(

@@ -7,7 +7,7 @@ import { call } from '../batch/rows.ts'
 
 const pbs = suite('PBS and Torque commands')
 
-pbs('qstat of Torque shows jobs that are named, ended ones as C', async (ctx) => {
+pbs("Torque's qstat shows the specified jobs, and finished ones in state C", async (ctx) => {
   const ran = await call(ctx, 'torque/qstat', ['1001', '1002', '1003'])
   assert.equal(ran, {
     code: 0,
@@ -22,7 +22,7 @@ Job ID                    Name             User            Time Use S Queue
   })
 })
 
-pbs('qstat -f has the exit status as each of them calls it', async (ctx) => {
+pbs("qstat -f shows the exit status under each scheduler's attribute name", async (ctx) => {
   const torque = await call(ctx, 'torque/qstat', ['-f', '1004'])
   assert.match(torque.out, /^Job Id: 1004\.a\.example\n {4}Job_Name = bad\n/)
   assert.match(torque.out, '\n    job_state = C\n')
@@ -34,7 +34,7 @@ pbs('qstat -f has the exit status as each of them calls it', async (ctx) => {
   assert.ok(!running.out.includes('exit_status'))
 })
 
-pbs('an array is one line, or with -t a line for each of its jobs', async (ctx) => {
+pbs('qstat shows an array as one line, or one line per task with -t', async (ctx) => {
   const one = await call(ctx, 'posix/qstat', ['1007[]'])
   assert.match(one.out, /\n1007\[\]\.a\.example +many +alice +00:01:15 B gridnode\n$/)
   const each = await call(ctx, 'posix/qstat', ['-t', '1007[]'])
@@ -42,12 +42,12 @@ pbs('an array is one line, or with -t a line for each of its jobs', async (ctx) 
   assert.equal([each.code, each.err], [0, ''], 'its first task has ended')
 })
 
-pbs('an id that no job has ends with 153', async (ctx) => {
+pbs('an unknown job id causes exit code 153', async (ctx) => {
   const ran = await call(ctx, 'torque/qstat', ['4711'])
   assert.equal(ran, { code: 153, out: '', err: 'qstat: Unknown Job Id Error 4711.a.example\n' })
 })
 
-pbs('whether a job is still there is told by the exit code', async (ctx) => {
+pbs('qstat exits with 35 for a finished job, and with 0 for a running one', async (ctx) => {
   const over = await call(ctx, 'posix/qstat', ['1003'])
   assert.equal(over, {
     code: 35,
@@ -59,7 +59,7 @@ pbs('whether a job is still there is told by the exit code', async (ctx) => {
   assert.equal((await call(ctx, 'posix/qstat', ['1002'])).code, 0)
 })
 
-pbs('qstat tells of servers and queues in full, and where jobs run', async (ctx) => {
+pbs('qstat shows full server and queue details, and where jobs run', async (ctx) => {
   assert.match((await call(ctx, 'posix/qstat', ['-B', '-f'])).out, /^Server: a\.example\n {4}/)
   assert.match((await call(ctx, 'torque/qstat', ['-Qf'])).out, /^Queue: gridnode\n {4}/)
   const nodes = await call(ctx, 'torque/qstat', ['-n1', '1002'])
@@ -87,13 +87,13 @@ pbs('qstat prints JSON and XML', async (ctx) => {
   assert.match(xml.out, /^<Data><Job><Job_Id>1003\.a\.example<\/Job_Id><Job_Name>good</)
 })
 
-pbs('qselect prints ids, pbsnodes its version', async (ctx) => {
+pbs('qselect prints job ids, and pbsnodes prints its version', async (ctx) => {
   const ran = await call(ctx, 'posix/qselect', ['-s', 'R'])
   assert.equal(ran.out, '1002.a.example\n')
   assert.equal((await call(ctx, 'torque/pbsnodes', ['--version'])).out, 'Version: 6.1.3-gridnode\n')
 })
 
-pbs('queues and nodes are shown in each form of the manual', async (ctx) => {
+pbs('queues and nodes are shown in every documented format', async (ctx) => {
   const offers = { 'GET /v1/offers': { json: offerRows } }
   const queues = await call(ctx, 'posix/qstat', ['-q'], offers)
   assert.match(queues.out, /\nserver: a\.example\n[^]*\ngridnode .* 2 +3 +-- +E R\n/)
@@ -105,7 +105,7 @@ pbs('queues and nodes are shown in each form of the manual', async (ctx) => {
   assert.match((await call(ctx, 'posix/tracejob', ['1004'])).out, /  S {4}Exit_status=7\n$/)
 })
 
-pbs('qmsg is refused in words', async (ctx) => {
+pbs('qmsg fails with a message that it is not supported', async (ctx) => {
   const ran = await call(ctx, 'posix/qmsg', ['-O', 'hello', '1001'])
   assert.equal(ran.code, 1)
   assert.match(ran.err, 'qmsg: writing a message to the output of a job is not supported')
@@ -113,34 +113,37 @@ pbs('qmsg is refused in words', async (ctx) => {
 
 const ge = suite('Grid Engine commands')
 
-ge('qstat: the id in column one, the state in five, then date and time', async (ctx) => {
-  const ran = await call(ctx, 'grid_engine/qstat', [])
-  const [head, rule, ...rows] = ran.out.trimEnd().split('\n')
-  assert.match(head ?? '', /^job-ID +prior +name +user +state +submit\/start at +queue +slots/)
-  assert.match(rule ?? '', /^-+$/)
-  const cells = rows.map((row) => row.trim().split(/\s+/))
-  assert.equal(
-    cells.map(([id, , , , state]) => [id, state]),
-    [
-      ['1001', 'qw'],
-      ['1002', 'r'],
-      ['1007', 'qw'],
-      ['1007', 'hqw'],
-      ['1007', 'r'],
-      ['1007', 'r'],
-    ],
-  )
-  assert.equal(cells[1]?.slice(5, 8), ['03/01/2026', '11:58:45', 'gridnode@b.example'])
-})
+ge(
+  'qstat prints the id in column one, the state in column five, then date and time',
+  async (ctx) => {
+    const ran = await call(ctx, 'grid_engine/qstat', [])
+    const [head, rule, ...rows] = ran.out.trimEnd().split('\n')
+    assert.match(head ?? '', /^job-ID +prior +name +user +state +submit\/start at +queue +slots/)
+    assert.match(rule ?? '', /^-+$/)
+    const cells = rows.map((row) => row.trim().split(/\s+/))
+    assert.equal(
+      cells.map(([id, , , , state]) => [id, state]),
+      [
+        ['1001', 'qw'],
+        ['1002', 'r'],
+        ['1007', 'qw'],
+        ['1007', 'hqw'],
+        ['1007', 'r'],
+        ['1007', 'r'],
+      ],
+    )
+    assert.equal(cells[1]?.slice(5, 8), ['03/01/2026', '11:58:45', 'gridnode@b.example'])
+  },
+)
 
-ge('qstat -j says what does not exist, or exists no more', async (ctx) => {
+ge('qstat -j shows an open job, and reports a finished one as nonexistent', async (ctx) => {
   const open = await call(ctx, 'grid_engine/qstat', ['-j', '1002'])
   assert.match(open.out, /^=+\njob_number: +1002\n/)
   const over = await call(ctx, 'grid_engine/qstat', ['-j', '1003'])
   assert.equal([over.code, over.err], [1, 'Following jobs do not exist: \n1003\n'])
 })
 
-ge('qstat -xml has what runs apart from what waits', async (ctx) => {
+ge('qstat -xml lists running and pending jobs separately', async (ctx) => {
   const { out } = await call(ctx, 'grid_engine/qstat', ['-xml', '-u', '*'])
   const [runs = '', waits = ''] = out.split('</queue_info>')
   const ids = (text: string): string[] =>
@@ -155,13 +158,13 @@ ge('qstat -xml has what runs apart from what waits', async (ctx) => {
   assert.match(runs, '<state>r</state>\n      <JAT_start_time>2026-03-01T11:58:45</JAT_start_time>')
 })
 
-ge('qstat -s z shows what has ended; what it cannot print it refuses', async (ctx) => {
+ge('qstat -s z shows finished jobs, and unsupported output options are rejected', async (ctx) => {
   const { out } = await call(ctx, 'grid_engine/qstat', ['-s', 'z'])
   assert.match(out, / 1003 .* z /)
   assert.equal((await call(ctx, 'grid_engine/qstat', ['-xml', '-j', '1002'])).code, 1)
 })
 
-ge('qacct has failed and exit_status', async (ctx) => {
+ge('qacct prints the fields failed and exit_status', async (ctx) => {
   const bad = await call(ctx, 'grid_engine/qacct', ['-j', '1004'])
   assert.match(bad.out, '\nfailed       0\nexit_status  7\n')
   const killed = await call(ctx, 'grid_engine/qacct', ['-j', '1005'])
@@ -171,7 +174,7 @@ ge('qacct has failed and exit_status', async (ctx) => {
   assert.match(running.err, /^error: job id 1002 not found/)
 })
 
-ge('qconf answers what is asked before a submission', async (ctx) => {
+ge('qconf prints what clients check before a submission', async (ctx) => {
   assert.equal((await call(ctx, 'grid_engine/qconf', ['-spl'])).out, 'smp\n')
   assert.equal((await call(ctx, 'grid_engine/qconf', ['-mq', 'x'])).code, 1)
 })

@@ -5,7 +5,7 @@ import { call } from '../batch/rows.ts'
 
 const t = suite('Slurm commands')
 
-t('squeue prints what Toil asks for', async (ctx) => {
+t('squeue prints the fields that Toil requests', async (ctx) => {
   const ran = await call(ctx, 'slurm/squeue', ['-h', '--format', '%i %t %M'])
   assert.equal(ran, {
     code: 0,
@@ -21,7 +21,7 @@ t('squeue prints what Toil asks for', async (ctx) => {
   })
 })
 
-t('squeue prints its own format', async (ctx) => {
+t('squeue prints the default format', async (ctx) => {
   const ran = await call(ctx, 'slurm/squeue', ['-j', '1001,1002'])
   assert.equal(
     ran.out,
@@ -33,7 +33,7 @@ t('squeue prints its own format', async (ctx) => {
   )
 })
 
-t('squeue expands arrays, chooses by state, and takes long names', async (ctx) => {
+t('squeue expands arrays, filters by state, and accepts long names', async (ctx) => {
   const each = await call(ctx, 'slurm/squeue', ['-hr', '-t', 'PD', '-o', '%i|%r', '-n', 'many'])
   const reasons = ['4', '5', '6', '7', '8', '9'].map((task) => `1007_${task}|Resources\n`).join('')
   assert.equal(each.out, `${reasons}1007_10|JobHeldUser\n`)
@@ -44,7 +44,7 @@ t('squeue expands arrays, chooses by state, and takes long names', async (ctx) =
   assert.equal(long.out, `1002    RUNNING${'runs'.padEnd(20)}\n`)
 })
 
-t('of an account, a node or a quality of service only its own jobs are shown', async (ctx) => {
+t('squeue filters jobs by account, node and quality of service', async (ctx) => {
   const ids = async (...words: readonly string[]): Promise<string> =>
     (await call(ctx, 'slurm/squeue', ['-h', '-t', 'all', '-o', '%i', ...words])).out
   assert.equal(await ids('-A', 'Physics'), '1003\n')
@@ -52,7 +52,7 @@ t('of an account, a node or a quality of service only its own jobs are shown', a
   assert.equal([await ids('-q', 'high'), await ids('-A', 'chemistry')], ['', ''])
 })
 
-t('what a task used is told where its site has measured it', async (ctx) => {
+t("a task's resource usage is shown if its site measured it", async (ctx) => {
   const fields = 'JobID,TotalCPU,MaxRSS'
   const used = await call(ctx, 'slurm/sacct', ['-nPj', '1003,1004', '-o', fields])
   assert.equal(used.out, '1003|01:01.230|3072K\n1004||\n')
@@ -62,7 +62,7 @@ t('what a task used is told where its site has measured it', async (ctx) => {
   assert.match(lsf.out, /^61.2 second\(s\) +3 Mbytes$/m)
 })
 
-t('an id is never cut: its beginning is that of another task', async (ctx) => {
+t('an id is never truncated, because its prefix could identify another task', async (ctx) => {
   const some = ['-h', '-j', '1007']
   const listed = await call(ctx, 'slurm/squeue', [...some, '-t', 'R', '-o', '%.5i %.3t'])
   assert.equal(listed.out, '1007_2   R\n')
@@ -70,7 +70,7 @@ t('an id is never cut: its beginning is that of another task', async (ctx) => {
   assert.equal(told.out, '1002 1002 \n')
 })
 
-t('squeue says when there is no such job, and refuses what it does not know', async (ctx) => {
+t('squeue reports an unknown job, and rejects unknown fields and options', async (ctx) => {
   const none = await call(ctx, 'slurm/squeue', ['-j', '4711'])
   assert.equal([none.code, none.err], [1, 'slurm_load_jobs error: Invalid job id specified\n'])
   const bad = await call(ctx, 'slurm/squeue', ['-O', 'jobid,frob'])
@@ -81,7 +81,7 @@ t('squeue says when there is no such job, and refuses what it does not know', as
   assert.match(unknown.err, "squeue: error: unsupported option '--frobnicate'")
 })
 
-t('batch commands say what they are and where their help is', async (ctx) => {
+t('batch commands print their version, and refer to gridnode help compat', async (ctx) => {
   const versions = {
     'slurm/sbatch --version': /^slurm 22\.05/,
     'slurm/sinfo -V': /^slurm 22\.05/,
@@ -100,7 +100,7 @@ t('batch commands say what they are and where their help is', async (ctx) => {
   }
 })
 
-t('sacct prints what Toil and Parsl ask for', async (ctx) => {
+t('sacct prints the fields that Toil and Parsl request', async (ctx) => {
   const toil = await call(ctx, 'slurm/sacct', [
     '-n',
     '-j',
@@ -134,7 +134,7 @@ t('sacct prints what Toil and Parsl ask for', async (ctx) => {
   assert.match(parsl.out, / +1007_1 +COMPLETED \n/)
 })
 
-t('sacct has a heading and rules, and cuts with a plus', async (ctx) => {
+t('sacct prints a header and a separator, and marks truncated values with +', async (ctx) => {
   const ran = await call(ctx, 'slurm/sacct', ['-j', '1004', '-o', 'JobID%-6,JobName%2,ExitCode'])
   assert.equal(
     ran.out,
@@ -145,7 +145,7 @@ JobID  J+ ExitCode \n------ -- -------- \n1004   b+      7:0 \n`,
   assert.equal(tail.out, 'JobID|State|\n1004|FAILED|\n')
 })
 
-t('sacct prints what Snakemake 8 asks for', async (ctx) => {
+t('sacct prints the fields that Snakemake 8 requests', async (ctx) => {
   const ran = await call(ctx, 'slurm/sacct', [
     '-X',
     '--parsable2',
@@ -181,13 +181,13 @@ t('scontrol shows blocks of KEY=VALUE', async (ctx) => {
   assert.match(config.out, 'SchedulerTimeSlice      = 1 sec\n')
 })
 
-t('a command that is not there is refused in words', async (ctx) => {
+t('an unsupported command fails with an explanatory message', async (ctx) => {
   const ran = await call(ctx, 'slurm/scontrol', ['update', 'JobId=1001'])
   assert.equal(ran.code, 1)
   assert.match(ran.err, "scontrol: error: 'update JobId=1001' is not supported by gridnode")
 })
 
-t('jobs are named to scontrol in any of its ways, and clusters are all the one', async (ctx) => {
+t('scontrol accepts every syntax for a job id, and any cluster name', async (ctx) => {
   const ways = [
     'show job 1002',
     'show jobid -dd 1002',
@@ -212,7 +212,7 @@ t('jobs are named to scontrol in any of its ways, and clusters are all the one',
   assert.equal((await call(ctx, 'slurm/sacct', profile)).out, '1003|COMPLETED|0:0\n')
 })
 
-t('squeue knows each letter of its formats, as Slurm 22.05 heads them', async (ctx) => {
+t('squeue supports every format letter, with the headings of Slurm 22.05', async (ctx) => {
   const letters = 'aAbBcCdDeEfFgGhHiIjJkKlLmMnNoOpPqQrRsStTuUvVwWxXyYzZ'
   const format = [...letters].map((letter) => `%${letter}`).join('|')
   const { out } = await call(ctx, 'slurm/squeue', ['-j', '1002', '-o', format])
@@ -227,7 +227,7 @@ t('squeue knows each letter of its formats, as Slurm 22.05 heads them', async (c
   )
 })
 
-t('sacct prints what AiiDA, ReFrame and submitit ask for', async (ctx) => {
+t('sacct prints the fields that AiiDA, ReFrame and submitit request', async (ctx) => {
   const names = (await call(ctx, 'slurm/sacct', ['--helpformat'])).out.trim().split(/\s+/)
   const all = await call(ctx, 'slurm/sacct', [
     `--format=${names.join()}`,

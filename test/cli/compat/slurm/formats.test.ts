@@ -1,13 +1,13 @@
-// Tests formats, variables, times and lists of hosts of Slurm's commands.
+// Tests the formats, environment variables, times and host lists of the Slurm commands.
 
 import { instantOf } from '../../../../cli/compat/slurm/times.ts'
 import { assert, suite } from '../../../harness.ts'
 import { offerRows } from '../../fixtures.ts'
 import { call, rows } from '../batch/rows.ts'
 
-const t = suite('formats of Slurm')
+const t = suite('Slurm formats')
 
-t('squeue -O knows each field of its manual, and what ends a field', async (ctx) => {
+t('squeue -O supports every documented field, and field suffixes', async (ctx) => {
   const names =
     'Account AccrueTime admin_comment AllocNodes AllocSID ArrayJobID ArrayTaskID ' +
     'AssocID BatchFlag BatchHost BoardsPerNode BurstBuffer BurstBufferState Cluster ' +
@@ -37,7 +37,7 @@ t('squeue -O knows each field of its manual, and what ends a field', async (ctx)
   assert.equal((await call(ctx, 'slurm/squeue', some)).out, '1002|RUNNING   |  1\n')
 })
 
-t('variables count where no option does', async (ctx) => {
+t('environment variables apply unless an option overrides them', async (ctx) => {
   const env = {
     SQUEUE_FORMAT: '%i',
     SQUEUE_STATES: 'RUNNING',
@@ -55,24 +55,21 @@ t('variables count where no option does', async (ctx) => {
   assert.equal(sacct.out, '1004|7:0\n')
 })
 
-t(
-  'sacct takes the beginning of a field, and says signals and states as it knows them',
-  async (ctx) => {
-    const killed = rows.map((row) =>
-      row.job !== '0000000003ec'
-        ? row
-        : { ...row, taskRows: row.taskRows.map((task) => ({ ...task, exitCode: 137 })) },
-    )
-    const route = { 'GET /v1/batch': { json: killed } }
-    const words = ['-nPj', '1004,1007_3', '-o', 'jobidr,exit%10,stat']
-    assert.equal(
-      (await call(ctx, 'slurm/sacct', words, route)).out,
-      '1004|0:9|FAILED\n1007000000003|0:0|RUNNING\n',
-    )
-    const account = await call(ctx, 'slurm/sacct', ['-nXj', '1004', '-o', 'Account%256'])
-    assert.equal(account.out.trim(), '')
-  },
-)
+t('sacct accepts abbreviated fields, and prints signals and states as Slurm does', async (ctx) => {
+  const killed = rows.map((row) =>
+    row.job !== '0000000003ec'
+      ? row
+      : { ...row, taskRows: row.taskRows.map((task) => ({ ...task, exitCode: 137 })) },
+  )
+  const route = { 'GET /v1/batch': { json: killed } }
+  const words = ['-nPj', '1004,1007_3', '-o', 'jobidr,exit%10,stat']
+  assert.equal(
+    (await call(ctx, 'slurm/sacct', words, route)).out,
+    '1004|0:9|FAILED\n1007000000003|0:0|RUNNING\n',
+  )
+  const account = await call(ctx, 'slurm/sacct', ['-nXj', '1004', '-o', 'Account%256'])
+  assert.equal(account.out.trim(), '')
+})
 
 t('squeue and sacct print JSON', async (ctx) => {
   const squeue = await call(ctx, 'slurm/squeue', ['--json', '-j', '1002'])
@@ -92,7 +89,7 @@ t('squeue and sacct print JSON', async (ctx) => {
   )
 })
 
-t('what keeps a job waiting has the word that Slurm has for it', async (ctx) => {
+t('squeue shows why a job is pending with the matching Slurm reason', async (ctx) => {
   const reason = async (note: string, over: object): Promise<string> => {
     const route = { 'GET /v1/batch': { json: [{ ...rows[0]!, note, ...over }] } }
     return (await call(ctx, 'slurm/squeue', ['-h', '-o', '%r'], route)).out.trim()
@@ -106,7 +103,7 @@ t('what keeps a job waiting has the word that Slurm has for it', async (ctx) => 
   assert.equal(await reason('waits for job 3f2a', parked), 'Dependency')
 })
 
-t('scontrol expands lists of hosts, and puts them together', async (ctx) => {
+t('scontrol expands and compresses host lists', async (ctx) => {
   const show = async (...words: readonly string[]): Promise<string> =>
     (
       await call(
@@ -135,7 +132,7 @@ t('sinfo prints its long fields, its summary and numbers', async (ctx) => {
   assert.match(await sinfo('-s'), /^PARTITION AVAIL  TIMELIMIT   NODES\(A\/I\/O\/T\) NODELIST\n/)
 })
 
-t('sshare and sacctmgr list the projects of the caller, if there are any', async (ctx) => {
+t("sshare and sacctmgr list the caller's projects, if there are any", async (ctx) => {
   const listed = async (command: string, words: string, projects?: readonly string[]) => {
     const value = { user: 'alice', site: 'a.example', keys: [], allowances: [], projects }
     return call(ctx, `slurm/${command}`, words.split(' '), {
@@ -162,7 +159,7 @@ t('sshare and sacctmgr list the projects of the caller, if there are any', async
   })
 })
 
-t('sacct takes each form of time', () => {
+t('sacct accepts every time format', () => {
   const now = Date.UTC(2026, 2, 10, 15, 0)
   const at = (text: string): string => new Date(instantOf(text, 0, now)).toISOString().slice(0, 16)
   const forms = {

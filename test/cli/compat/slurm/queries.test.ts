@@ -1,4 +1,4 @@
-// What squeue, sacct and sinfo show of reasons, times, order, clusters and GPUs.
+// Tests how squeue, sacct and sinfo show reasons, times, order, clusters and GPUs.
 
 import { slurmInstant } from '../../../../cli/compat/batch/value-text.ts'
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
@@ -32,7 +32,7 @@ const queuedAt = (site: string): Partial<BatchRow> => ({
   taskRows: [{ task: 0, state: 'queued', site, contract: 'c' }],
 })
 
-t('squeue takes the reason from the code, and from the note only without one', async (ctx) => {
+t('squeue derives the reason from the reason code, or else from the note', async (ctx) => {
   assert.equal(
     (
       await out(ctx, 'squeue -h -o %r', [

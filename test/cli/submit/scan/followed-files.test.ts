@@ -141,7 +141,7 @@ t('lists commands without their wrappers, and the variables that are read', (ctx
   assert.equal([...scan.variables], ['USER'])
 })
 
-t('names the limit that it reaches', (ctx) => {
+t('reports the limit that it reaches', (ctx) => {
   const home = ctx.tmp()
   const limits = [
     ['tool $SCRATCH/$NAME', /^an unknown name in .*scratch\/\*$/],

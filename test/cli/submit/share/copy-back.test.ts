@@ -83,7 +83,7 @@ t('does not write programs and settings that the job only runs', async (ctx) => 
   assert.equal(['~/bin/ssh', '~/.profile'].map(absolute).filter(existsSync), [])
 })
 
-t("submit copies back to roots, and leaves the job's directory as it is", async (ctx) => {
+t("submit copies back to roots, and leaves the job's directory unchanged", async (ctx) => {
   const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
   const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }
   const { rig, absolute, submit, call } = await shareBench(ctx, layout)

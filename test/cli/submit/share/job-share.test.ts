@@ -243,7 +243,7 @@ t('data.no_export keeps a job at its home, however the job reaches the path', as
   assert.equal((await bench.wrap('cat @/scratch/c/c')).place, 'anywhere')
 })
 
-t('sends part of a directory that exceeds the limit, and says so', async (ctx) => {
+t('sends part of a directory that exceeds the limit, and reports that', async (ctx) => {
   const bench = await shareBench(ctx, { '~/job/small': 'x', '~/job/large': 'x'.repeat(5_000) })
   bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
   const { files, err } = await bench.wrap('true')
@@ -256,7 +256,7 @@ t('sends part of a directory that exceeds the limit, and says so', async (ctx) =
   )
 })
 
-t('refuses a named file over the limit if the home cannot read the original', async (ctx) => {
+t('rejects a named file over the limit if the home cannot read the original', async (ctx) => {
   const bench = await shareBench(ctx, { '~/data/a': 'x'.repeat(5_000) }, { homeAccess: 'sandbox' })
   bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
   assert.match((await bench.call('sbatch', '--wrap', 'cat ~/data/a')).err, '~/data/a does not fit')
@@ -341,7 +341,7 @@ t('recognizes credentials behind links of the home directory, and by content', a
   assert.equal(files, ['@/scratch/cache/huggingface/model', '~/dotfiles/notes'])
 })
 
-t('--in DIR omits credentials and says so, but --in FILE sends one', async (ctx) => {
+t('--in DIR omits credentials with a warning, but --in FILE sends one', async (ctx) => {
   const bench = await shareBench(ctx, {
     '~/job/d/a': '',
     '~/job/d/.netrc': '',
@@ -353,7 +353,7 @@ t('--in DIR omits credentials and says so, but --in FILE sends one', async (ctx)
   assert.equal((await bench.submit('submit', '--in', 'd/k', '--', 'true')).files, ['~/job/d/k'])
 })
 
-t('a batch command refuses an --in that its directory does not provide', async (ctx) => {
+t('a batch command rejects an --in that its directory does not provide', async (ctx) => {
   const script = '#!/bin/sh\n#GRID --in @/scratch/c/c\ncat c\n'
   const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
   assert.match((await bench.call('sbatch', 'job.sh')).err, 'input @/scratch/c/c must be a file')
@@ -394,7 +394,7 @@ t('a layer of data follows .gridnodeignore, and reports its credentials', async 
   assert.match(err, /sending 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
 })
 
-t('says that a storage directory is not sent whole', async (ctx) => {
+t('reports that a storage directory is not sent in full', async (ctx) => {
   const bench = await shareBench(ctx, shared)
   assert.match((await bench.wrap('tool $SCRATCH')).err, '@/scratch is not sent: the job gets only')
   bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('~/,readonly')

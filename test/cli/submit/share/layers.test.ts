@@ -41,7 +41,7 @@ t('a conda base has one key, whichever of its environments a job uses', (ctx) =>
   assert.equal(new Set(keys).size, 1)
 })
 
-t('of several submissions at the same time, one packs the layer', async (ctx) => {
+t('only one of several concurrent submissions packs the layer', async (ctx) => {
   const path = ctx.tmp()
   writeFileSync(join(path, 'tool.py'), 'value = 1\n')
   const layer = listLayer({ ...software, path }, rules)!

@@ -18,7 +18,7 @@ import { run } from '../../fixture-node.ts'
 import { writeFiles } from '../data-bench.ts'
 import type { Layout } from '../software/software-bench.ts'
 
-/** The planner takes paths below /tmp for local to a node, so `ctx.tmp()` cannot hold a layout. */
+/** The planner treats paths below /tmp as node-local, so `ctx.tmp()` cannot hold a layout. */
 function layoutDirectory(ctx: Context): string {
   const cache = join(import.meta.dirname, '../../../../.cache')
   const parent = /^(\/var)?\/tmp\//.test(cache) ? userInfo().homedir : cache

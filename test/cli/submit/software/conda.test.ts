@@ -61,7 +61,7 @@ test('each form of activation finds the environment and the base', (ctx) => {
   })
 })
 
-test('an active environment counts, but an active base only if the job uses it', (ctx) => {
+test('an active environment is sent, but an active base only if the job uses it', (ctx) => {
   const bench = softwareBench(ctx, layout)
   assert.equal(bench.find('date', inA).roots, ['~/conda/envs/a'])
   assert.equal(bench.find('date', inBase).roots, [])
@@ -71,7 +71,7 @@ test('an active environment counts, but an active base only if the job uses it',
   assert.equal(bench.find('apptainer exec x.sif python x.py', inBase).roots, [])
 })
 
-test('a login shell has the used settings of .bashrc, and no active environment', (ctx) => {
+test('a login shell gets the settings of .bashrc that it uses, and no active environment', (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
     '~/.bashrc': bashrc,
@@ -94,7 +94,7 @@ test('a login shell has the used settings of .bashrc, and no active environment'
   assert.equal(activated.shellSetup, `${setup}conda activate ~/conda/envs/b\n`)
 })
 
-test('a name is resolved in the order of conda, also without the files that stay', (ctx) => {
+test("a name is resolved in conda's order, even without the files that are not sent", (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
     ...condaEnvironment('~/.conda/envs/b'),
@@ -133,7 +133,7 @@ test('micromamba is sent as one file', (ctx) => {
   assert.equal(found.variables, { MAMBA_ROOT_PREFIX: '~/root' })
 })
 
-test("the site's base is left to a module, unless the script names its path", (ctx) => {
+test("the site's base is provided by a module, unless the script names its path", (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaBase('/site/conda'),
     ...condaEnvironment('/site/conda/envs/shared'),
@@ -160,7 +160,7 @@ test("the site's base is left to a module, unless the script names its path", (c
   )
 })
 
-test('an unknown name and an installation are obstacles, unless the script creates', (ctx) => {
+test('an unknown name or an install is an obstacle, unless the script creates the env', (ctx) => {
   const bench = softwareBench(ctx, { ...layout, '~/job/env.yml': 'name: new\n' })
   const obstacles = (script: string): readonly string[] => bench.find(script, inBase).obstacles
   assert.equal(obstacles('conda activate c'), ['line 1: the conda environment c was not found'])

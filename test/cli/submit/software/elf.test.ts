@@ -38,13 +38,13 @@ test('both word sizes and byte orders are read', (ctx) => {
   }
 })
 
-test('packed relocations need version 2.36 of the C library', (ctx) => {
+test('packed relocations require version 2.36 of the C library', (ctx) => {
   const root = ctx.tmp()
   writeFiles(root, { a: elfSample({ versions: ['GLIBC_2.34', 'GLIBC_ABI_DT_RELR'] }) })
   assert.equal(readElf(join(root, 'a'))?.libc, '2.36')
 })
 
-test('other files, and code for GPUs, have no result', (ctx) => {
+test('returns nothing for other files and for GPU code', (ctx) => {
   const root = ctx.tmp()
   writeFiles(root, {
     empty: '',
@@ -57,7 +57,7 @@ test('other files, and code for GPUs, have no result', (ctx) => {
   }
 })
 
-test('a real program has the needs that readelf prints', () => {
+test('the dependencies of a real program match the output of readelf', () => {
   const printed = execFileSync('readelf', ['-dVW', process.execPath], { encoding: 'utf8' })
   const all = (pattern: RegExp): string[] =>
     [...printed.matchAll(pattern)].map(([, one = '']) => one)

@@ -8,7 +8,7 @@ import { condaBase, condaEnvironment, python, softwareBench, venv } from './soft
 
 const test = suite('software of a job')
 
-/** Stands for an interpreter of the distribution, and exists on every machine. */
+/** Represents an interpreter of the distribution, and exists on every machine. */
 const systemInterpreter = '/usr/bin/env'
 
 test('an installation is the nearest environment or prefix, never a general directory', (ctx) => {
@@ -35,7 +35,7 @@ test('an installation is the nearest environment or prefix, never a general dire
   }
 })
 
-test('a venv brings its base interpreter, or needs the distribution', (ctx) => {
+test("a venv includes its base interpreter, or requires the distribution's", (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('/site/python'),
     ...python('~/.local/share/uv/python/3.11.9'),
@@ -119,7 +119,7 @@ test('uv, pixi, poetry and pipenv run in the environment of the project', (ctx) 
   assert.equal(bench.find('uv run python x.py').roots, [])
 })
 
-test('a program in ~/.local brings its link target and its interpreter', (ctx) => {
+test('a program in ~/.local is sent with its link target and its interpreter', (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('~/python'),
     ...venv('~/.local/share/pipx/tool', '~/python/bin/python'),
@@ -137,7 +137,7 @@ test('a program in ~/.local brings its link target and its interpreter', (ctx) =
   assert.equal(bench.find('date', env).roots, [])
 })
 
-test('a shim of pyenv brings only the selected version', (ctx) => {
+test('a pyenv shim is sent with only the selected version', (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('~/.pyenv/versions/3.11.9'),
     ...python('~/.pyenv/versions/3.11.10'),
@@ -151,7 +151,7 @@ test('a shim of pyenv brings only the selected version', (ctx) => {
   assert.equal(roots(), ['~/.pyenv', '~/.pyenv/versions/3.11.10'])
 })
 
-test('a prefix counts unless the job works in it', (ctx) => {
+test("an installation prefix is sent unless it is the job's working directory", (ctx) => {
   const bench = softwareBench(ctx, {
     '~/tool/bin/tool': elfSample(),
     '~/tool/share/data': '',
@@ -164,7 +164,7 @@ test('a prefix counts unless the job works in it', (ctx) => {
   assert.equal([inJob.roots, inJob.paths, inJob.programs], [[], [], ['~/job/bin/step']])
 })
 
-test("a program brings the user's shared libraries", (ctx) => {
+test("a program is sent with the user's shared libraries", (ctx) => {
   const bench = softwareBench(ctx, {
     '~/bin/a': elfSample({ needed: ['liba.so', 'libm.so.6'], runpath: '$ORIGIN/../libs' }),
     '~/libs/liba.so': '-> liba.so.1',
@@ -185,7 +185,7 @@ test("a program brings the user's shared libraries", (ctx) => {
   assert.equal([withModule.roots, withModule.needsDistribution], [[], false])
 })
 
-test("an interpreter brings the user's packages for it", (ctx) => {
+test("an interpreter is sent with the user's packages for it", (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('~/python'),
     '~/.local/lib/python3.11/site-packages/x.py': '',
@@ -234,7 +234,7 @@ test('Julia cannot run from juliaup, or with the depot of a conda environment', 
   assert.equal(bench.find('~/conda/bin/julia').obstacles, [])
 })
 
-test('R brings the library of its version, of its start-up files, or of renv', (ctx) => {
+test('R is sent with the library of its version, of its start-up files, or of renv', (ctx) => {
   const library = '~/R/x86_64-pc-linux-gnu-library'
   const bench = softwareBench(ctx, {
     '/site/R/bin/Rscript': elfSample(),

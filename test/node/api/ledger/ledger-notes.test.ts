@@ -1,4 +1,4 @@
-// The log as a stream: whole, in order, a page at a time, and never past its head.
+// Tests streaming the log: complete, in order, one page at a time, and never beyond its head.
 
 import { ledgerNotes } from '../../../../node/api/ledger/ledger-notes.ts'
 import type { Store } from '../../../../node/store/level.ts'
@@ -7,7 +7,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('ledger notes')
 
-/** A store with `size` entries; keeps what it was asked for. */
+/** Returns a store with `size` entries that records its read requests. */
 function storeOf(size: number): Pick<Store, 'range'> & { readonly asked: string[] } {
   const asked: string[] = []
   return {
@@ -35,7 +35,7 @@ async function indexes(
   return found
 }
 
-t('all entries come, in pages, up to the head and no further', async () => {
+t('streams all entries in pages, and stops at the head', async () => {
   const store = storeOf(1_000)
   assert.equal(
     await indexes(store, 0, 600),
@@ -48,7 +48,7 @@ t('all entries come, in pages, up to the head and no further', async () => {
   assert.equal(await indexes(storeOf(0), 0, 0), [])
 })
 
-t('a page is read only when the one before is taken', async () => {
+t('reads a page only after the previous one is consumed', async () => {
   const store = storeOf(1_000)
   for await (const { index } of ledgerNotes(
     store,
@@ -60,7 +60,7 @@ t('a page is read only when the one before is taken', async () => {
   assert.equal(store.asked.length, 1)
 })
 
-t('a missing entry is an error, and so is a reader that has gone', async () => {
+t('fails if an entry is missing or the reader has disconnected', async () => {
   await assert.rejects(
     indexes(storeOf(300), 0, 400),
     /a ledger entry between 256 and 400 is missing/,

@@ -1,5 +1,5 @@
-// Entries of a kind or with a site, and the way of a hold, in the log that the examples of all
-// kinds of statements make.
+// Tests searching entries by kind or site, and tracing the history of a hold, in the log of the
+// example statements.
 
 import { holdWalk, searchEntries } from '../../../../node/api/ledger/ledger-search.ts'
 import { entryRow } from '../../../../node/views/site/site-view.ts'
@@ -17,7 +17,7 @@ const notes = [...all.get('ledgerEntries')!]
   .map(([, note]) => note as string)
 const rows = notes.map((note, index) => entryRow(index, note))
 
-/** `known`: as after the hold has ended and is forgotten, or before. */
+/** If `known` is false, the hold has ended and its records are deleted. */
 function logWith(known: boolean, below = 0) {
   const tables: Tables = new Map(all)
   if (!known) for (const name of ['ledgerHolds', 'ledgerContracts']) tables.set(name, new Map())
@@ -36,7 +36,7 @@ function logWith(known: boolean, below = 0) {
   }
 }
 
-t('entries come by kind and site, the newest first, page by page', async () => {
+t('filters entries by kind and site, newest first, in pages', async () => {
   const log = logWith(true)
   const [last, ...others] = rows.filter(({ kind }) => kind === 'contract').toReversed()
   assert.ok(others.length > 0)
@@ -53,7 +53,7 @@ t('entries come by kind and site, the newest first, page by page', async () => {
   assert.equal((await searchEntries(logWith(true, 5), { limit: 1_000 })).rows.at(-1)!.index, 5)
 })
 
-t('the entries of a hold are found by the beginning of its sid', async () => {
+t('finds the entries of a hold by a prefix of its sid', async () => {
   const holds = rows.filter(({ kind }) => kind === 'hold')
   assert.ok(holds.length > 1)
   for (const { sid } of holds) {
@@ -67,11 +67,11 @@ t('the entries of a hold are found by the beginning of its sid', async () => {
   assert.equal(
     await searchEntries(logWith(true), { hold: terms, limit: 100 }),
     { rows: [] },
-    'a contract is no hold',
+    'a contract is not a hold',
   )
 })
 
-t('a hold is followed from its contract to its last word, from whichever entry', async () => {
+t('traces a hold from its contract to its final statement, starting at any entry', async () => {
   const paid = rows.find(({ kind, body }) => kind === 'accept' && body['final'] === 1)!
   const sid = paid.body['hold']
   const hold = rows.find((row) => row.sid === sid)!

@@ -1,4 +1,4 @@
-// What the daemon adds to a job before it is signed: the default budget and the notes.
+// Tests what the daemon adds to a job before it is signed: the default budget and the notes.
 
 import { readDraft } from '../../../../node/api/submit/job-draft.ts'
 import { preflight, withPreflight } from '../../../../node/api/submit/preflight.ts'
@@ -54,7 +54,7 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
   assert.equal(drafted('--budget 9'), ['9000000', '9.00 cr', false])
 })
 
-t('every address that will get no mail is named', () => {
+t('reports every address that will get no mail', () => {
   const { document: job } = jobWith({})
   const notesOf = (site: ReturnType<typeof siteWith>, wishes: NoticeConstraints): string =>
     preflight(site, { job, wishes, hasBudget: true })

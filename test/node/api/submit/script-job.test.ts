@@ -44,7 +44,7 @@ function accepted(body: unknown): ScriptJob {
   return job
 }
 
-t('API-1: every option of submit is either supported or rejected with an alternative', () => {
+t('[API-1] every option of submit is either supported or rejected with an alternative', () => {
   assert.equal(
     [...supportedOptions, ...unsupportedOptions.keys()].toSorted(),
     Object.keys(submit.options).toSorted(),
@@ -63,7 +63,7 @@ t('[SPARE-1] `interruptible` is a flag, in the options and in a directive', () =
   )
 })
 
-t("API-1: options override directives, which override the site's defaults", () => {
+t("[API-1] options override directives, which override the site's defaults", () => {
   const { document, notes } = accepted({
     script: `${sh}#SBATCH -c 4 --mem=2G\n#PBS -N other\ncat $HOME/x\n`,
     options: { mem: 512, env: ['A=1', 'B=2'], hold: true },
@@ -86,12 +86,12 @@ t("API-1: options override directives, which override the site's defaults", () =
   )
 })
 
-t('API-1: a scheduler script without files gets the note that submit prints', () => {
+t('[API-1] a scheduler script without files gets the note that submit prints', () => {
   const job = readScriptJob({ script: `${sh}#SBATCH -c 1\n` }, { ...context, inputPaths: [] })
   assert.equal(job.ok && job.value.notes.map(({ code }) => code), ['no_inputs'])
 })
 
-t('API-1: times are in UTC', () => {
+t('[API-1] times are in UTC', () => {
   const { document, constraints } = accepted({
     script: sh,
     options: { begin: '16:00', 'start-by': 'now+2days', deadline: '2031-03-01T10:00' },
@@ -103,7 +103,7 @@ t('API-1: times are in UTC', () => {
   })
 })
 
-t('API-1: a declared input must be among the files', () => {
+t('[API-1] a declared input must be among the files', () => {
   accepted({ script: `${sh}#GRID --in data --in ./data/a.txt --in /x/y=data/a.txt --in .\n` })
   assert.match(
     read({ script: `${sh}#GRID --in data/b.txt\n` }) as string,
@@ -111,7 +111,7 @@ t('API-1: a declared input must be among the files', () => {
   )
 })
 
-t('API-1: nothing in a request is ignored', () => {
+t('[API-1] nothing in a request is ignored', () => {
   const cases: readonly (readonly [object, RegExp])[] = [
     [{ script: undefined }, /^script: expected a value/],
     [{ script: 'hostname' }, /expected #!/],
