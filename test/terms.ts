@@ -1,5 +1,6 @@
 // Rejects nonstandard phrases in docs, comments and messages, and names the standard term.
-// Code spans are exempt, so that text can quote a released name. docs/STYLE.md has the short table.
+// Code spans are exempt, so that text can quote a released name. So are the strings on a line of a test
+// that ends with `// verbatim`: released text, seeds and samples of violations. docs/STYLE.md has the short table.
 
 import { lineAt, pieces } from './source-text.ts'
 
@@ -58,8 +59,12 @@ const rules = phrases.map(([pattern, standard]) => ({
   standard,
 }))
 
-/** Files that quote released messages or are signed bytes. */
-const exempt = ['protocol/rules/jobs/legacy-reasons.ts', 'test/vectors/ledger/examples.md']
+/** Files that quote released messages, are signed bytes or list the phrases. */
+const exempt = [
+  'test/terms.ts',
+  'protocol/rules/jobs/legacy-reasons.ts',
+  'test/vectors/ledger/examples.md',
+]
 
 /** Returns one line for each nonstandard phrase in a Markdown or source file. */
 export function termViolations(path: string, source: string): string[] {
@@ -78,15 +83,20 @@ const blank = (text: string): string => text.replaceAll(/[^\n]/g, ' ')
 const withoutCodeSpans = (text: string): string =>
   text.replaceAll(/`[^`\n]*`/g, (span) => '_'.repeat(span.length))
 
+function isVerbatim(source: string, position: number): boolean {
+  return source.slice(position, source.indexOf('\n', position)).endsWith('// verbatim')
+}
+
 /** Blanks everything but prose, and preserves positions. */
 function proseOf(path: string, source: string): string {
   if (path.endsWith('.md')) return withoutCodeSpans(source)
-  if (!/\.tsx?$/.test(path) || path.startsWith('test/')) return ''
+  if (!/\.tsx?$/.test(path)) return ''
   let prose = ''
   for (const { kind, start, end } of pieces(source, path)) {
     const piece = source.slice(start, end)
     // A string without a space is a name or a code.
     if (kind === 'regex' || !piece.includes(' ')) continue
+    if (kind !== 'comment' && path.startsWith('test/') && isVerbatim(source, end)) continue
     prose += blank(source.slice(prose.length, start))
     prose +=
       kind === 'comment' ? withoutCodeSpans(piece).replaceAll(/^ *(\/\/|\*)/gm, blank) : piece

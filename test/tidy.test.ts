@@ -293,12 +293,15 @@ plant('files follow the size limits and the naming rules', [
 
 plant('docs, comments and messages use standard terms', [
   [loop, '// The user hands\n// in a job.', /:2: write submit \(hands in\)/],
-  [command, "fail('no graphics processors')", /write GPU/],
-  [command, 'fail(`${site} is away`)', /write is down/],
-  ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/],
-  ['docs/USING.md', 'A change counts from the next start.', /takes effect/],
+  [command, "fail('no graphics processors')", /write GPU/], // verbatim
+  [command, 'fail(`${site} is away`)', /write is down/], // verbatim
+  ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/], // verbatim
+  ['docs/USING.md', 'A change counts from the next start.', /takes effect/], // verbatim
   ['docs/USING.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
-  [loop, "const heard = message['heard'] // The released field `heard`.", undefined],
+  [loop, "const heard = message['heard'] // The released field `heard`.", undefined], // verbatim
+  [tests, "t('the host is away', run)", /write is down/], // verbatim
+  [tests, "run('people erase') // verbatim", undefined], // verbatim
+  [command, "run('people erase') // verbatim", /write user/], // verbatim
 ])
 
 rules('a directory has at most 35 files', () => {

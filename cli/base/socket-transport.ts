@@ -11,7 +11,6 @@ import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { explainSocketDenial } from './denied.ts'
 import {
   ConnectionLost,
   idleMsMax,
@@ -89,7 +88,7 @@ export async function connectSocket(directory: string, socket: string): Promise<
     await once(connection, 'connect')
     return connection
   } catch (cause) {
-    throw translateError(cause, directory, socket)
+    throw await translateError(cause, directory, socket)
   }
 }
 
@@ -126,11 +125,11 @@ async function sendRequest<Result>(
     )
   } catch (cause) {
     if (call.signal?.aborted) throw call.signal.reason
-    throw translateError(cause, directory, socket)
+    throw await translateError(cause, directory, socket)
   }
 }
 
-function translateError(cause: unknown, directory: string, socket: string): unknown {
+async function translateError(cause: unknown, directory: string, socket: string): Promise<unknown> {
   if (cause instanceof CommandFailure) return cause
   const { code } = cause as NodeJS.ErrnoException
   if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR') {
@@ -148,6 +147,7 @@ function translateError(cause: unknown, directory: string, socket: string): unkn
     )
   }
   if (code === 'EACCES' || code === 'EPERM') {
+    const { explainSocketDenial } = await import('./denied.ts')
     return unreachable(
       `cannot connect to the daemon of ${directory}: ${explainSocketDenial(join(directory, socket))}`,
     )

@@ -125,7 +125,7 @@ export async function mergeInputs(
     const merged = inheritance.over(sent, await appends.over(sent))
     if (!merged.ok) {
       const detail = describeStageRefusal(merged.refusal)
-      return loop.push({ kind: 'inputsNotLaid', ...ids, permanent: true, detail })
+      return loop.push({ kind: 'inputsMergeFailed', ...ids, permanent: true, detail })
     }
     const { past } = merged.value
     const { manifest: stored, sources } = splitPlaceholders(merged.value.manifest)
@@ -138,7 +138,7 @@ export async function mergeInputs(
     const from = withParentOutputs(previous === undefined ? [] : (known?.from ?? []), left)
     const pieces = await loadPieces(store, tree, document, sources)
     loop.push({
-      kind: 'inputsLaid',
+      kind: 'inputsMerged',
       ...ids,
       inputs,
       past,
@@ -152,7 +152,7 @@ export async function mergeInputs(
     logger.warn('cannot merge inherited inputs', { job, error: detail })
     const permanent =
       error instanceof StagingError && ['TREE_TOO_LARGE', 'TREE_REFUSED'].includes(error.code)
-    loop.push({ kind: 'inputsNotLaid', ...ids, permanent, detail })
+    loop.push({ kind: 'inputsMergeFailed', ...ids, permanent, detail })
   }
 }
 

@@ -1,8 +1,9 @@
 // Runs work with bounded concurrency. The command line and the console pages import this file too.
 
 /**
- * Runs `work` on every item, at most `parallel` at a time. After the first error no new work
- * starts, and the error is thrown once all started work has finished.
+ * Runs `work` on every item, at most `parallel` at a time. After an error no new work starts.
+ * Once all started work has finished, the error of the earliest item is thrown, so that the message
+ * does not depend on timing.
  */
 export async function inParallel<Item>(
   items: Iterable<Item> | AsyncIterable<Item>,
@@ -11,22 +12,24 @@ export async function inParallel<Item>(
 ): Promise<void> {
   const iterator =
     Symbol.asyncIterator in items ? items[Symbol.asyncIterator]() : items[Symbol.iterator]()
-  const errors: unknown[] = []
+  const errors = new Map<number, unknown>()
+  let started = 0
   const worker = async (): Promise<void> => {
-    try {
-      while (errors.length === 0) {
+    while (errors.size === 0) {
+      const position = started++
+      try {
         const next = await iterator.next()
         if (next.done) return
         await work(next.value)
+      } catch (error) {
+        errors.set(position, error)
       }
-    } catch (error) {
-      errors.push(error)
     }
   }
   await Promise.all(Array.from({ length: Math.min(parallel, countOf(items)) }, worker))
-  if (errors.length === 0) return
+  if (errors.size === 0) return
   await iterator.return?.()
-  throw errors[0]
+  throw errors.get(Math.min(...errors.keys()))
 }
 
 /** Returns the size of a collection, or Infinity for any other iterable. */

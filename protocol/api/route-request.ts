@@ -1,7 +1,7 @@
 // Builds the request for a route of the contract (routes.ts). The command line, the web console and
 // the federation driver all use it, so a wrong route, parameter or response type does not compile.
 
-import { repeatablePosts, type Routes, type WebSocketResponse } from './routes.ts'
+import type { Routes, WebSocketResponse } from './routes.ts'
 
 export type Route = keyof Routes
 export type ResponseOf<R extends Route> = Routes[R]['response']
@@ -76,6 +76,24 @@ type OptionalIfEmpty<Key extends string, T> =
 type Complete<T> = T extends object
   ? { readonly [K in keyof T]-?: Complete<Exclude<T[K], undefined>> }
   : T
+
+/**
+ * The POST routes that a client may repeat when it does not know whether a request has arrived.
+ * They only read, or the daemon recognizes a repetition by its id or nonce [JOB-6] [ASK-2]. All GET
+ * and PUT routes may be repeated.
+ */
+const repeatablePosts: ReadonlySet<Route> = new Set([
+  'POST /v1/ask',
+  'POST /v1/chunks/missing',
+  'POST /v1/gateway/challenge',
+  'POST /v1/jobs',
+  'POST /v1/jobs/:id/cancel',
+  'POST /v1/jobs/:id/results/files',
+  'POST /v1/preflight',
+  'POST /v1/preflight/mail',
+  'POST /v1/quotes',
+  'POST /v1/quotes/rental',
+] as const)
 
 export const routeRequest: <R extends Route>(route: R, ...args: ArgsList<R>) => RouteRequest<R> =
   requestFor

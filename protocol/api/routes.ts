@@ -403,21 +403,3 @@ export interface Routes {
     response: AdjustmentResponse
   }
 }
-
-/**
- * The POST routes that a client may repeat when it does not know whether a request has arrived.
- * They only read, or the daemon recognizes a repetition by its id or nonce [JOB-6] [ASK-2]. All GET
- * and PUT routes may be repeated.
- */
-export const repeatablePosts: ReadonlySet<keyof Routes> = new Set([
-  'POST /v1/ask',
-  'POST /v1/chunks/missing',
-  'POST /v1/gateway/challenge',
-  'POST /v1/jobs',
-  'POST /v1/jobs/:id/cancel',
-  'POST /v1/jobs/:id/results/files',
-  'POST /v1/preflight',
-  'POST /v1/preflight/mail',
-  'POST /v1/quotes',
-  'POST /v1/quotes/rental',
-] as const)

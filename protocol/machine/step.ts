@@ -273,9 +273,9 @@ function route(turn: Turn, event: Event): void {
       return onHeadDenied(turn, event)
     case 'payerReplayed':
       return onPayerReplayed(turn, event)
-    case 'inputsLaid':
+    case 'inputsMerged':
       return onInputsMerged(turn, event)
-    case 'inputsNotLaid':
+    case 'inputsMergeFailed':
       return onInputsMergeFailed(turn, event)
     case 'inputsServed':
       return onInputsServed(turn, event)

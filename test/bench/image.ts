@@ -1,8 +1,8 @@
 // Runs the IMAGE experiment with real processes: one array of 1,500 tasks, a home with 64 slots
 // where a task sleeps 3 s, and a second site with 36 slots where it sleeps 4 s. The lower bound is
 // 51 s. xargs(1) provides the baseline for the same processes on this machine without a scheduler.
-// Each task records its start and end by creating files. On an idle machine, a task
-// takes 3 s, or 4, from the start of its shell to that one's end: it sleeps for what is left.
+// Each task records its start and end by creating files. On an idle machine, a task takes exactly
+// 3 s or 4 s including the start of its shell, because it sleeps only for the remaining time.
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

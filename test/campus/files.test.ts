@@ -131,7 +131,7 @@ t('a script with directives returns its new and changed files by default', async
 })
 
 for (const host of ['embedded', 'sge'] as const) {
-  t(`results beyond the limit fail once, with size, limit and logs: ${host}`, async () => {
+  t(`oversized results fail without a retry and report size, limit and logs: ${host}`, async () => {
     const work = project(`large-${host}`)
     assert.match(await work.run(`gridnode offers ${host}.example`), /results +at most 100 MiB/)
     const { code, out, err } = await work.attempt(`gridnode submit --sites ${host}.example -q \\

@@ -33,7 +33,7 @@ for (const [host, home] of [
   ['sge', 'slurm'],
   ['embedded', 'slurm'],
 ] as const) {
-  t(`a guest at ${host} reaches no key, socket, backup or other task`, async () => {
+  t(`a guest at ${host} cannot access keys, sockets, backups or other tasks`, async () => {
     const site = campus.site(host)
     const admin = site.user('gridnode')
     await site.user('root').run(`install -d -o ${admin.name} -m 755 /backup`)

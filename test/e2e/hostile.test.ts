@@ -195,7 +195,7 @@ async function refusedToAsk(
   const { tranche, contract, signal } = about
   const look = encode({ tranche, task: 0, stream: 'stdout', offset: 0 })
   assert.match(await hostile.request(to, look, { timeoutMs: 120_000 }), /"over"/)
-  assert.match(await hostile.request(to, 'no question', { timeoutMs: 120_000 }), /"refused"/)
+  assert.match(await hostile.request(to, 'no request', { timeoutMs: 120_000 }), /"refused"/)
   for (const scope of [`in/${contract}`, `out/${tranche}/0`, '../../keys', 'in/', '']) {
     const header = encodeRequest({ scope, hashes: [parseHash(hex(32))!] })
     // The response is at most the header of one refusal frame.

@@ -62,7 +62,7 @@ async function running(where: string): Promise<string> {
 }
 
 for (const host of ['b.example', 'c.example']) {
-  t(`peek, exec and shell reach a running task at ${host}, from a third node`, async () => {
+  t(`peek, exec and shell reach a running task at ${host}, from a third site`, async () => {
     const job = await running(host)
     const third = site(host.startsWith('b') ? 'c' : 'b')
     await eventually(async () => (await done(third, 'peek', job)).includes('link'))

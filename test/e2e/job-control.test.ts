@@ -21,7 +21,7 @@ import {
 } from './federation.ts'
 import type { Site } from './site.ts'
 
-const t = suite('verbs')
+const t = suite('job control')
 let federation: Federation
 let folder = ''
 let scripts = 0

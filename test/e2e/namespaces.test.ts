@@ -1,6 +1,6 @@
 // Runs five real sites under continuous load, each in its own network namespace. Lines are cut for
 // longer than a lease, packets are dropped in one direction, and daemons get SIGKILL at random,
-// also while lines are cut. After recovery, every acknowledged job has ended, no task ran twice
+// also during network partitions. After recovery, every acknowledged job has ended, no task ran twice
 // under one contract, all ledgers verify and agree, and no hold is open.
 //
 // Time is scaled: leases last 10 s instead of 10 min, so a cut of 35 s represents half an hour.
@@ -127,7 +127,7 @@ t(
 )
 
 t(
-  `daemons are killed ${killsWanted} times at random, also while lines are cut`,
+  `daemons are killed ${killsWanted} times at random, also during network partitions`,
   async () => {
     const kills = openKills()
     const cuts = seededRandom(seed, 'cuts')

@@ -205,7 +205,7 @@ t.slow('running tasks survive a graceful stop, and the next start recovers them'
     tasks: '1-3',
     script: `#!/bin/sh
 echo "$$ begins" >>${side}
-while ! [ -e ${gate} ]; do echo "$$ goes on" >>${side}; sleep 0.1; done
+while ! [ -e ${gate} ]; do echo "$$ continues" >>${side}; sleep 0.1; done
 echo "$$ ends" >>${side}
 `,
   })

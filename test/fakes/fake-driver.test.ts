@@ -60,7 +60,7 @@ t('performs a request exactly once even if its response is lost', async () => {
   const driver = new FakeDriver(cluster)
   await driver.start()
   cluster.faults.answersLost = true
-  const error = await assert.rejects(driver.submit(submission, never), /lost its answer/)
+  const error = await assert.rejects(driver.submit(submission, never), /lost its response/)
   assert.ok(error instanceof SchedulerFailure)
   cluster.faults.answersLost = false
   assert.accepted(await driver.submit(submission, never))

@@ -438,7 +438,7 @@ export class FakeDriver implements Driver {
     asked[verb]++
     const answer = act()
     await faults.delay?.()
-    if (faults.answersLost) throw new SchedulerFailure('timeout', 'the fake lost its answer')
+    if (faults.answersLost) throw new SchedulerFailure('timeout', 'the fake lost its response')
     return answer
   }
 }

@@ -20,7 +20,7 @@ const t = suite('fuzzing')
 
 for (const target of targets) {
   const cases = Math.max(casesLeast, Math.round(casesMost / target.cost))
-  t(`${target.name}: ${cases} changed inputs`, async () => {
+  t(`${target.name}: survives ${cases} mutated inputs`, async () => {
     const { failure } = await fuzz(target, { seed, cases })
     casesTried += cases
     if (failure) {

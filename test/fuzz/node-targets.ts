@@ -104,7 +104,7 @@ const named = (text: string): Hash => sha256Hex(text)
 
 const frames = (corpus: Corpus): Target[] => [
   {
-    name: 'frames between nodes',
+    name: 'frames between daemons',
     cost: 3,
     bytes: true,
     seeds: () => [
@@ -318,7 +318,7 @@ function counts(...all: readonly number[]): void {
 
 const texts: readonly Target[] = [
   {
-    name: "answers of a site's own program for prices",
+    name: 'responses of a pricing program',
     cost: 1,
     seeds: () => [
       '{"id":7}',

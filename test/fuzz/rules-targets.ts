@@ -503,7 +503,7 @@ const members = (corpus: Corpus): Target[] => [
     },
   },
   {
-    name: 'requests to join and answers',
+    name: 'join requests and responses',
     cost: 3,
     seeds: () => [
       encodeJoinRequest({
@@ -532,7 +532,7 @@ const members = (corpus: Corpus): Target[] => [
 
 const proofs = (corpus: Corpus): Target[] => [
   {
-    name: 'proofs of lies',
+    name: 'evidence of misbehavior',
     cost: 12,
     seeds: () => corpus.evidence,
     check(input) {
@@ -590,7 +590,7 @@ const proofs = (corpus: Corpus): Target[] => [
     },
   },
   {
-    name: 'books',
+    name: 'accounting records',
     cost: 20,
     seeds: () => corpus.books,
     check(input) {

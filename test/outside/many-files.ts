@@ -15,7 +15,7 @@ const t = suite('many files in a browser')
 const files = limits.filesPerManifest
 const inOneFolder = 1_000
 
-t(`${files} files make the tree that the command line makes`, async (ctx) => {
+t(`${files} uploaded files give the same tree as on the command line`, async (ctx) => {
   const browser = await openChromium(ctx)
   const {
     sites: [site],

@@ -84,7 +84,7 @@ t.before(async (ctx) => {
 })
 
 for (const [index, version] of versions.entries()) {
-  t(`FAILOVER-4 a leader that loses NFS ${version} confirms nothing more and exits`, async () => {
+  t(`[FAILOVER-4] a leader that loses NFS ${version} confirms nothing more and exits`, async () => {
     const directory = `/srv/nfs/site${index}`
     const first = await openHead(2 * index + 1, version, directory)
     const second = await openHead(2 * index + 2, version, directory)

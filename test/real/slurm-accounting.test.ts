@@ -174,36 +174,39 @@ t('explains the fix when a user has no association', async (ctx) => {
 })
 
 for (const name of ['slurmdbd', 'mariadbd'] as const) {
-  t(`keeps working while ${name} hangs, and hears the last words when it is back`, async (ctx) => {
-    const site = siteOf(ctx)
-    const { cluster, bench } = site
-    const daemon = cluster.database![name]
-    const driver = await site.open()
-    const running = site.submission(6, 'echo begun; until [ -e go ]; do sleep 1; done; exit 5')
-    const during = site.submission(7, 'exit 6')
-    const waiting = site.submission(8, 'echo ran')
-    assert.accepted(await driver.submit(running, never))
-    await eventually(() => readOutput(running, 0).stdout === 'begun\n')
-    ctx.after(() => daemon.signal('SIGCONT'))
-    daemon.signal('SIGSTOP')
-    assert.accepted(await driver.submit(during, never))
-    assert.equal((await ends(driver, during)).map(told), [['exited', 6]])
-    await site.setNode('drain')
-    const { localId } = assert.accepted(await driver.submit(waiting, never))
-    letGo(running)
-    assert.equal((await ends(driver, running)).map(told), [['exited', 5]])
-    // The driver does not poll again until squeue no longer lists the job.
-    await cluster.command(['scancel', localId])
-    await site.forgotten()
-    await site.setNode('resume')
-    const seen = new Set<string | undefined>()
-    await eventually(async () => {
-      seen.add((await statuses(driver, waiting))[0]?.kind)
-      // A second sacct call shows that the first one got no response.
-      return bench.asked('sacct') > 1
-    })
-    assert.equal([...seen], ['queued'])
-    daemon.signal('SIGCONT')
-    assert.equal((await ends(driver, waiting)).map(told), [['stopped', -1]])
-  })
+  t(
+    `keeps working while ${name} hangs, and receives the final states when it recovers`,
+    async (ctx) => {
+      const site = siteOf(ctx)
+      const { cluster, bench } = site
+      const daemon = cluster.database![name]
+      const driver = await site.open()
+      const running = site.submission(6, 'echo begun; until [ -e go ]; do sleep 1; done; exit 5')
+      const during = site.submission(7, 'exit 6')
+      const waiting = site.submission(8, 'echo ran')
+      assert.accepted(await driver.submit(running, never))
+      await eventually(() => readOutput(running, 0).stdout === 'begun\n')
+      ctx.after(() => daemon.signal('SIGCONT'))
+      daemon.signal('SIGSTOP')
+      assert.accepted(await driver.submit(during, never))
+      assert.equal((await ends(driver, during)).map(told), [['exited', 6]])
+      await site.setNode('drain')
+      const { localId } = assert.accepted(await driver.submit(waiting, never))
+      letGo(running)
+      assert.equal((await ends(driver, running)).map(told), [['exited', 5]])
+      // The driver does not poll again until squeue no longer lists the job.
+      await cluster.command(['scancel', localId])
+      await site.forgotten()
+      await site.setNode('resume')
+      const seen = new Set<string | undefined>()
+      await eventually(async () => {
+        seen.add((await statuses(driver, waiting))[0]?.kind)
+        // A second sacct call shows that the first one got no response.
+        return bench.asked('sacct') > 1
+      })
+      assert.equal([...seen], ['queued'])
+      daemon.signal('SIGCONT')
+      assert.equal((await ends(driver, waiting)).map(told), [['stopped', -1]])
+    },
+  )
 }

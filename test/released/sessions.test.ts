@@ -17,7 +17,7 @@ const t = suite('sessions and released versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 for (const version of available(...allReleased.filter(({ name }) => name === '3'))) {
-  t(`STREAM-3 exec and forward with version ${version.name} in each role`, async (ctx) => {
+  t(`[STREAM-3] exec and forward work with version ${version.name} in each role`, async (ctx) => {
     const options = { earlier: embedded, today: embedded }
     const { folder, earlier, today } = await openPair(ctx, version, options)
     writeFileSync(join(folder, 'server.sh'), serverScript)

@@ -16,7 +16,7 @@ import { available, lastBefore } from './versions.ts'
 const t = suite('a host that cannot isolate tasks')
 
 for (const version of available(lastBefore('3'))) {
-  t(`[ACCOUNT-1] refuses version ${version.name} and says why`, async (ctx) => {
+  t(`[ACCOUNT-1] refuses version ${version.name} and reports the reason`, async (ctx) => {
     const missing = slurmMissing()
     if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)
     const cluster = await startSlurmCluster(ctx.tmp(), { nodes: [{ name: 'n1', cpus: 4 }] })

@@ -24,7 +24,7 @@ import { seededRandom } from '../sim/random.ts'
 // Only the parts that a change affects are verified again.
 import '../sim/signatures.ts'
 
-const t = suite('flips')
+const t = suite('corrupted ledgers')
 const largeEntries = 300
 const largeSample = 60
 /** Plain `npm test` changes only every nth byte. */

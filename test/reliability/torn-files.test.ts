@@ -58,7 +58,7 @@ type Ending =
   | { readonly kind: 'closed'; readonly error: Said }
   /** The damage was detected when the ledger's entries were read. The head was correct. */
   | { readonly kind: 'unreadable'; readonly error: Said }
-  | { readonly kind: 'went on'; readonly size: number }
+  | { readonly kind: 'continued'; readonly size: number }
   /** LevelDB aborted the process, so no statement was issued. */
   | { readonly kind: 'gave up' }
 
@@ -120,7 +120,7 @@ async function tryDamage(
     return { kind: 'gave up' }
   }
   if (outcome.kind === 'failed') throw new Error(outcome.message)
-  if (outcome.kind === 'went on') return outcome
+  if (outcome.kind === 'continued') return outcome
   const { kind, code, message } = outcome
   return { kind, error: { code: code as StoreError['code'], message } }
 }
@@ -197,8 +197,8 @@ for (const counted of [true, false]) {
     const closed = endings.filter(({ kind }) => kind === 'closed').length
     const unreadable = endings.filter(({ kind }) => kind === 'unreadable').length
     const gaveUp = endings.filter(({ kind }) => kind === 'gave up').length
-    const harmless = endings.filter(({ kind }) => kind === 'went on').length
-    const shorter = endings.filter((one) => one.kind === 'went on' && one.size < last).length
+    const harmless = endings.filter(({ kind }) => kind === 'continued').length
+    const shorter = endings.filter((one) => one.kind === 'continued' && one.size < last).length
     process.stdout.write(
       `  ${endings.length} damages: ${closed} kept it closed, ${unreadable} ` +
         `were found when entries were read, ${gaveUp} made LevelDB give up, ${harmless} harmed ` +

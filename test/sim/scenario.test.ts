@@ -57,7 +57,7 @@ const profile: Profile = {
 
 /** Background traffic, which also occurs without jobs. */
 const chatter = new RegExp(
-  'tells \\S+ (summary|members|offers|evidence_known|head_wanted|head|' +
+  'sends \\S+ (summary|members|offers|evidence_known|head_wanted|head|' +
     'heads|cosigned|receipts|receipts_wanted)$',
 )
 
@@ -123,16 +123,16 @@ const poor = { ...site(1, 1_000, 1n), creditLimit: microcredits(0n) }
 const scenes: { readonly [name: string]: Scene } = {
   'walk-of-three': {
     intro: [
-      'Three sites: a has 1 core, b 2 fast ones at a higher price, c 4. At a somebody submits an',
-      'array of 7 tasks of 9 s, to end as soon as possible.',
+      'Three sites: a has 1 core, b 2 fast ones at a higher price, c 4. A user at a submits an',
+      'array of 7 tasks of 9 s, to finish as soon as possible.',
     ],
     play: (world) => [submit(world, { tasks: '1-7', array: 1, policy: 'soonest' })],
   },
   refusals: {
     intro: [
-      'Two sites: a has 1 core, b 4 and gives nobody credit. At a somebody submits a job that is',
-      'too wide for a and not for b, one that asks for what nobody has, one that must leave home',
-      'and has no money, and one that may run at home.',
+      'Two sites: a has 1 core, b 4 and grants no credit. A user at a submits a job that is',
+      'too large for a but not for b, one that no site can satisfy, one that must run remotely',
+      'but has no budget, and one that may run at its home.',
     ],
     profile: { sites: [site(1, 1_000, 1n), { ...poor, size: site(4, 1_000, 1n).size }] },
     play: (world) => [
@@ -155,17 +155,17 @@ const scenes: { readonly [name: string]: Scene } = {
   },
   'partition-heals-in-time': {
     intro: [
-      'Two sites. While b runs a task for a the line between them is cut, and mended before the',
-      'lease of 60 s is over: nothing is run again.',
+      'Two sites. While b runs a task for a the link between them fails, and recovers before the',
+      'lease of 60 s expires: no task runs again.',
     ],
     profile: { sites: [site(1, 1_000, 1n), site(2, 1_000, 1n)], leaseSeconds: 60 },
     play: (world) => {
       const job = submit(world, { place: 'remote' })
       passMs(world, 5_000)
       const mend = cutBetween(world.network, world.machines, new Set([world.machines[1]!]))
-      world.log('the line is cut')
+      world.log('the link fails')
       passMs(world, 20_000)
-      world.log('the line is mended')
+      world.log('the link recovers')
       mend()
       return [job]
     },
@@ -173,7 +173,7 @@ const scenes: { readonly [name: string]: Scene } = {
   'partition-outlasts-the-lease': {
     intro: [
       'Three sites. While b runs a task for a it is cut off for longer than its lease of 20 s: the',
-      'task is placed at c. When b is heard again, it discards its result and voids the hold.',
+      'task is placed at c. When b is reachable again, it discards its result and voids the hold.',
     ],
     profile: {
       sites: [site(1, 1_000, 1n), site(1, 1_000, 1n), site(1, 1_000, 2n)],
@@ -193,8 +193,8 @@ const scenes: { readonly [name: string]: Scene } = {
   },
   'crash-of-the-host': {
     intro: [
-      'Two sites. The node of b crashes between submitting a task to its scheduler and hearing of',
-      'it, and starts again 5 s later: it asks for the same tranche by its name, and the task has',
+      'Two sites. The daemon of b crashes after submitting a task, before its scheduler confirms',
+      'it, and restarts 5 s later: it looks up the same tranche by its name, and the task has',
       'run once.',
     ],
     profile: { sites: [site(1, 1_000, 1n), site(2, 1_000, 1n)] },
@@ -211,7 +211,7 @@ const scenes: { readonly [name: string]: Scene } = {
   },
   'recovery-from-a-backup': {
     intro: [
-      'Two sites. The disk of a is put back to what it was before it submitted anything, and its',
+      'Two sites. The disk of a is restored from a backup made before any submission, and its',
       'operator recovers it into a new epoch: b closes the old one with it, the lost job is gone,',
       'and a new one runs.',
     ],
@@ -222,7 +222,7 @@ const scenes: { readonly [name: string]: Scene } = {
       const lost = submit(world, { name: 'lost', place: 'remote' })
       passMs(world, 30_000)
       world.downMs = () => 10 ** 9
-      crash(home!, 'its disk is put back')
+      crash(home!, 'its disk is restored')
       home!.disk.putBack(backup)
       home!.restores++
       recoverMachine(home!)
@@ -236,7 +236,7 @@ const scenes: { readonly [name: string]: Scene } = {
 const t = suite('scenarios')
 
 for (const [name, scene] of Object.entries(scenes)) {
-  t(`${name} goes as written`, () => {
+  t(`${name} matches its stored transcript`, () => {
     const file = join(folder, `${name}.txt`)
     const now = transcript(scene)
     if (process.env['GRIDNODE_WRITE_SCENARIOS'] === '1') {

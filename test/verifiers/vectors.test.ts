@@ -64,7 +64,7 @@ t('cover every kind of statement', () => {
 })
 
 for (const [name, { cases }] of made) {
-  t(`gridnode agrees: ${name}`, async () => {
+  t(`gridnode gives the expected result for each test vector in ${name}`, async () => {
     const wrong: string[] = []
     for (const one of cases) {
       const verdict = await runVector(name, one)

@@ -6,6 +6,7 @@ import { isAbsolute, normalize, resolve } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { DataError, type HttpClient } from '../../../node/data/interface.ts'
 import { resolveImage } from '../../../node/data/registry.ts'
+import { inParallel } from '../../../node/system/parallel.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { DataEntry, Image } from '../../../protocol/rules/jobs/data/data-list.ts'
 import {
@@ -257,22 +258,22 @@ async function pinAll(
   inputs: readonly Expanded[],
 ): Promise<(PlacedSource[] | undefined)[]> {
   const pinned: (PlacedSource[] | undefined)[] = inputs.map(() => undefined)
-  let [next, done] = [0, 0]
-  const worker = async (): Promise<void> => {
-    for (let at = next++; at < inputs.length && !state.signal.aborted; at = next++) {
-      const { source, task } = inputs[at]!
+  let done = 0
+  await new Promise<void>((resolve, reject) => {
+    void inParallel(inputs.entries(), concurrentPins, async ([at, { source, task }]) => {
       state.line.show(
         `checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`,
       )
       pinned[at] = await resolveWithRetries(state, source!).catch((error: unknown) => {
         if (task !== undefined && error instanceof DataError && error.code === 'gone')
           return undefined
+        // Slow requests must not delay the error; resolveData aborts them.
+        reject(error as Error)
         throw error
       })
       done++
-    }
-  }
-  await Promise.all(Array.from({ length: concurrentPins }, worker))
+    }).then(resolve, reject)
+  })
   return pinned
 }
 

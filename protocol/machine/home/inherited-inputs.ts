@@ -72,7 +72,7 @@ export function inheritAgain(turn: Turn, id: JobId): void {
 }
 
 /** Records merged inputs. Returns false if they do not belong to the latest request. */
-export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: boolean): boolean {
+export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: boolean): boolean {
   const { sources: before, ...known } = turn.view.get('inherited', event.job) ?? nothingYet
   const job = turn.view.get('jobs', event.job)
   if (!job || known.wish !== event.wish) return false
@@ -103,7 +103,7 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: bool
 /** Returns the number of failed attempts, or undefined if these inputs are no longer needed. */
 export function noteFailure(
   turn: Turn,
-  { job, wish }: EventOf<'inputsNotLaid'>,
+  { job, wish }: EventOf<'inputsMergeFailed'>,
 ): number | undefined {
   const known = turn.view.get('inherited', job) ?? nothingYet
   if (known.wish !== wish) return undefined

@@ -176,7 +176,7 @@ export function onWaitDue(turn: Turn, id: JobId): void {
 }
 
 /** Makes tasks eligible once their merged inputs are ready. */
-export function onInputsMerged(turn: Turn, event: EventOf<'inputsLaid'>): void {
+export function onInputsMerged(turn: Turn, event: EventOf<'inputsMerged'>): void {
   const job = turn.view.get('jobs', event.job)
   const control = turn.view.get('jobOrders', event.job)
   if (job?.state.kind !== 'open' || !control) return
@@ -189,7 +189,7 @@ export function onInputsMerged(turn: Turn, event: EventOf<'inputsLaid'>): void {
   updateWaiting(turn, job.id)
 }
 
-export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsNotLaid'>): void {
+export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsMergeFailed'>): void {
   const job = turn.view.get('jobs', event.job)
   const control = turn.view.get('jobOrders', event.job)
   if (job?.state.kind !== 'open' || !control) return

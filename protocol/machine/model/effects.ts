@@ -187,7 +187,7 @@ export type Effect =
       readonly tree: string
     }
   /**
-   * Merge the parents' files with the submitted inputs; `inputsLaid` or `inputsNotLaid` follows.
+   * Merge the parents' files with the submitted inputs; `inputsMerged` or `inputsMergeFailed` follows.
    * `wish` is the generation of the request.
    */
   | {

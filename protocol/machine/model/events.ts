@@ -362,7 +362,7 @@ export type Event = { readonly at: number } & (
   | { readonly kind: 'trancheRemoved'; readonly tranche: TrancheId }
   /** The `mergeInputs` effect has merged the inputs of `tasks` with the output files of `from`. */
   | {
-      readonly kind: 'inputsLaid'
+      readonly kind: 'inputsMerged'
       readonly job: JobId
       readonly wish: number
       readonly tasks: Ranges
@@ -373,7 +373,7 @@ export type Event = { readonly at: number } & (
       readonly pieces?: JobPieces
     }
   | {
-      readonly kind: 'inputsNotLaid'
+      readonly kind: 'inputsMergeFailed'
       readonly job: JobId
       readonly wish: number
       readonly tasks: Ranges

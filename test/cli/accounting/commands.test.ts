@@ -9,7 +9,7 @@ import { credits, start, tell, view, type TestSite } from '../../protocol/rules/
 import { fixtureNode, lines, run, type Ran } from '../fixture-node.ts'
 import { dayMs, exported, later, paid, ran, threeSites } from './three-sites.ts'
 
-const t = suite('books')
+const t = suite('accounting commands')
 const terms = {
   creditValue: { currency: 'EUR', millionths: '250000', decimals: 2 },
   paymentTermSeconds: 14 * 86_400,

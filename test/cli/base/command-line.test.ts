@@ -155,7 +155,7 @@ aliases('aliases and grouped commands send the same request as the released form
     ['audit receipt 4', 'ledger receipt 4'],
     ['audit admin-log', 'acts'],
     ['users', 'people'],
-    ['users remove eve', 'people forget eve'],
+    ['users remove eve', 'people forget eve'], // verbatim
     ['jobs --unfinished', 'status --open'],
     ['guests cancel 7 --reason x', 'guests end 7 --reason x'],
     ['kill 3f2a', 'cancel 3f2a'],

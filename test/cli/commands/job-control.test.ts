@@ -9,7 +9,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, refused, run, type Ran, type Routes } from '../fixture-node.ts'
 import { activeDetail, activeJob } from '../fixtures.ts'
 
-const t = suite('verbs')
+const t = suite('job control')
 
 interface Asked {
   readonly ran: Ran

@@ -8,7 +8,7 @@ import { readRequest, type JobRequest } from '../../../protocol/rules/jobs/reque
 import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, run, type FixtureNode, type Ran } from '../fixture-node.ts'
 
-const t = suite('wishes')
+const t = suite('job constraints')
 const site = 'a.example' as SiteName
 
 async function bench(ctx: Context, more: object = {}): Promise<FixtureNode> {

@@ -123,13 +123,16 @@ for (const host of hosts) {
     })
   }
 
-  t(`[PORT-2] forward reaches no port of another task or of the daemon (${host})`, async (ctx) => {
-    const { job, port: own } = tasks.get(`bob ${host}`)!
-    for (const port of [tasks.get(`ada ${host}`)!.port, daemonPort]) {
-      const message = `belongs to another account or task; the task listens on ${own}\n`
-      assert.match(await readPort({ job, port }, ctx), message)
-    }
-  })
+  t(
+    `[PORT-2] forward cannot reach a port of another task or of the daemon (${host})`,
+    async (ctx) => {
+      const { job, port: own } = tasks.get(`bob ${host}`)!
+      for (const port of [tasks.get(`ada ${host}`)!.port, daemonPort]) {
+        const message = `belongs to another account or task; the task listens on ${own}\n`
+        assert.match(await readPort({ job, port }, ctx), message)
+      }
+    },
+  )
 }
 
 t("a process in a sandbox sees no file or process of the account's other tasks", async () => {

@@ -96,9 +96,9 @@ t('parse query parameters, and apply defaults for missing ones', () => {
 
 t('parse request bodies', () => {
   assert.equal(read('POST /v1/jobs', '', 'a note'), { job: 'a note' })
-  assert.equal(read('POST /v1/jobs', '', '{"job":"a note","alter":"wishes"}'), {
+  assert.equal(read('POST /v1/jobs', '', '{"job":"a note","alter":"changes"}'), {
     job: 'a note',
-    alter: 'wishes',
+    alter: 'changes',
   })
   assert.equal(read('POST /v1/jobs/:id/cancel', 'abcd', 'x'), { id: 'abcd', note: 'x' })
   assert.equal(read('POST /v1/credit', '', '{"site":"site-b","limit":"7"}'), {
@@ -153,7 +153,7 @@ t('record each change by the administrator as the equivalent command', () => {
     logged('/v1/guests/unblock', { site: 'site-b', user: 'eve' }),
     'guests unblock eve@site-b',
   )
-  assert.equal(logged('/v1/people/erase', { user: 'eve' }), 'people erase')
+  assert.equal(logged('/v1/people/erase', { user: 'eve' }), 'people erase') // verbatim
   for (const { method, path, access, log } of endpoints) {
     assert.equal(log !== undefined, method !== 'GET' && access.socket === 'admin', path)
   }

@@ -30,7 +30,7 @@ const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padSt
 const data = { origins: [], out_to: { url: 'https://store.example/out/', secret: 's3' } }
 
 type Files = Readonly<Record<string, string | Uint8Array>>
-type Merged = EventOf<'inputsLaid'> | EventOf<'inputsNotLaid'>
+type Merged = EventOf<'inputsMerged'> | EventOf<'inputsMergeFailed'>
 
 function uploads(contents: Readonly<Record<string, string>>): Files {
   const files = Object.entries(contents).map(([path, text]) => ({
@@ -87,7 +87,7 @@ async function openHome(ctx: Context) {
     async merge(job: JobId) {
       await mergeInputs(parts, { kind: 'mergeInputs', job, wish: 0, tasks: [[0, 0]] }, ctx.signal)
       const event = events.at(-1)!
-      if (event.kind === 'inputsNotLaid') throw new Error(`${event.permanent}: ${event.detail}`)
+      if (event.kind === 'inputsMergeFailed') throw new Error(`${event.permanent}: ${event.detail}`)
       put('inherited', job, event)
       put('homeTranches', job, { inputs: event.inputs })
       const { manifest } = await loadTree(store, event.inputs.tree)

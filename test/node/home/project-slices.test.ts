@@ -143,7 +143,7 @@ t(
       climate,
       async (question) => {
         asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
-        if (asked.length === 1) throw new Error('no connection, which is no answer')
+        if (asked.length === 1) throw new Error('no connection')
         return encode({ known: 1, people: [] })
       },
       here!.tables,

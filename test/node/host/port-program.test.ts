@@ -31,7 +31,7 @@ const connect = (argv: readonly string[], task = 1) =>
   run(argv, { env: variablesOf(task), input: 'connect\ndata', timeoutMs: 600_000 })
 const forwarded = { code: 0, stdout: '\ngridnode-port ok\nDATA', stderr: '\ngridnode-port-end 4\n' }
 
-t("PORT-2 only the listener's own task reaches it, at any address", async (ctx) => {
+t("[PORT-2] only the listener's own task reaches it, at any address", async (ctx) => {
   const hasIpv6 = networkInterfaces()['lo']?.some(({ address }) => address === '::1')
   for (const address of ['0.0.0.0', '127.0.0.2', ...(hasIpv6 ? ['::', '::1'] : [])]) {
     const command = portCommand(await listen(ctx, address), undefined, 1)
@@ -40,7 +40,7 @@ t("PORT-2 only the listener's own task reaches it, at any address", async (ctx) 
   }
 })
 
-t('PORT-1 a half-close needs perl or Python, and otherwise fails the connection', async (ctx) => {
+t('[PORT-1] a half-close needs perl or Python, and otherwise fails the connection', async (ctx) => {
   const without = async (...programs: string[]) => {
     const command = portCommand(await listen(ctx, '127.0.0.1'), undefined, 1)
     const hide = `type() { [[ " ${programs.join(' ')} " != *" $2 "* ]] && builtin type "$@"; }\n`

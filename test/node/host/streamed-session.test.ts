@@ -92,7 +92,7 @@ async function refusalOf(connection: Duplex, note: string, input: readonly Uint8
   return (await eventually(() => frames.find((frame) => frame.kind === 'refused'))).code
 }
 
-t('STREAM-1 the home cannot add, repeat, omit or move input', async (ctx) => {
+t('[STREAM-1] the home cannot add, repeat, omit or move input', async (ctx) => {
   const connect = openHost(ctx)
   const typed: SessionFrame = { kind: 'data', bytes: Buffer.from('x\n') }
   const signed = (note: string, change = {}): Uint8Array =>
@@ -112,7 +112,7 @@ t('STREAM-1 the home cannot add, repeat, omit or move input', async (ctx) => {
   }
 })
 
-t('STREAM-2 input beyond the window ends the session', async (ctx) => {
+t('[STREAM-2] input beyond the window ends the session', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('exec sleep 600')
   const position = { ...firstPosition(note), key }
@@ -124,7 +124,7 @@ t('STREAM-2 input beyond the window ends the session', async (ctx) => {
   assert.equal(await refusalOf(connect(), note, input), 'malformed')
 })
 
-t('STREAM-2 a slow reader delays the writer, and nothing is lost', async (ctx) => {
+t('[STREAM-2] a slow reader delays the writer, and nothing is lost', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('cat; exit 3')
   const session = await startSession(connect(), { note, key }, new AbortController().signal)
@@ -137,7 +137,7 @@ t('STREAM-2 a slow reader delays the writer, and nothing is lost', async (ctx) =
   assert.equal([(await text(stream)).length, session.exit()?.code], [input.length, 3])
 })
 
-t('STREAM-3 standard error is separate, and shares the window', async (ctx) => {
+t('[STREAM-3] standard error is separate, and shares the window', async (ctx) => {
   const connect = openHost(ctx)
   const size = 5 * windowBytes
   const note = requestFor(`echo first; head -c ${size} /dev/zero >&2; echo last`)
@@ -148,14 +148,14 @@ t('STREAM-3 standard error is separate, and shares the window', async (ctx) => {
   assert.equal([(await text(session.errors)).length, await output], [size, 'first\nlast\n'])
 })
 
-t('STREAM-3 a version 0 client receives standard error as output', async (ctx) => {
+t('[STREAM-3] a version 0 client receives standard error as output', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('echo error >&2', { before: 0 })
   const session = await startSession(connect(), { note, key }, new AbortController().signal)
   assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
 })
 
-t('STREAM-2 users who open their maximum of sessions leave some for other users', async (ctx) => {
+t('[STREAM-2] users who open their maximum of sessions leave some for other users', async (ctx) => {
   for (const [site, shares] of [
     ['host.example', [112, 56, 28, 14, 7]],
     [home, [224, 112, 56, 28, 14]],

@@ -176,7 +176,7 @@ t('input that a process does not read is buffered only up to a limit', async (ct
   assert.ok(before >= 2 ** 20 && before < 2 ** 20 + 4 * piece.length, `${before} bytes were taken`)
 })
 
-t('STREAM-2 a task has at most 32 sessions', async (ctx) => {
+t('[STREAM-2] a task has at most 32 sessions', async (ctx) => {
   const door = open(ctx)
   const responses = Array.from({ length: 33 }, (_, n) => {
     const note = noteOf(tasks.ada, { command: ['cat'], session: String(n).padStart(32, '0') })

@@ -11,7 +11,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { endpoints, fakeNode } from './fake-endpoints.ts'
 
-const t = suite('strangers')
+const t = suite('unauthenticated connections')
 
 const viewer: Viewer = { user: 'ada', key: '', browser: '', isAdmin: false, others: 'none' }
 const gate: Gate = {

@@ -50,7 +50,7 @@ t('a cancelled work item is aborted, and its lane is freed when it ends', async 
     (signal: AbortSignal): Promise<void> => {
       happened.push(`${name} begins`)
       return new Promise((resolve) => {
-        signal.addEventListener('abort', () => happened.push(`${name} is told`))
+        signal.addEventListener('abort', () => happened.push(`${name} is signaled`))
         over = resolve
       })
     }
@@ -63,7 +63,7 @@ t('a cancelled work item is aborted, and its lane is freed when it ends', async 
   await eventually(() => happened.length === 2)
   assert.equal(
     happened,
-    ['first begins', 'first is told'],
+    ['first begins', 'first is signaled'],
     'the next item does not start before the first has ended',
   )
   over()
@@ -71,11 +71,11 @@ t('a cancelled work item is aborted, and its lane is freed when it ends', async 
   assert.equal(happened.toSorted(), [
     'first begins',
     'first is over',
-    'first is told',
+    'first is signaled',
     'last begins',
   ])
   const stopped = lanes.stop()
   over()
   await stopped
-  assert.equal(happened.at(-1), 'last is told')
+  assert.equal(happened.at(-1), 'last is signaled')
 })

@@ -84,7 +84,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     home.tables.set('evidence', new Map([[`${home.name}/1`, kept]]))
   },
   scheduler: ({ world }) => ({
-    schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no answer' },
+    schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no response' },
   }),
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
@@ -347,7 +347,7 @@ function observeData(world: World, site: Site, change: Partial<DataCapacity>): u
   dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
 }
 
-t('RENT-7: a fault of reservations is a warning about submissions', () => {
+t('[RENT-7] a fault of reservations is a warning about submissions', () => {
   const reservationFault = { text: 'rentals fail', todo: 'grant the right', sinceEpochMs: 1 }
   const driverFindings = { submissions: reservationFault }
   assert.equal(healthOf(factsOf(scene(), { driverFindings })).findings, [

@@ -9,7 +9,7 @@ import { netBounds } from '../../../node/net/limits.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('dialling')
+const t = suite('dialer')
 const never = new AbortController().signal
 
 /**

@@ -78,7 +78,7 @@ t('an internal error in the join handler is not disclosed to the non-member', as
 
 t("no join request is sent to a peer with another key at the sponsor's address", async (ctx) => {
   const a = await open(ctx)
-  const sponsorKey = networkKeyOf('somebody else')
+  const sponsorKey = networkKeyOf('another site')
   assert.equal(await codeOfRejection(joinVia(joining(a, { sponsorKey }))), 'down')
   assert.equal(a.network.counters()['joinsReceived'] ?? 0, 0)
 })

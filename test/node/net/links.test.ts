@@ -286,7 +286,7 @@ for (const [what, frame] of [
   ['a frame of an unknown kind', frameOf(77, 'x')],
   ['a frame that is not UTF-8', frameOf(frameKind.text, new Uint8Array([0xff, 0xfe]))],
 ] as const) {
-  t(`${what} is counted and ends the stream; nothing is delivered`, async (ctx) => {
+  t(`${what} is counted and closes the stream without delivering a message`, async (ctx) => {
     const a = await startSite(ctx, 'a.example')
     const raw = await startRaw(ctx, 'raw')
     a.network.setMembers([{ ...nowhere, networkKey: networkKeyOf('raw'), addresses: [] }])

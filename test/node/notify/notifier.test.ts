@@ -301,7 +301,7 @@ t('a health finding is reported once it has persisted, and again when it clears'
     severity: 'warning',
     count: 1,
     text: 'it is full',
-    todo: 'make room',
+    todo: 'free some space',
   }
   const answer: HealthResponse = {
     site,

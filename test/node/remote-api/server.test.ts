@@ -113,19 +113,22 @@ async function start(ctx: Context, bounds: Partial<GatewayBounds> = {}, isEnable
   return { gateway, port, open, get, log: () => log }
 }
 
-t('GATE-1: the certificate is signed with the network key, and TLS 1.2 is refused', async (ctx) => {
-  const { open } = await start(ctx)
-  const certificate = (await open()).getPeerX509Certificate()!
-  assert.equal(
-    toHex(certificate.publicKey.export({ type: 'spki', format: 'der' })),
-    toHex(publicKeyInfo(pairOf('site').publicKey)),
-  )
-  assert.ok(certificate.verify(certificate.publicKey))
-  assert.equal(certificate.subject, 'CN=a.example')
-  await assert.rejects(open('127.0.0.1', { maxVersion: 'TLSv1.2' }), /protocol version/)
-})
+t(
+  '[GATE-1] the certificate is signed with the network key, and TLS 1.2 is refused',
+  async (ctx) => {
+    const { open } = await start(ctx)
+    const certificate = (await open()).getPeerX509Certificate()!
+    assert.equal(
+      toHex(certificate.publicKey.export({ type: 'spki', format: 'der' })),
+      toHex(publicKeyInfo(pairOf('site').publicKey)),
+    )
+    assert.ok(certificate.verify(certificate.publicKey))
+    assert.equal(certificate.subject, 'CN=a.example')
+    await assert.rejects(open('127.0.0.1', { maxVersion: 'TLSv1.2' }), /protocol version/)
+  },
+)
 
-t("GATE-1: the site's authority verifies the current addresses, and no others", async (ctx) => {
+t("[GATE-1] the site's authority verifies the current addresses, and no others", async (ctx) => {
   const { open } = await start(ctx)
   const verify = (host: string, signer = 'site') =>
     open('127.0.0.1', { host, ca: authorityOf(site, pairOf(signer)), rejectUnauthorized: true })
@@ -142,7 +145,7 @@ t("GATE-1: the site's authority verifies the current addresses, and no others", 
   await assert.rejects(verify(site, 'other'), /unable to verify|signature/)
 })
 
-t('GATE-7: only a valid signature or token authenticates, as the user of its key', async (ctx) => {
+t('[GATE-7] only a valid signature or token authenticates, as the user of its key', async (ctx) => {
   const { get, log } = await start(ctx)
   const cases: readonly (readonly [Promise<string>, RegExp])[] = [
     [get(signed('ada')), /^200 "ada, signer undefined"/],
@@ -167,7 +170,7 @@ t('GATE-7: only a valid signature or token authenticates, as the user of its key
   assert.equal([...responses, log()].join().includes(tokenOf('portal').slice(5, 30)), false)
 })
 
-t('TOKEN-1: the console accepts credentials only with api.remote, and not over plain HTTP', () => {
+t('[TOKEN-1] the console accepts credentials only with api.remote, and not over plain HTTP', () => {
   const outcome = (remoteAddress: string | undefined, headers = {}, isEnabled = true) => {
     const request = {
       method: 'GET',
@@ -192,7 +195,7 @@ t('without api.remote, every request is rejected with no_remote', async (ctx) =>
   }
 })
 
-t('GATE-6: a flood of connections displaces only those of its own source', async (ctx) => {
+t('[GATE-6] a flood of connections displaces only those of its own source', async (ctx) => {
   const { open, gateway } = await start(ctx, { anonymousMax: 4, connectionsPerUserMax: 1 })
   const user = await open('127.0.0.2')
   assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
@@ -206,13 +209,13 @@ t('GATE-6: a flood of connections displaces only those of its own source', async
   assert.match(await ask(slow, bearer('portal')), 'HTTP/1.1 200')
 })
 
-t('GATE-6: an unauthenticated connection is limited in time', async (ctx) => {
+t('[GATE-6] an unauthenticated connection is limited in time', async (ctx) => {
   const { port, gateway } = await start(ctx, { anonymousMs: 20 })
   await closed(connectTcp(port, '127.0.0.1').on('error', () => {}))
   assert.equal(gateway.counters()['api_refused_busy'], 1)
 })
 
-t('GATE-6: only an unauthenticated connection is limited in bytes', async (ctx) => {
+t('[GATE-6] only an unauthenticated connection is limited in bytes', async (ctx) => {
   const { open, gateway } = await start(ctx, { anonymousBytesMax: 8_192, anonymousMs: 3_600_000 })
   const [user, other] = [await open(), await open()]
   await ask(user, signed('ada'))
@@ -223,7 +226,7 @@ t('GATE-6: only an unauthenticated connection is limited in bytes', async (ctx) 
   assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
 })
 
-t('GATE-6: unauthenticated requests are rate-limited per source and in total', async (ctx) => {
+t('[GATE-6] unauthenticated requests are rate-limited per source and in total', async (ctx) => {
   const { open } = await start(ctx, { perSourcePerMinute: 3, totalPerMinute: 5 })
   const login = async () => ask(await open('127.0.0.2'), signed('ada'))
   for (let index = 0; index < 5; index++) assert.match(await login(), 'HTTP/1.1 200')

@@ -50,7 +50,7 @@ function open(path: string) {
   return { shared, added, log, prove }
 }
 
-t('LOGIN-2: the owner of the file becomes the user of the key, once', async (ctx) => {
+t('[LOGIN-2] the owner of the file becomes the user of the key, once', async (ctx) => {
   const path = join(ctx.tmp(), 'a')
   const { shared, added, prove } = open(path)
   assert.equal(assert.accepted(parseRemoteSite(readFileSync(join(path, 'door.toml'), 'utf8'))), {
@@ -67,7 +67,7 @@ t('LOGIN-2: the owner of the file becomes the user of the key, once', async (ctx
   ])
 })
 
-t('LOGIN-2: a proof for another user, nonce or site adds no key', async (ctx) => {
+t('[LOGIN-2] a proof for another user, nonce or site adds no key', async (ctx) => {
   const path = join(ctx.tmp(), 'a')
   const { shared, added, prove } = open(path)
   const nonce = shared.challenge({ user: username, key })
@@ -83,7 +83,7 @@ t('LOGIN-2: a proof for another user, nonce or site adds no key', async (ctx) =>
   assert.equal(readdirSync(join(path, 'people')).includes(old), false)
 })
 
-t('LOGIN-2: a directory that others can write to is reported and not used', async (ctx) => {
+t('[LOGIN-2] a directory that others can write to is reported and not used', async (ctx) => {
   const path = join(ctx.tmp(), 'a')
   mkdirSync(join(path, 'people'), { recursive: true })
   chmodSync(path, 0o775)

@@ -140,14 +140,17 @@ t('a write to the archive or the spool raises the layout version', async (ctx) =
 })
 
 for (const where of ['write-ahead log', 'sorted tables']) {
-  t(`a flipped byte in the ${where} is found, or only the newest are missing`, async (ctx) => {
-    const folder = ctx.tmp()
-    const source = join(folder, 'source')
-    const states = await writeHistory(source)
-    // The next opening turns the write-ahead log into sorted tables.
-    if (where === 'sorted tables') await (await openStore(source)).close()
-    await flipAll(folder, source, states)
-  })
+  t(
+    `a flipped byte in the ${where} is detected, or only the newest records are lost`,
+    async (ctx) => {
+      const folder = ctx.tmp()
+      const source = join(folder, 'source')
+      const states = await writeHistory(source)
+      // The next opening turns the write-ahead log into sorted tables.
+      if (where === 'sorted tables') await (await openStore(source)).close()
+      await flipAll(folder, source, states)
+    },
+  )
 }
 
 async function flipAll(folder: string, source: string, states: readonly Tables[]): Promise<void> {

@@ -5,7 +5,7 @@ import type { Logger } from '../../../node/system/logger.ts'
 import { openPhase, type Opened } from '../../../node/system/opened.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('opened')
+const t = suite('opened resources')
 const logger = {} as Logger
 
 t('a failed phase closes its own services, and then the earlier phases', async () => {

@@ -22,7 +22,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('wishes')
+const t = suite('job constraints')
 let asked = 0
 
 function request(job: SignedJob, change: JobChange): JobRequest {

@@ -70,7 +70,7 @@ rentalSuite('rentals: Slurm', (ctx) =>
 
 const t = suite('rentals: Slurm nodes')
 
-t('RENT-7: reserves whole nodes for GPUs and where Slurm counts memory', async (ctx) => {
+t('[RENT-7] reserves whole nodes for GPUs and where Slurm counts memory', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('job accounts require root')
   const cluster = await startSlurm(ctx, {
     nodes: [

@@ -192,7 +192,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     },
   )
 
-  t('RENT-10: a rental that is cancelled while its job waits never starts', async (ctx) => {
+  t('[RENT-10] a rental that is cancelled while its job waits never starts', async (ctx) => {
     const rig = openRig(ctx, cluster)
     const driver = await rig.open()
     const rental = rig.rental('2', secondsFromNow(240))
@@ -281,59 +281,65 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     },
   )
 
-  t('RENT-7: deletes orphaned reservations at startup, but only those of its site', async (ctx) => {
-    const rig = openRig(ctx, cluster)
-    const small = { resources: resourcesOf(1, 600) }
-    await cluster.reserveByHand(`gn${'9'.repeat(16)}`)
-    await submitted(
-      await rig.open({ site: 'b.example' }),
-      rig.rental('9', secondsFromNow(3_600), small),
-    )
-    const others = await names()
-    const before = await rig.open()
-    await submitted(before, rig.rental('a', secondsFromNow(7_200), small))
-    assert.equal((await names()).length, 3)
-    await before.stop()
-    // A site that is restored from a backup has no record of the tranche.
-    rmSync(join(rig.bench.root, 'a.example'), { recursive: true })
-    const restored = await rig.open()
-    await restored.query(never)
-    assert.equal(await reservationFault(restored), undefined)
-    await eventually(async () => (await names()).length === 2)
-    assert.equal((await names()).toSorted(), others.toSorted())
-  })
-
-  t('RENT-7: an unprivileged user cannot reserve, but rents out a dedicated queue', async (ctx) => {
-    setTimeZone(ctx, 'Europe/Berlin')
-    const rig = openRig(ctx, cluster)
-    const asNobody = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
-    for (const program of cluster.programs) {
-      rig.bench.replace(
-        program,
-        `[ "$(id -u)" != 0 ] || exec ${asNobody} "$real" "$@"\nexec "$real" "$@"`,
+  t(
+    '[RENT-7] deletes orphaned reservations at startup, but only those of its site',
+    async (ctx) => {
+      const rig = openRig(ctx, cluster)
+      const small = { resources: resourcesOf(1, 600) }
+      await cluster.reserveByHand(`gn${'9'.repeat(16)}`)
+      await submitted(
+        await rig.open({ site: 'b.example' }),
+        rig.rental('9', secondsFromNow(3_600), small),
       )
-    }
-    const driver = await rig.open()
-    driver.trackQueues?.(['rent'])
-    const refused = await driver.submit(rig.rental('b', secondsFromNow(3_600)), never)
-    assert.match(refused.ok ? '' : refused.refusal.words, /may not create reservations/)
-    assert.match((await reservationFault(driver))?.todo ?? '', cluster.grantCommand)
+      const others = await names()
+      const before = await rig.open()
+      await submitted(before, rig.rental('a', secondsFromNow(7_200), small))
+      assert.equal((await names()).length, 3)
+      await before.stop()
+      // A site that is restored from a backup has no record of the tranche.
+      rmSync(join(rig.bench.root, 'a.example'), { recursive: true })
+      const restored = await rig.open()
+      await restored.query(never)
+      assert.equal(await reservationFault(restored), undefined)
+      await eventually(async () => (await names()).length === 2)
+      assert.equal((await names()).toSorted(), others.toSorted())
+    },
+  )
 
-    const dedicated = { queue: 'rent', dedicatedQueue: true } as const
-    const resources = resourcesOf(1, 55)
-    // The queue's limit leaves 5 s for the wait, so the scheduler defers the job.
-    const later = rig.rental('c', repeatedHour(), { ...dedicated, resources })
-    await submitted(driver, later)
-    await driver.query(never)
-    assert.equal(await cluster.beginEpochMs(), repeatedHour() - 5_000)
-    await driver.cancel(later.tag, 'all', never)
+  t(
+    '[RENT-7] an unprivileged user cannot reserve, but rents out a dedicated queue',
+    async (ctx) => {
+      setTimeZone(ctx, 'Europe/Berlin')
+      const rig = openRig(ctx, cluster)
+      const asNobody = 'setpriv --reuid=65534 --regid=65534 --clear-groups'
+      for (const program of cluster.programs) {
+        rig.bench.replace(
+          program,
+          `[ "$(id -u)" != 0 ] || exec ${asNobody} "$real" "$@"\nexec "$real" "$@"`,
+        )
+      }
+      const driver = await rig.open()
+      driver.trackQueues?.(['rent'])
+      const refused = await driver.submit(rig.rental('b', secondsFromNow(3_600)), never)
+      assert.match(refused.ok ? '' : refused.refusal.words, /may not create reservations/)
+      assert.match((await reservationFault(driver))?.todo ?? '', cluster.grantCommand)
 
-    const rental = rig.rental('d', secondsFromNow(12), { ...dedicated, resources })
-    await submitted(driver, rental)
-    const [user, zone] = await startedOnTime(rental)
-    assert.equal(user, 'nobody')
-    assert.notEqual(zone, 'UTC0')
-    assert.equal(await names(), [])
-    await driver.cancel(rental.tag, 'all', never)
-  })
+      const dedicated = { queue: 'rent', dedicatedQueue: true } as const
+      const resources = resourcesOf(1, 55)
+      // The queue's limit leaves 5 s for the wait, so the scheduler defers the job.
+      const later = rig.rental('c', repeatedHour(), { ...dedicated, resources })
+      await submitted(driver, later)
+      await driver.query(never)
+      assert.equal(await cluster.beginEpochMs(), repeatedHour() - 5_000)
+      await driver.cancel(later.tag, 'all', never)
+
+      const rental = rig.rental('d', secondsFromNow(12), { ...dedicated, resources })
+      await submitted(driver, rental)
+      const [user, zone] = await startedOnTime(rental)
+      assert.equal(user, 'nobody')
+      assert.notEqual(zone, 'UTC0')
+      assert.equal(await names(), [])
+      await driver.cancel(rental.tag, 'all', never)
+    },
+  )
 }

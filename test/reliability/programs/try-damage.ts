@@ -14,14 +14,14 @@ export interface Attempt {
 
 export type Outcome =
   | { readonly kind: 'closed' | 'unreadable'; readonly code: string; readonly message: string }
-  | { readonly kind: 'went on'; readonly size: number }
+  | { readonly kind: 'continued'; readonly size: number }
   | { readonly kind: 'failed'; readonly message: string }
 
 async function attempt({ directory, scratch, told }: Attempt): Promise<Outcome> {
   let writer: Writer | undefined
   try {
     writer = await openWriter(directory)
-    return { kind: 'went on', size: await goesOnFrom(writer, told, scratch) }
+    return { kind: 'continued', size: await goesOnFrom(writer, told, scratch) }
   } catch (error) {
     if (!(error instanceof StoreError)) return { kind: 'failed', message: String(error) }
     const { code, message } = error

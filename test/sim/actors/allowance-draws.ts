@@ -26,7 +26,7 @@ export function peopleOf(
   { isOpen }: { readonly isOpen: boolean },
 ): UsersRules | undefined {
   if (!profile.allowances) return undefined
-  const random = seededRandom(profile.seed, `people ${at}`)
+  const random = seededRandom(profile.seed, `people ${at}`) // verbatim
   const drawn = (): Allowance => {
     const gets = microcredits(random.pick([0n, 30_000n, 200_000n, 2_000_000n]))
     const beyond = random.pick(['stop', 'stop', 'slow', 'warn'] as const)

@@ -41,7 +41,7 @@ export function deadlineFor(
     home: site,
     via: site,
     at: 0,
-    nonce: sha256Hex(`wish ${job.id}`).slice(0, 32),
+    nonce: sha256Hex(`wish ${job.id}`).slice(0, 32), // verbatim
     change: { deadline_ms },
   }
 }

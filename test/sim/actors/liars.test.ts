@@ -9,7 +9,7 @@ import { run } from '../run.ts'
 import type { World } from '../world-state.ts'
 import { honest } from './liars.ts'
 
-const t = suite('liars')
+const t = suite('dishonest sites')
 
 function counted(world: World, name: string): number {
   return honest(world.machines).reduce(
@@ -27,7 +27,7 @@ function lying(liar: string, seed: number): World {
 }
 
 for (const [at, liar] of sampled([...lieNames.entries()], 3)) {
-  t(`a site that ${liar} keeps nobody else from the laws`, () => {
+  t(`the invariants hold for honest sites beside a dishonest site: ${liar}`, () => {
     lying(liar, 20 + at)
   })
 }

@@ -44,7 +44,7 @@ t('every edit applies to the current sources', () => {
 })
 
 for (const mutant of sampled(mutants, 4)) {
-  t(`${mutant.name} is found`, async () => {
+  t(`the simulator detects the injected bug ${mutant.name}`, async () => {
     const simulator = await bundler.bundle(mutant)
     const known = finds.get(mutant.name)!
     // A change to the core changes the run of each seed. A nearby seed then detects the bug.

@@ -406,7 +406,7 @@ function lay(
     if (random.bernoulli(world.faults().stagingFails)) {
       const detail = 'the spool is full'
       return result(machine, process, {
-        kind: 'inputsNotLaid',
+        kind: 'inputsMergeFailed',
         ...named,
         permanent: random.bernoulli(50),
         detail,
@@ -427,7 +427,7 @@ function lay(
     const tree = sha256Hex(JSON.stringify([job, from]))
     spool.laid.add(tree)
     result(machine, process, {
-      kind: 'inputsLaid',
+      kind: 'inputsMerged',
       ...named,
       inputs: { tree, bytes },
       past: [],

@@ -151,7 +151,7 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
     case 'send': {
       const encoded = encodeMessage(effect.message)
       world.sent(machine, effect.to, effect.message)
-      world.log(machine, `tells ${effect.to} ${summaryOf(effect.message)}`)
+      world.log(machine, `sends ${effect.to} ${summaryOf(effect.message)}`)
       return world.network.send(identity.site, effect.to, encoded)
     }
     case 'publishOffer': {
@@ -159,7 +159,7 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       return world.network.publish(identity.site, { topic: 'offers', note, isFlooded })
     }
     case 'publishCall':
-      world.log(machine, 'calls everybody')
+      world.log(machine, 'broadcasts a call')
       return world.network.publish(identity.site, { topic: 'announcements', note: effect.note })
     case 'reach':
       return world.network.reach(identity.site, effect.site)

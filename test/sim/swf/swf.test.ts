@@ -15,7 +15,7 @@ const text = `; Version: 2.2
 ; Note: uses the EASY scheduler
 ; Note: there is more
 ;
-;       a line that only goes on
+;       a continuation line
      15   599850 192180   3477    4     -1    -1    4  53940    -1  1  12  12  -1 -1 -1 -1 -1
      16     0.50     -1  12.25  306 142.00    -1   -1     -1    -1  1  97  -1 307  3 -1 -1 -1
      17       20     -1      0    2     -1    -1    2     60    -1  5   1   1  -1 -1 -1 -1 -1

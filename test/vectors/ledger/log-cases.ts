@@ -506,7 +506,7 @@ function spoiledEpochs(home: TestSite, host: TestSite): VectorCase[] {
     ),
     broken(
       'a new epoch without a close',
-      'the sequence goes on where it was, or is closed',
+      'a new epoch must continue the sequence or close it',
       with_(genesis({}), must(sealStatement(inEpoch2 as Statement, host2)).note),
       [end + 1, 'I1'],
     ),

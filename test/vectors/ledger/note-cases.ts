@@ -35,11 +35,7 @@ export function signatureVectors(): VectorFile {
     about: 'Ed25519 as docs/LEDGER.md has it: public_key, message and signature in hexadecimal',
     cases: [
       valid('honest', 'a signature of RFC 8032', inputs(key.publicKey, sign(key, message))),
-      invalid(
-        'another key',
-        'somebody else has signed',
-        inputs(other.publicKey, sign(key, message)),
-      ),
+      invalid('another key', 'another key has signed', inputs(other.publicKey, sign(key, message))),
       ...badSignatures(key, message).map(({ name, why, signature }) =>
         invalid(name, why, inputs(key.publicKey, signature)),
       ),
@@ -61,7 +57,7 @@ export function spoiledNotes(text: string, signer: Signer): VectorCase[] {
   const note = signNote(text, signer)
   const vkey = vkeyOf(signer)
   const line = note.slice(text.length + 1)
-  const stranger = { name: signer.name, key: seededKey('a stranger') }
+  const stranger = { name: signer.name, key: seededKey('a stranger') } // verbatim
   const bad = (name: string, why: string, spoiled: string) =>
     invalid(name, why, { note: spoiled, vkey })
   return [

@@ -63,7 +63,7 @@ function ofKind({ kind, note, signer }: Example): VectorCase[] {
       .at(-1) ?? ''
   const { [own]: _left, ...less } = body
   const sealed = (changed: Body) => signNote(`${domainOf(note)}\n${encode(changed)}\n`, signer)
-  const other = { name: signer.name, key: seededKey('a stranger') }
+  const other = { name: signer.name, key: seededKey('a stranger') } // verbatim
   return [
     valid(kind, 'the example of docs/LEDGER.md', {
       note,
@@ -74,7 +74,7 @@ function ofKind({ kind, note, signer }: Example): VectorCase[] {
       note: note.replace(/"at":\d+/, `"at":${statement.at + 1}`),
       vkey,
     }),
-    invalid(`${kind}: for another key`, 'somebody else has signed', { note, vkey: vkeyOf(other) }),
+    invalid(`${kind}: for another key`, 'another key has signed', { note, vkey: vkeyOf(other) }),
     invalid(`${kind}: without ${own}`, 'every field of a kind is there', {
       note: sealed(less),
       vkey,
@@ -163,7 +163,7 @@ function spoiledUsages({ note, signer }: Example): VectorCase[] {
       text.replace('host.example', 'host..example'),
     ),
     bad(
-      'to everybody',
+      'addressed to all sites',
       'a usage has an addressee',
       text.replace('"to":"home.example"', '"to":"*"'),
     ),

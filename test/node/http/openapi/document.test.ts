@@ -16,14 +16,14 @@ const document = JSON.parse(text) as OpenApiDocument
 const edited = (from: string, to: string) =>
   JSON.parse(text.replaceAll(from, to)) as OpenApiDocument
 
-t('API-2: a validator accepts it as OpenAPI 3.1', async () => {
+t('[API-2] a validator accepts it as OpenAPI 3.1', async () => {
   const validator = new Validator()
   assert.equal(await validator.validate(JSON.parse(text)), { valid: true })
   assert.equal(validator.version, '3.1')
   assert.equal((await validator.validate(edited('schemas/Task"', 'schemas/Gone"'))).valid, false)
 })
 
-t('API-2: every operation has one endpoint, and every parameter a description', () => {
+t('[API-2] every operation has one endpoint, and every parameter a description', () => {
   const all = Object.values(document.paths).flatMap((item) => Object.values(item))
   assert.equal(all.map((one) => one.operationId).toSorted(), Object.keys(operations).toSorted())
   for (const { path, stable, parameters } of endpoints) {
@@ -32,7 +32,7 @@ t('API-2: every operation has one endpoint, and every parameter a description', 
   }
 })
 
-t('API-2: within /v1, responses only gain fields and requests gain only optional ones', () => {
+t('[API-2] within /v1, responses only gain fields and requests gain only optional ones', () => {
   const broken = (current: OpenApiDocument): string[] => {
     const kept = new Set(guaranteesOf(current))
     return recordedGuarantees().filter((line) => !kept.has(line))
@@ -45,7 +45,7 @@ t('API-2: within /v1, responses only gain fields and requests gain only optional
   ])
 })
 
-t('API-2: the check of responses finds missing, mistyped and undocumented fields', () => {
+t('[API-2] the check of responses finds missing, mistyped and undocumented fields', () => {
   const operation = operationAt(document, 'GET', '/v1/jobs/3db7/tasks?limit=1')!
   const row = { task: 0, state: 'done', site: 'a.example', contract: '' }
   assert.equal(responseViolations(document, operation, 200, { rows: [row] }), [])

@@ -35,7 +35,7 @@ function rentalOf(directory: string, startsEpochMs: number): Submission {
   }
 }
 
-t('RENT-10: the time limit covers the wait, and fits the queue and the reservation', () => {
+t('[RENT-10] the time limit covers the wait, and fits the queue and the reservation', () => {
   const [startsEpochMs, walltimeSeconds] = [1_900_000_000_000, 600]
   for (const headroomSeconds of [0, 3, 299, 300, 303, 86_400]) {
     for (const leftMs of [-90_000, 0, 1, 2_500, 299_000, 304_000, 306_000, 86_400_000]) {
@@ -51,7 +51,7 @@ t('RENT-10: the time limit covers the wait, and fits the queue and the reservati
   }
 })
 
-t('RENT-7: unparsable output is not treated as an empty list of reservations', () => {
+t('[RENT-7] unparsable output is not treated as an empty list of reservations', () => {
   assert.equal(parseReservations('No reservations in the system\n'), [])
   assert.equal(parseReservations('slurm_load_reservations error\n'), undefined)
   const text =
@@ -64,7 +64,7 @@ t('RENT-7: unparsable output is not treated as an empty list of reservations', (
   assert.equal(parseGridEngine('<qrstat>\n<ar_summary><id>1</id>'), undefined)
 })
 
-t('RENT-7: Slurm reserves whole nodes unless it allocates cores without memory', () => {
+t('[RENT-7] Slurm reserves whole nodes unless it allocates cores without memory', () => {
   const isWhole = (type: string, parameters: string, partition = ''): boolean => {
     const config = `SelectType              = select/${type}\nSelectTypeParameters    = ${parameters}\n`
     const listing = `PartitionName=main Default=YES ${partition}\nPartitionName=other Default=NO OverSubscribe=EXCLUSIVE\n`
@@ -94,7 +94,7 @@ const schedulers = [
 ] as const
 
 for (const [name, schedulerDialect, dialect, begin] of schedulers) {
-  t.slow(`RENT-7: ${name} rents out only a dedicated queue`, async (ctx) => {
+  t.slow(`[RENT-7] ${name} rents out only a dedicated queue`, async (ctx) => {
     const rig = await fakeRig(ctx, { dialect, schedulerDialect, query: '' })
     const driver = await rig.open()
     ctx.after(() => driver.stop())
@@ -115,7 +115,7 @@ for (const [name, schedulerDialect, dialect, begin] of schedulers) {
   })
 }
 
-t('RENT-7: HTCondor refuses rentals', async (ctx) => {
+t('[RENT-7] HTCondor refuses rentals', async (ctx) => {
   const directory = ctx.tmp()
   const driver = htcondorDriver({ stateDirectory: directory, binDirectory: directory })
   await driver.start()

@@ -180,7 +180,7 @@ t("an unprivileged account's sandbox works below an execute-only directory", asy
 
 for (const sandboxed of [true, false]) {
   const where = sandboxed ? 'in the sandbox of' : 'without a sandbox under'
-  t(`${where} a plain account it grows to its limit`, async (ctx) => {
+  t(`a fork bomb stops at its process limit ${where} an unprivileged account`, async (ctx) => {
     const root = needs(ctx)
     chownSync(root, nobody.uid, nobody.gid)
     const grows = taskOf(root, 'c'.repeat(16), bomb, nobody)

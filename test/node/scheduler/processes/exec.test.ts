@@ -17,7 +17,7 @@ const codeOf = (error: Error): string => (error as { code?: string }).code ?? ''
 /** Runs the test twice: with commands spawned directly, and through the small starter process. */
 function runs(name: string, fn: (run: typeof runByItself, ctx: Context) => Promise<void>): void {
   t(name, (ctx) => fn(runByItself, ctx))
-  t(`${name}, by a starter`, (ctx) => fn(starter.run, ctx))
+  t(`${name}, through a starter process`, (ctx) => fn(starter.run, ctx))
 }
 
 /** Returns the parent of a live process. */

@@ -37,7 +37,7 @@ t.before(async (ctx) => {
 
 for (const version of [1, 2]) {
   t(
-    `version ${version} ends what passes its limit, and nothing is left of it`,
+    `cgroup v${version} kills a task that exceeds its limit, and its group is removed`,
     async (ctx) => {
       const exists = spawnSync('linux.uml', ['--version']).status === 0
       if (!exists && process.env['CI'] === undefined) ctx.skip('user-mode-linux is not installed')

@@ -97,12 +97,12 @@ t('[RUN-6] a task ended directly in the scheduler is placed again, and shows the
     exitCode: 143,
     startedEpochMs: nowMs - 5_000,
     endedEpochMs: nowMs,
-    words: 'somebody at the site ended it in the scheduler',
+    words: 'a user at the site cancelled it in the scheduler',
   })
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
   assert.equal([job?.state.kind, job?.cancelled], ['open', 0])
   const [task] = [...view(home).entries('homeTasks')].map(([, one]) => one)
-  assert.equal(task?.detail, `${host.name}: somebody at the site ended it in the scheduler`)
+  assert.equal(task?.detail, `${host.name}: a user at the site cancelled it in the scheduler`)
 })
 
 t('[RUN-11] waiting tasks are returned, and the host starts none of the job for a day', () => {

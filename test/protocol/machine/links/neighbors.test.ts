@@ -4,7 +4,7 @@
 import { areNeighbors } from '../../../../protocol/machine/links/neighbors.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('neighbours')
+const t = suite('neighbors')
 
 function neighboursOf(site: number, members: number): number[] {
   return Array.from({ length: members }, (_, other) => other).filter((other) =>

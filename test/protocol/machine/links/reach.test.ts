@@ -25,7 +25,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('reach')
+const t = suite('reachability')
 
 type Five = [World, Site, Site, Site, Site, Site]
 

@@ -4,7 +4,7 @@ import { adminLogEntriesMax } from '../../../../protocol/machine/operator/admin-
 import { assert, suite } from '../../../harness.ts'
 import { federation, dispatch, view } from '../pair.ts'
 
-const t = suite('acts')
+const t = suite('admin log')
 const dayMs = 86_400_000
 
 t('the oldest entries are deleted when they exceed the age or count limit', () => {

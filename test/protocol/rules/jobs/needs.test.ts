@@ -11,7 +11,7 @@ import {
 } from '../../../../protocol/rules/jobs/needs.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('needs')
+const t = suite('job needs')
 
 const site: SiteResources = {
   coresTotal: 64,

@@ -142,10 +142,10 @@ t('[LEDGER-15] a snapshot must cover all preceding entries', () => {
 
 t('a key change needs the root key, and the old key stays valid up to the stated number', () => {
   const [a, b] = three()
-  const fresh = keyFor(a.name, 'statement anew')
+  const fresh = keyFor(a.name, 'statement anew') // verbatim
   const said = {
     statement: toHex(fresh.publicKey),
-    witness: toHex(keyFor(a.name, 'witness anew').publicKey),
+    witness: toHex(keyFor(a.name, 'witness anew').publicKey), // verbatim
     last: [],
     at: start,
   }

@@ -23,7 +23,7 @@ import {
   type World,
 } from '../../machine/pair.ts'
 
-const t = suite('pulse')
+const t = suite('heartbeat')
 
 /** Single-core jobs of the first site that run at the second site. */
 function working(jobs: number): [World, Site, Site] {

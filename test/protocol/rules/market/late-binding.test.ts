@@ -24,7 +24,7 @@ const lanes = fc.record({
   freeMs: fc.array(fc.integer({ min: 0, max: 100 }), { minLength: 1, maxLength: 5 }),
 })
 
-t("AWARD-5: a host's share is the tasks it can finish by the earliest overall end", () => {
+t("[AWARD-5] a host's share is the tasks it can finish by the earliest overall end", () => {
   always(
     fc.property(
       fc.integer({ min: 1, max: 40 }),

@@ -35,7 +35,7 @@ t('the same seed always produces the same run', async () => {
 })
 
 for (const mutant of mutants) {
-  t(`it detects that ${mutant.says}`, async (ctx) => {
+  t(`detects an injected bug: ${mutant.says}`, async (ctx) => {
     const runMutated = await loadMutated(mutant, ctx.tmp())
     const startedMs = performance.now()
     for (let run = 1; run <= runs; run++) {

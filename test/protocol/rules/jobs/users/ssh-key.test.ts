@@ -14,7 +14,7 @@ function refusalOf(text: string): string {
 }
 
 for (const type of ['ed25519', 'ecdsa', 'rsa']) {
-  t(`a whole ${type} key is accepted, and no part or other form of it`, (ctx) => {
+  t(`accepts a complete ${type} key, and rejects truncated or altered forms`, (ctx) => {
     const path = join(ctx.tmp(), 'key')
     const size = type === 'rsa' ? ['-b', '1024'] : []
     execFileSync('ssh-keygen', ['-q', '-t', type, ...size, '-N', '', '-C', 'my key', '-f', path])

@@ -1,25 +1,17 @@
 // Tests an owner's control of a submitted job, between a home and a host: which tasks are placed,
 // which commands the host receives, what is charged, and that nothing happens twice.
 
-import { jobSummary } from '../../../node/views/jobs/job-view.ts'
-import { taskRow } from '../../../node/views/jobs/task-row.ts'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import type { TrancheId } from '../../../protocol/base/ids.ts'
-import { formatRanges, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import {
-  inputTrees,
-  newParentOutputs,
-  withParentOutputs,
-} from '../../../protocol/machine/home/inherited-inputs.ts'
-import type { MachineResponse, Effect } from '../../../protocol/machine/model/effects.ts'
-import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { assert, suite } from '../../harness.ts'
-import { jobWith } from '../../sim/actors/users.ts'
+import { jobSummary } from '../../../../node/views/jobs/job-view.ts'
+import { taskRow } from '../../../../node/views/jobs/task-row.ts'
+import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import type { TrancheId } from '../../../../protocol/base/ids.ts'
+import { formatRanges, rangesSize } from '../../../../protocol/base/ranges.ts'
+import { inputTrees } from '../../../../protocol/machine/home/inherited-inputs.ts'
+import type { Effect } from '../../../../protocol/machine/model/effects.ts'
+import type { ObservedTask } from '../../../../protocol/machine/model/events.ts'
+import type { Message } from '../../../../protocol/machine/model/messages.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
+import { assert, suite } from '../../../harness.ts'
 import {
   carry,
   federation,
@@ -33,54 +25,10 @@ import {
   view,
   type Site,
   type World,
-} from './pair.ts'
+} from '../pair.ts'
+import { ask, remoteJob, detail, jobOf, request } from './requests.ts'
 
-const t = suite('verbs')
-let asked = 0
-
-function request(change: Partial<JobRequest> & Pick<JobRequest, 'verb'>): JobRequest {
-  const nonce = (++asked).toString(16).padStart(32, '0')
-  return {
-    job: '',
-    user: 'ada',
-    key: '00'.repeat(32),
-    home: '',
-    via: 'a.test' as never,
-    at: 0,
-    nonce,
-    ...change,
-  }
-}
-
-function ask(world: World, home: Site, job: SignedJob, wish: JobRequest, keep?: Keep) {
-  const effects = dispatch(world, home, {
-    kind: 'verbRequested',
-    request: 'r',
-    job: job.id,
-    asked: wish,
-  })
-  carry(world, keep)
-  const told = effects.find(
-    (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
-  )
-  return told!.answer
-}
-
-type Keep = Parameters<typeof carry>[1]
-
-const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
-  jobWith({
-    place: 'remote',
-    inputs: '',
-    inputs_bytes: 0,
-    tasks: '1-4',
-    array: 1,
-    ...change,
-  })
-
-const jobOf = (home: Site, { id }: SignedJob): Job => view(home).get('jobs', id)!
-const detail = (answer: MachineResponse): string =>
-  answer.kind === 'done' || answer.kind === 'refused' ? answer.detail : ''
+const t = suite('job control')
 
 function start(world: World, host: Site, tasks: readonly number[]): TrancheId {
   const { id } = hostTranches(host)[0]!
@@ -110,7 +58,7 @@ function did(
 
 t('[VERB-1] [JOB-11] a held job is announced only when released, and a repeat is ignored', () => {
   const [world, home] = federation(2)
-  const job = away({ hold: 1 })
+  const job = remoteJob({ hold: 1 })
   submitJob(world, home!, job)
   assert.equal([homeTranches(home!).length, jobOf(home!, job).round], [0, 0])
   assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
@@ -135,7 +83,7 @@ t(
   '[CONTROL-1] [CONTROL-2] a job hold reaches tasks queued at the host, despite lost messages',
   () => {
     const [world, home, host] = federation(2)
-    const job = away()
+    const job = remoteJob()
     submitJob(world, home!, job)
     const tranche = start(world, host!, [1])
     const lost = (message: Message): boolean =>
@@ -171,7 +119,7 @@ t(
 
 t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
-  const job = away()
+  const job = remoteJob()
   submitJob(world, home, job)
   const tranche = start(world, host, [1])
   const shown = (status: ObservedTask['status']): unknown[] => {
@@ -193,7 +141,7 @@ t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () =>
 
 t('[FAILOVER-10] a forced takeover stages tasks again under a new id, without an attempt', () => {
   const [world, home, host] = federation(2)
-  const job = away()
+  const job = remoteJob()
   submitJob(world, home!, job)
   const { id } = hostTranches(host!)[0]!
   const stagedAtStart = (isForcedTakeover: boolean): boolean =>
@@ -215,7 +163,7 @@ t(
   '[CONTROL-6] tasks held before submission to the scheduler are returned, without an attempt',
   () => {
     const [world, home, host] = federation(2)
-    const job = away()
+    const job = remoteJob()
     submitJob(world, home!, job)
     const { id } = hostTranches(host!)[0]!
     assert.equal(hostTranches(host!)[0]!.phase, 'staging')
@@ -259,7 +207,7 @@ t('[CONTROL-5] a restored host cancels a rented machine that it has no record of
 
 t('reports to the owner which commands a host cannot perform, and why', () => {
   const [world, home, host] = federation(2)
-  const job = away()
+  const job = remoteJob()
   submitJob(world, home!, job)
   assert.match(detail(ask(world, home!, job, request({ verb: 'suspend' }))), 'none of these tasks')
   start(world, host!, [1, 2])
@@ -274,7 +222,7 @@ t('reports to the owner which commands a host cannot perform, and why', () => {
 
 t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, and other commands until done', () => {
   const [world, home, host] = federation(2)
-  const job = away()
+  const job = remoteJob()
   submitJob(world, home!, job)
   const tranche = start(world, host!, [1, 2, 3, 4])
   const sent = ask(world, home!, job, request({ verb: 'signal', signal: 'USR1' }))
@@ -296,7 +244,7 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, and other commands unt
     ordersAt(host!).map(({ n }) => n),
     [2],
   )
-  dispatch(world, host!, { kind: 'commandFailed', tranche, n: 2, detail: 'no answer' })
+  dispatch(world, host!, { kind: 'commandFailed', tranche, n: 2, detail: 'no response' })
   assert.equal(ordersAt(host!), [])
   pass(world, 3_000)
   did(world, host!, ordersAt(host!)[0]!)
@@ -336,7 +284,7 @@ function endTask(world: World, host: Site, tranche: TrancheId, task: number): vo
 
 t('[VERB-2] [RUN-8] requeue charges the usage, uses no attempt, and closes no contract', () => {
   const [world, home, host] = federation(2)
-  const job = away({ tasks: '1-2' })
+  const job = remoteJob({ tasks: '1-2' })
   submitJob(world, home!, job)
   const tranche = start(world, host!, [1, 2])
   pass(world, 10_000)
@@ -357,7 +305,7 @@ t('[VERB-2] [RUN-8] requeue charges the usage, uses no attempt, and closes no co
 
 t('[JOB-10] a job that is not rerunnable is neither requeued nor placed again after it ran', () => {
   const [world, home, host] = federation(2)
-  const job = away({ tasks: '1-2', rerun: 0 })
+  const job = remoteJob({ tasks: '1-2', rerun: 0 })
   submitJob(world, home!, job)
   const tranche = start(world, host!, [1])
   assert.match(
@@ -386,7 +334,7 @@ t('[JOB-10] a job that is not rerunnable is neither requeued nor placed again af
 
 t('move transfers tasks to the named sites, and excludes the other sites', () => {
   const [world, home, first, second] = federation(3)
-  const job = away({ tasks: '1-2', policy: 'cheapest' })
+  const job = remoteJob({ tasks: '1-2', policy: 'cheapest' })
   submitJob(world, home!, job)
   const at = [first!, second!].find((site) => hostTranches(site).length > 0)!
   const other = at === first ? second! : first!
@@ -403,7 +351,7 @@ t('move transfers tasks to the named sites, and excludes the other sites', () =>
 
 t('cancels individual tasks, at the home and at their hosts', () => {
   const [world, home, host] = federation(2)
-  const job = away({ hold: 1 })
+  const job = remoteJob({ hold: 1 })
   submitJob(world, home!, job)
   ask(world, home!, job, request({ verb: 'release', tasks: '1-2' }))
   pass(world, 5_000)
@@ -423,7 +371,7 @@ t('cancels individual tasks, at the home and at their hosts', () => {
 
 t('[VERB-3] [VERB-4] alters waiting tasks, and rejects invalid changes', () => {
   const [world, home, host] = federation(2)
-  const job = away({ hold: 1, tasks: '1-2' })
+  const job = remoteJob({ hold: 1, tasks: '1-2' })
   submitJob(world, home!, job)
   const change = { walltime_seconds: 120, name: 'other', tasks_at_once: 1 }
   assert.equal(
@@ -456,7 +404,7 @@ t('[VERB-3] [VERB-4] alters waiting tasks, and rejects invalid changes', () => {
 
 t('[VERB-3] waiting tasks receive the inputs that their owner sent after submission', () => {
   const [world, home, host] = federation(2)
-  const job = away({ begin_ms: world.nowMs + 60_000, inherits: 1, inputs: sha256Hex('first') })
+  const job = remoteJob({ begin_ms: world.nowMs + 60_000, inherits: 1, inputs: sha256Hex('first') })
   submitJob(world, home!, job)
   const inputs = { tree: sha256Hex('second'), bytes: 12_345 }
   const half = request({ verb: 'alter', change: { inputs: inputs.tree } })
@@ -482,7 +430,7 @@ t('[VERB-3] waiting tasks receive the inputs that their owner sent after submiss
 
 t('[INHERIT-5] a job that does not set inherits keeps its signed inputs', () => {
   const [world, home, host] = federation(2)
-  const job = away({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
+  const job = remoteJob({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
   submitJob(world, home!, job)
   const change = { inputs: sha256Hex('second'), inputs_bytes: job.document.inputs_bytes }
   const altered = ask(world, home!, job, request({ verb: 'alter', change }))
@@ -496,213 +444,4 @@ t('[INHERIT-5] a job that does not set inherits keeps its signed inputs', () => 
   for (const tranche of tranches) assert.equal(tranche.inputs, undefined)
   const tasks = [...view(home!).entries('homeTasks')].map(([, task]) => task.report?.detail)
   assert.match(tasks.join(), 'cannot stage inputs other than the signed ones')
-})
-
-function runOut(world: World, home: Site, host: Site): void {
-  for (const tranche of hostTranches(host)) {
-    if (tranche.phase !== 'staging') continue
-    dispatch(world, host, { kind: 'trancheStaged', tranche: tranche.id })
-    dispatch(world, host, { kind: 'trancheSubmitted', tranche: tranche.id, localId: '1' })
-    for (const task of rangesValues(tranche.tasks)) {
-      const status = {
-        kind: 'ended',
-        how: 'exited',
-        exitCode: 0,
-        startedEpochMs: world.nowMs,
-        endedEpochMs: world.nowMs + 1_000,
-      } as const
-      dispatch(world, host, {
-        kind: 'tasksObserved',
-        tasks: [{ tranche: tranche.id, task, status }],
-      })
-      dispatch(world, host, {
-        kind: 'taskCollected',
-        tranche: tranche.id,
-        task,
-        treeBytes: 1,
-        missing: [],
-        tree: sha256Hex(`${tranche.id} ${task}`),
-      })
-    }
-  }
-  carry(world)
-  takeAll(world, home)
-}
-
-t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done', () => {
-  const [world, home, host] = federation(2)
-  const parent = away({ name: 'parent' })
-  const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 60 }] as const
-  const child = away({ name: 'child', after })
-  const orphan = dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: child })
-  assert.match(JSON.stringify(orphan), 'bad_dependency')
-  submitJob(world, home!, parent)
-  submitJob(world, home!, child)
-  assert.equal([jobOf(home!, child).round, rangesSize(jobOf(home!, child).waiting)], [0, 0])
-  assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to succeed`)
-  const circle = request({
-    verb: 'alter',
-    change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
-  })
-  const words = detail(ask(world, home!, child, circle))
-  assert.match(words, `job ${child.id} waits for job ${child.id}`)
-  runOut(world, home!, host!)
-  assert.equal(jobOf(home!, parent).state.kind, 'ended')
-  pass(world, 30_000)
-  assert.equal(jobOf(home!, child).round, 0)
-  pass(world, 40_000)
-  assert.equal(jobOf(home!, child).round, 1)
-})
-
-t("[INHERIT-4] a job that inherits is placed with its parents' outputs", () => {
-  const [world, home, host] = federation(2)
-  const parent = away({ name: 'parent' })
-  const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 0 }] as const
-  const child = away({ name: 'child', after, inherits: 1 })
-  submitJob(world, home!, parent)
-  submitJob(world, home!, child)
-  runOut(world, home!, host!)
-  home!.effects.splice(0)
-  pass(world, 1_000)
-  const asked = home!.effects.filter((effect) => effect.kind === 'mergeInputs')
-  assert.equal(
-    asked.map(({ job, tasks }) => [job, formatRanges(tasks)]),
-    [[child.id, '1-4']],
-  )
-  assert.equal(jobOf(home!, child).round, 0)
-  const left = newParentOutputs(view(home!), child.id)
-  assert.equal(
-    left.map(({ job, task }) => `${job} ${task}`),
-    [1, 2, 3, 4].map((task) => `${parent.id} ${task}`),
-  )
-  const inputs = { tree: sha256Hex('laid'), bytes: 12_345 }
-  const { wish, tasks } = asked[0]!
-  const laid = {
-    kind: 'inputsLaid',
-    job: child.id,
-    wish,
-    tasks,
-    inputs,
-    past: [],
-    from: withParentOutputs([], left),
-  } as const
-  dispatch(world, home!, { ...laid, wish: wish + 1 })
-  assert.equal(jobOf(home!, child).round, 0, 'the result of a merge for other parents is ignored')
-  const said: Message[] = []
-  const listen = (message: Message): boolean => said.push(message) === 0
-  dispatch(world, home!, laid)
-  carry(world, listen)
-  pass(world, 5_000, listen)
-  const call = said.find((message) => message.kind === 'announce')
-  assert.match(call!.note, '"inputs_bytes":12345')
-  const given = hostTranches(host!).filter((tranche) => tranche.inputs !== undefined)
-  assert.equal(
-    given.map((tranche) => tranche.inputs),
-    given.map(() => inputs),
-  )
-  assert.ok(given.length > 0)
-  assert.equal(newParentOutputs(view(home!), child.id), [])
-})
-
-t('[INHERIT-4] a permanent failure to merge inputs ends the job, and others are retried', () => {
-  const [world, home, host] = federation(2)
-  const parent = away({ name: 'parent' })
-  submitJob(world, home!, parent)
-  const after = [{ kind: 'afterany', job: parent.id, delay_seconds: 0 }] as const
-  const child = away({ name: 'child', after, inherits: 1 })
-  submitJob(world, home!, child)
-  runOut(world, home!, host!)
-  pass(world, 1_000)
-  const asks = (): number =>
-    home!.effects.splice(0).filter(({ kind }) => kind === 'mergeInputs').length
-  assert.ok(asks() > 0)
-  const failed = {
-    kind: 'inputsNotLaid',
-    job: child.id,
-    wish: 0,
-    tasks: [[1, 4]],
-    permanent: false,
-    detail: 'full',
-  } as const
-  dispatch(world, home!, failed)
-  assert.equal(asks(), 0)
-  pass(world, 5_000)
-  assert.ok(asks() > 0)
-  dispatch(world, home!, { ...failed, permanent: true, detail: 'too many files' })
-  const { state, note } = jobOf(home!, child)
-  assert.equal(state.kind, 'ended')
-  assert.match(note, 'cannot merge its inputs: too many files')
-})
-
-t('[JOB-9] a job whose dependency can never be satisfied ends, and names that dependency', () => {
-  const [world, home] = federation(2)
-  const parent = away({ hold: 1 })
-  submitJob(world, home!, parent)
-  const wait = (kind: 'afterok' | 'afternotok' | 'aftercorr' | 'after', name: string): SignedJob =>
-    away({ name, hold: 0, after: [{ kind, job: parent.id, delay_seconds: 0 }] })
-  const children = [
-    wait('afterok', 'a'),
-    wait('afternotok', 'b'),
-    wait('aftercorr', 'c'),
-    wait('after', 'd'),
-  ]
-  for (const child of children) submitJob(world, home!, child)
-  ask(world, home!, parent, request({ verb: 'cancel' }))
-  pass(world, 5_000)
-  const [ok, notOk, corr, begun] = children.map((child) => jobOf(home!, child))
-  assert.equal([ok!.state.kind, corr!.state.kind], ['ended', 'ended'])
-  assert.match(
-    ok!.note,
-    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: ` +
-      `the job's final state is cancelled`,
-  )
-  assert.match(corr!.note, 'its task 1 did not succeed')
-  assert.equal([notOk!.round, begun!.round], [1, 1])
-})
-
-t('singleton jobs of one owner and name run one at a time, in submission order', () => {
-  const [world, home, host] = federation(2)
-  const one = (nonce: string): SignedJob =>
-    away({
-      name: 'line',
-      nonce: nonce.repeat(32),
-      tasks: '1',
-      after: [{ kind: 'singleton', job: '', delay_seconds: 0 }],
-    })
-  const line = [one('1'), one('2'), one('3')]
-  for (const job of line) submitJob(world, home!, job)
-  const rounds = (): number[] => line.map((job) => jobOf(home!, job).round)
-  assert.equal(rounds(), [1, 0, 0])
-  ask(world, home!, line[1]!, request({ verb: 'cancel' }))
-  pass(world, 3_000)
-  assert.equal(rounds(), [1, 0, 0])
-  runOut(world, home!, host!)
-  pass(world, 3_000)
-  assert.equal(rounds(), [1, 0, 1])
-})
-
-t('a job starts at its begin time, and its parent is retained until then', () => {
-  const [world, home] = federation(2)
-  const later = world.nowMs + 100_000
-  const parent = away({ name: 'parent', tasks: '1', hold: 1 })
-  submitJob(world, home!, parent)
-  const job = away({
-    begin_ms: later,
-    after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
-    after_any: 1,
-  })
-  const timed = away({ name: 'timed', begin_ms: later })
-  submitJob(world, home!, job)
-  submitJob(world, home!, timed)
-  ask(world, home!, parent, request({ verb: 'cancel' }))
-  pass(world, 99_000)
-  assert.equal(jobOf(home!, timed).round, 0)
-  pass(world, 4_000)
-  assert.equal([jobOf(home!, timed).round, jobOf(home!, job).round], [1, 0])
-  world.nowMs += 86_400_000 * 2
-  pass(world, 2_000)
-  assert.ok(view(home!).get('jobs', parent.id), 'the parent is not purged while a job waits for it')
-  const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
-  const bad = request({ verb: 'alter', change: early })
-  assert.match(detail(ask(world, home!, job, bad)), 'within one year')
 })

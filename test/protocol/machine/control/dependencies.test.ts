@@ -1,0 +1,235 @@
+// Tests when dependent and deferred jobs start, and which inputs they inherit from their parents.
+
+import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import { formatRanges, rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
+import {
+  newParentOutputs,
+  withParentOutputs,
+} from '../../../../protocol/machine/home/inherited-inputs.ts'
+import type { Message } from '../../../../protocol/machine/model/messages.ts'
+import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
+import { assert, suite } from '../../../harness.ts'
+import {
+  carry,
+  federation,
+  dispatch,
+  hostTranches,
+  pass,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
+} from '../pair.ts'
+import { ask, remoteJob, detail, jobOf, request } from './requests.ts'
+
+const t = suite('job dependencies')
+
+function runOut(world: World, home: Site, host: Site): void {
+  for (const tranche of hostTranches(host)) {
+    if (tranche.phase !== 'staging') continue
+    dispatch(world, host, { kind: 'trancheStaged', tranche: tranche.id })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche: tranche.id, localId: '1' })
+    for (const task of rangesValues(tranche.tasks)) {
+      const status = {
+        kind: 'ended',
+        how: 'exited',
+        exitCode: 0,
+        startedEpochMs: world.nowMs,
+        endedEpochMs: world.nowMs + 1_000,
+      } as const
+      dispatch(world, host, {
+        kind: 'tasksObserved',
+        tasks: [{ tranche: tranche.id, task, status }],
+      })
+      dispatch(world, host, {
+        kind: 'taskCollected',
+        tranche: tranche.id,
+        task,
+        treeBytes: 1,
+        missing: [],
+        tree: sha256Hex(`${tranche.id} ${task}`),
+      })
+    }
+  }
+  carry(world)
+  takeAll(world, home)
+}
+
+t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done', () => {
+  const [world, home, host] = federation(2)
+  const parent = remoteJob({ name: 'parent' })
+  const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 60 }] as const
+  const child = remoteJob({ name: 'child', after })
+  const orphan = dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: child })
+  assert.match(JSON.stringify(orphan), 'bad_dependency')
+  submitJob(world, home!, parent)
+  submitJob(world, home!, child)
+  assert.equal([jobOf(home!, child).round, rangesSize(jobOf(home!, child).waiting)], [0, 0])
+  assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to succeed`)
+  const circle = request({
+    verb: 'alter',
+    change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
+  })
+  const words = detail(ask(world, home!, child, circle))
+  assert.match(words, `job ${child.id} waits for job ${child.id}`)
+  runOut(world, home!, host!)
+  assert.equal(jobOf(home!, parent).state.kind, 'ended')
+  pass(world, 30_000)
+  assert.equal(jobOf(home!, child).round, 0)
+  pass(world, 40_000)
+  assert.equal(jobOf(home!, child).round, 1)
+})
+
+t("[INHERIT-4] a job that inherits is placed with its parents' outputs", () => {
+  const [world, home, host] = federation(2)
+  const parent = remoteJob({ name: 'parent' })
+  const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 0 }] as const
+  const child = remoteJob({ name: 'child', after, inherits: 1 })
+  submitJob(world, home!, parent)
+  submitJob(world, home!, child)
+  runOut(world, home!, host!)
+  home!.effects.splice(0)
+  pass(world, 1_000)
+  const asked = home!.effects.filter((effect) => effect.kind === 'mergeInputs')
+  assert.equal(
+    asked.map(({ job, tasks }) => [job, formatRanges(tasks)]),
+    [[child.id, '1-4']],
+  )
+  assert.equal(jobOf(home!, child).round, 0)
+  const left = newParentOutputs(view(home!), child.id)
+  assert.equal(
+    left.map(({ job, task }) => `${job} ${task}`),
+    [1, 2, 3, 4].map((task) => `${parent.id} ${task}`),
+  )
+  const inputs = { tree: sha256Hex('laid'), bytes: 12_345 }
+  const { wish, tasks } = asked[0]!
+  const laid = {
+    kind: 'inputsMerged',
+    job: child.id,
+    wish,
+    tasks,
+    inputs,
+    past: [],
+    from: withParentOutputs([], left),
+  } as const
+  dispatch(world, home!, { ...laid, wish: wish + 1 })
+  assert.equal(jobOf(home!, child).round, 0, 'the result of a merge for other parents is ignored')
+  const said: Message[] = []
+  const listen = (message: Message): boolean => said.push(message) === 0
+  dispatch(world, home!, laid)
+  carry(world, listen)
+  pass(world, 5_000, listen)
+  const call = said.find((message) => message.kind === 'announce')
+  assert.match(call!.note, '"inputs_bytes":12345')
+  const given = hostTranches(host!).filter((tranche) => tranche.inputs !== undefined)
+  assert.equal(
+    given.map((tranche) => tranche.inputs),
+    given.map(() => inputs),
+  )
+  assert.ok(given.length > 0)
+  assert.equal(newParentOutputs(view(home!), child.id), [])
+})
+
+t('[INHERIT-4] a permanent failure to merge inputs ends the job, and others are retried', () => {
+  const [world, home, host] = federation(2)
+  const parent = remoteJob({ name: 'parent' })
+  submitJob(world, home!, parent)
+  const after = [{ kind: 'afterany', job: parent.id, delay_seconds: 0 }] as const
+  const child = remoteJob({ name: 'child', after, inherits: 1 })
+  submitJob(world, home!, child)
+  runOut(world, home!, host!)
+  pass(world, 1_000)
+  const asks = (): number =>
+    home!.effects.splice(0).filter(({ kind }) => kind === 'mergeInputs').length
+  assert.ok(asks() > 0)
+  const failed = {
+    kind: 'inputsMergeFailed',
+    job: child.id,
+    wish: 0,
+    tasks: [[1, 4]],
+    permanent: false,
+    detail: 'full',
+  } as const
+  dispatch(world, home!, failed)
+  assert.equal(asks(), 0)
+  pass(world, 5_000)
+  assert.ok(asks() > 0)
+  dispatch(world, home!, { ...failed, permanent: true, detail: 'too many files' })
+  const { state, note } = jobOf(home!, child)
+  assert.equal(state.kind, 'ended')
+  assert.match(note, 'cannot merge its inputs: too many files')
+})
+
+t('[JOB-9] a job whose dependency can never be satisfied ends, and names that dependency', () => {
+  const [world, home] = federation(2)
+  const parent = remoteJob({ hold: 1 })
+  submitJob(world, home!, parent)
+  const wait = (kind: 'afterok' | 'afternotok' | 'aftercorr' | 'after', name: string): SignedJob =>
+    remoteJob({ name, hold: 0, after: [{ kind, job: parent.id, delay_seconds: 0 }] })
+  const children = [
+    wait('afterok', 'a'),
+    wait('afternotok', 'b'),
+    wait('aftercorr', 'c'),
+    wait('after', 'd'),
+  ]
+  for (const child of children) submitJob(world, home!, child)
+  ask(world, home!, parent, request({ verb: 'cancel' }))
+  pass(world, 5_000)
+  const [ok, notOk, corr, begun] = children.map((child) => jobOf(home!, child))
+  assert.equal([ok!.state.kind, corr!.state.kind], ['ended', 'ended'])
+  assert.match(
+    ok!.note,
+    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: ` +
+      `the job's final state is cancelled`,
+  )
+  assert.match(corr!.note, 'its task 1 did not succeed')
+  assert.equal([notOk!.round, begun!.round], [1, 1])
+})
+
+t('singleton jobs of one owner and name run one at a time, in submission order', () => {
+  const [world, home, host] = federation(2)
+  const one = (nonce: string): SignedJob =>
+    remoteJob({
+      name: 'line',
+      nonce: nonce.repeat(32),
+      tasks: '1',
+      after: [{ kind: 'singleton', job: '', delay_seconds: 0 }],
+    })
+  const line = [one('1'), one('2'), one('3')]
+  for (const job of line) submitJob(world, home!, job)
+  const rounds = (): number[] => line.map((job) => jobOf(home!, job).round)
+  assert.equal(rounds(), [1, 0, 0])
+  ask(world, home!, line[1]!, request({ verb: 'cancel' }))
+  pass(world, 3_000)
+  assert.equal(rounds(), [1, 0, 0])
+  runOut(world, home!, host!)
+  pass(world, 3_000)
+  assert.equal(rounds(), [1, 0, 1])
+})
+
+t('a job starts at its begin time, and its parent is retained until then', () => {
+  const [world, home] = federation(2)
+  const later = world.nowMs + 100_000
+  const parent = remoteJob({ name: 'parent', tasks: '1', hold: 1 })
+  submitJob(world, home!, parent)
+  const job = remoteJob({
+    begin_ms: later,
+    after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
+    after_any: 1,
+  })
+  const timed = remoteJob({ name: 'timed', begin_ms: later })
+  submitJob(world, home!, job)
+  submitJob(world, home!, timed)
+  ask(world, home!, parent, request({ verb: 'cancel' }))
+  pass(world, 99_000)
+  assert.equal(jobOf(home!, timed).round, 0)
+  pass(world, 4_000)
+  assert.equal([jobOf(home!, timed).round, jobOf(home!, job).round], [1, 0])
+  world.nowMs += 86_400_000 * 2
+  pass(world, 2_000)
+  assert.ok(view(home!).get('jobs', parent.id), 'the parent is not purged while a job waits for it')
+  const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
+  const bad = request({ verb: 'alter', change: early })
+  assert.match(detail(ask(world, home!, job, bad)), 'within one year')
+})
