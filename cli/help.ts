@@ -3,6 +3,7 @@
 import { nearest } from '../protocol/base/nearest.ts'
 import {
   helpText,
+  printResult,
   resolveCommand,
   roles,
   rowLines,
@@ -40,7 +41,7 @@ async function runHelp(context: Context): Promise<number> {
   const { args, terminal, json, commands } = context
   if (args.words.length > 0) {
     const text = await pageText(commands, args.words)
-    await terminal.out.write(json ? jsonText({ text }) : text)
+    await printResult(context, { text }, () => text)
   } else if (json) {
     const rows = [...summaryRows(commands, Object.keys(commands)), ...formerNameRows(commands)]
     await terminal.out.write(jsonText(rows.map(([name, summary]) => ({ name, summary }))))

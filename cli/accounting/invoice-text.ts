@@ -7,15 +7,13 @@ import {
   type InvoiceLine,
   type InvoiceSums,
 } from '../../protocol/accounting/invoice.ts'
-import { credits, instant, plural, table, type Style } from '../base/output.ts'
+import { credits, instant, jsonText, plural, table, type Style } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
 /** Formats one JSON document. Amounts are decimal strings of microcredits; times are epoch ms. */
 export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: InvoiceHead): string {
   const { runs: _, ...rest } = invoice
-  const plain = (__: string, value: unknown): unknown =>
-    typeof value === 'bigint' ? String(value) : value
-  return `${JSON.stringify({ ...rest, period, invoice: head }, plain, 2)}\n`
+  return jsonText({ ...rest, period, invoice: head })
 }
 
 export interface TextLayout {

@@ -83,7 +83,7 @@ export async function walkLedger(
     spill.recordsOf('terms', () => true),
   )
   const members = new Set<SiteName>()
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   try {
     return await interruptible(context, async (signal) => {
       for await (const logged of ledger.statements(signal)) {
@@ -111,7 +111,7 @@ async function exportedLedgers(
 ): Promise<LedgerSource[]> {
   const { terminal } = context
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   try {
     const report = await interruptible(context, (signal) =>
       verifyLogs(inputs, {
@@ -229,15 +229,6 @@ export function selectLedger(
     )
   }
   throw usageFailure(`found the ledgers of ${names}; select one with --as SITE`)
-}
-
-/** Parses a site name. Throws a usage failure if it is invalid. */
-export function siteArgument(arg: string | undefined): SiteName {
-  const site = parseSiteName(arg ?? '')
-  if (site) return site
-  throw usageFailure(
-    `expected a site name such as b.example, got ${arg === undefined ? 'nothing' : `'${arg}'`}`,
-  )
 }
 
 /** Throws a failure unless the ledger records the site as a member of the federation. */

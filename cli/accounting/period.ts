@@ -3,6 +3,7 @@
 import type { Period } from '../../protocol/accounting/invoice.ts'
 import { dayMs } from '../../protocol/base/units.ts'
 import { usageFailure } from '../base/failure.ts'
+import { day } from '../base/output.ts'
 
 export interface NamedPeriod extends Period {
   /** Name of the period: `2026-03`, `2026-03-01..2026-03-14`, or `all`. */
@@ -55,6 +56,6 @@ export function parseDay(text: string | undefined): number | undefined {
 /** Formats a period as an inclusive range, such as `2026-03-01 to 2026-03-31`. */
 export function periodText({ name, fromEpochMs, untilEpochMs }: NamedPeriod): string {
   if (name === allTime.name) return 'entire ledger'
-  const day = (epochMs: number): string => new Date(epochMs).toISOString().slice(0, 10)
+
   return `${day(fromEpochMs)} to ${day(untilEpochMs - 1)}`
 }

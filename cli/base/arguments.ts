@@ -4,7 +4,7 @@
 
 import { parseArgs } from 'node:util'
 import { nearest } from '../../protocol/base/nearest.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
+import type { OptionAlias } from '../../protocol/scripts/options/table/entry.ts'
 import { usageFailure } from './failure.ts'
 
 export interface OptionSpec {
@@ -18,14 +18,6 @@ export interface OptionSpec {
   /** The standard name, if the key in the table is a released name that is now an alias. */
   readonly shownAs?: string
   readonly aliases?: readonly OptionAlias[]
-}
-
-export interface OptionAlias {
-  readonly name: string
-  /** Describes how `convert` interprets the value, for the help. */
-  readonly note?: string
-  /** Converts the value to the syntax of the option itself. */
-  readonly convert?: (text: string) => Outcome<string, { readonly detail: string }>
 }
 
 export type OptionTable = Readonly<Record<string, OptionSpec>>
@@ -87,6 +79,11 @@ export function numberOption(
   if (/^[0-9]{1,12}$/.test(text) && value >= min && value <= (max ?? value)) return value
   const range = `from ${min}${max === undefined ? '' : ` to ${max}`}`
   throw usageFailure(`--${name}: expected a number ${range}, got '${text}'`)
+}
+
+/** Throws a usage failure if the command line has positional arguments. */
+export function rejectWords({ words }: Arguments): void {
+  if (words.length > 0) throw usageFailure(`unexpected argument '${words.join(' ')}'`)
 }
 
 /** Parses a command line. Throws a usage failure if it is invalid. */

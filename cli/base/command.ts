@@ -3,7 +3,8 @@
 
 import { aliasesOf, type Arguments, type OptionSpec, type OptionTable } from './arguments.ts'
 import type { SiteClient } from './client.ts'
-import type { Style } from './output.ts'
+import { exitCodes } from './failure.ts'
+import { jsonText, type Style } from './output.ts'
 import type { SiteTerminal } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -113,6 +114,16 @@ export function resolveCommand(
   const { command, args: inserted = [] } = subcommands[next]!
   const title = inserted.length > 0 || command === name ? command : `${name} ${next}`
   return { name: command, title, args: args.toSpliced(at, 1, ...inserted) }
+}
+
+/** Prints the result of a command that succeeded, as JSON or as text. Returns the exit code. */
+export async function printResult(
+  { terminal, json }: Pick<Context, 'terminal' | 'json'>,
+  result: unknown,
+  text: () => string,
+): Promise<number> {
+  await terminal.out.write(json ? jsonText(result) : text())
+  return exitCodes.done
 }
 
 export type HelpRow = readonly [term: string, text: string]

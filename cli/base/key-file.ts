@@ -1,9 +1,9 @@
 // Reads a public key file specified by the user, up to the maximum size of a key.
 
-import { closeSync, openSync, readSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { sshKeyBytesMax } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import { tokenPrefix } from '../../protocol/rules/jobs/users/token.ts'
+import { readAtMost } from './bounded-read.ts'
 import { messageOf, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -11,18 +11,9 @@ export function readKeyFile({ cwd }: Terminal, name: string): string {
   if (name.startsWith(tokenPrefix)) {
     throw usageFailure('this is a token, which is secret; expected a public key')
   }
-  const bytes = Buffer.alloc(sshKeyBytesMax + 1)
-  let size = 0
+  let read
   try {
-    const file = openSync(resolve(cwd, name), 'r')
-    try {
-      // A pipe may deliver the key in several parts.
-      for (let count = 1; count > 0 && size < bytes.length; size += count) {
-        count = readSync(file, bytes, size, bytes.length - size, null)
-      }
-    } finally {
-      closeSync(file)
-    }
+    read = readAtMost(resolve(cwd, name), sshKeyBytesMax)
   } catch (error) {
     throw usageFailure(
       (error as NodeJS.ErrnoException).code === 'ENOENT'
@@ -30,10 +21,10 @@ export function readKeyFile({ cwd }: Terminal, name: string): string {
         : `cannot read ${name}: ${messageOf(error)}`,
     )
   }
-  if (size > sshKeyBytesMax) {
+  if ('tooLarge' in read) {
     throw usageFailure(`${name} is not a key: it exceeds ${sshKeyBytesMax} bytes`)
   }
-  const text = bytes.toString('utf8', 0, size).trim()
+  const text = read.bytes.toString().trim()
   if (/PRIVATE KEY|^PuTTY-User-Key-File/.test(text)) {
     throw usageFailure(`${name} is a private key; specify the public key ${name}.pub instead`)
   }

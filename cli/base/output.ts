@@ -108,7 +108,7 @@ export function instant(epochMs: number): string {
  */
 export function clockText(epochMs: number, nowEpochMs: number): string {
   const [at, now] = [new Date(epochMs), new Date(nowEpochMs)]
-  const two = (value: number): string => String(value).padStart(2, '0')
+
   const clock = `${two(at.getHours())}:${two(at.getMinutes())}`
   if (at.toDateString() === now.toDateString()) return clock
   const isNear = epochMs > nowEpochMs && epochMs - nowEpochMs < 6 * 86_400_000
@@ -134,7 +134,13 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${count} ${count === 1 ? one : many}`
 }
 
-/** Formats one document for --json. */
+/** Formats one document for --json. Amounts become decimal strings. */
 export function jsonText(value: unknown): string {
-  return `${JSON.stringify(value, null, 2)}\n`
+  const plain = (_: string, one: unknown): unknown => (typeof one === 'bigint' ? String(one) : one)
+  return `${JSON.stringify(value, plain, 2)}\n`
+}
+
+/** Pads a part of a date or time to two digits. */
+export function two(number: number): string {
+  return String(number).padStart(2, '0')
 }

@@ -3,7 +3,7 @@
 
 import { formatBytes } from '../../protocol/base/units.ts'
 import { cut, printable } from './output.ts'
-import type { Sink } from './terminal.ts'
+import type { Terminal } from './terminal.ts'
 
 export interface LiveLine {
   /** Replaces the line. It is drawn at most every 50 ms, unless `now` is set. */
@@ -15,18 +15,19 @@ export interface LiveLine {
 
 const drawEveryMs = 50
 
-export function liveLine(sink: Sink, nowEpochMs: () => number): LiveLine {
+export function liveLine(terminal: Terminal): LiveLine {
+  const sink = terminal.err
   let shown = ''
   let drawnEpochMs = 0
   const draw = (): void => {
     if (!sink.tty) return
-    drawnEpochMs = nowEpochMs()
+    drawnEpochMs = terminal.nowEpochMs()
     void sink.write(`\r\u001b[K${cut(printable(shown), sink.columns() - 1)}`)
   }
   return {
     show(text, now = false) {
       shown = text
-      if (now || Math.abs(nowEpochMs() - drawnEpochMs) >= drawEveryMs) draw()
+      if (now || Math.abs(terminal.nowEpochMs() - drawnEpochMs) >= drawEveryMs) draw()
     },
     print(text) {
       void sink.write(`${sink.tty && shown !== '' ? '\r\u001b[K' : ''}${text}\n`)
@@ -52,4 +53,11 @@ export function transferText(what: string, doneBytes: number, totalBytes: number
   const percent = totalBytes <= 0 ? 100 : Math.floor((doneBytes * 100) / totalBytes)
   const sizes = `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}`
   return `${what}  ${bar(doneBytes, totalBytes, 26)} ${String(percent).padStart(3)}%  ${sizes}`
+}
+
+/** Discards all progress output. */
+export const noLine: LiveLine = {
+  show: () => undefined,
+  print: () => undefined,
+  clear: () => undefined,
 }

@@ -117,14 +117,7 @@ export function processTerminal(): Terminal {
     env: process.env,
     cwd: process.cwd(),
     nowEpochMs: () => Date.now(),
-    async sleep(milliseconds, signal) {
-      signal?.throwIfAborted()
-      try {
-        await delay(milliseconds, undefined, signal ? { signal } : {})
-      } catch (cause) {
-        throw signal?.reason ?? cause
-      }
-    },
+    sleep,
     onInterrupt(listener) {
       process.on('SIGINT', listener)
       return () => void process.off('SIGINT', listener)
@@ -146,5 +139,15 @@ export function processTerminal(): Terminal {
       process.on('SIGTERM', once)
       return undo
     },
+  }
+}
+
+/** Rejects with the signal's reason if it aborts. */
+export async function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
+  signal?.throwIfAborted()
+  try {
+    await delay(milliseconds, undefined, signal ? { signal } : {})
+  } catch (cause) {
+    throw signal?.reason ?? cause
   }
 }

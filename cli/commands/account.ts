@@ -8,7 +8,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure, type CommandFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
 import { clockText, day, jsonText, plural, printable, table } from '../base/output.ts'
@@ -94,19 +94,19 @@ function changeOf(
 }
 
 async function approveLogin(context: Context, word: string): Promise<number> {
-  const { terminal, json, args } = context
+  const { terminal, args } = context
   const added = await addLogin(context, word, { isAdmin: args.flag('admin') })
   const { user, site, key, about, isAdmin, untilEpochMs } = added
   const until =
     untilEpochMs === undefined ? '' : ` until ${clockText(untilEpochMs, terminal.nowEpochMs())}`
-  await terminal.out.write(
-    json
-      ? jsonText(added)
-      : `${printable(about) || 'the machine'} is logged in as ${user}` +
-          `${isAdmin ? ' (administrator)' : ''} at ${site}${until}\n` +
-          `to revoke: ${context.suggest('account', 'keys', 'remove', key.slice(0, 8))}\n`,
+  return printResult(
+    context,
+    added,
+    () =>
+      `${printable(about) || 'the machine'} is logged in as ${user}` +
+      `${isAdmin ? ' (administrator)' : ''} at ${site}${until}\n` +
+      `to revoke: ${context.suggest('account', 'keys', 'remove', key.slice(0, 8))}\n`,
   )
-  return exitCodes.done
 }
 
 async function claim(context: Context, site: string, ssh: string | undefined): Promise<number> {

@@ -1,5 +1,6 @@
 // `gridnode admin-log`: lists administrative actions with their time and user.
 
+import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, jsonText, printable, table } from '../base/output.ts'
@@ -25,7 +26,7 @@ export const adminLog: Command = {
 
 async function runAdminLog(context: Context): Promise<number> {
   const { args, terminal, json, style } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   const limit = args.value('limit') ?? '20'
   if (!/^[1-9][0-9]{0,3}$/.test(limit) || Number(limit) > 1_000) {
     throw usageFailure(`--limit: expected a number from 1 to 1000, got '${limit}'`)

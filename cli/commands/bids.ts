@@ -4,9 +4,9 @@
 import type { BidsResponse, CallRow } from '../../protocol/api/bids.ts'
 import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { credits, jsonText, plural, table } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { credits, plural, table, two } from '../base/output.ts'
 
 export const bids: Command = {
   usage: ['[options]'],
@@ -28,14 +28,13 @@ export const bids: Command = {
 }
 
 async function runBids(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   if (args.words.length > 0)
     throw usageFailure('unexpected argument; to select a site, use --home SITE')
   const limit = numberOption(args, 'limit', { max: 1_000 }) ?? 20
   const query = { limit, home: args.value('home') }
   const response = await context.client().call('GET /v1/bids', { query })
-  await terminal.out.write(json ? jsonText(response) : listText(context, response))
-  return exitCodes.done
+  return printResult(context, response, () => listText(context, response))
 }
 
 function listText({ terminal, style }: Context, response: BidsResponse): string {
@@ -78,10 +77,6 @@ function when(epochMs: number, nowEpochMs: number): string {
   return at.toDateString() === now.toDateString()
     ? time
     : `${two(at.getMonth() + 1)}-${two(at.getDate())} ${time}`
-}
-
-function two(value: number): string {
-  return String(value).padStart(2, '0')
 }
 
 function requestText(call: CallRow, nowEpochMs: number): string {

@@ -1,7 +1,7 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, plural, printable } from '../base/output.ts'
 import { freshNonce } from '../base/user-key.ts'
@@ -39,8 +39,7 @@ async function runCancel(context: Context): Promise<number> {
   const names = await selectJobs(context, args.words)
   for (const jobArg of names) jobName(jobArg)
   if (names.length === 0) {
-    await terminal.out.write(json ? jsonText([]) : 'no matching unfinished jobs\n')
-    return exitCodes.done
+    return printResult(context, [], () => 'no matching unfinished jobs\n')
   }
   const details: JobDetail[] = []
   let firstRefusal: CommandFailure | undefined

@@ -5,9 +5,9 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSy
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { shellWord, singleQuoted } from '../../protocol/base/shell-word.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { inLocalTime, jsonText } from '../base/output.ts'
+import { inLocalTime } from '../base/output.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
 import { buildLibrary, helperName, libraryName } from '../compat/drmaa/library.ts'
@@ -87,12 +87,11 @@ async function runCompat(context: Context): Promise<number> {
     write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
     names.push(libraryName, helperName)
   }
-  await context.terminal.out.write(
-    context.json
-      ? jsonText({ directory, commands: names })
-      : `${names.join(' ')}\nTo use them: export PATH=${shellWord(directory)}:$PATH\n`,
+  return printResult(
+    context,
+    { directory, commands: names },
+    () => `${names.join(' ')}\nTo use them: export PATH=${shellWord(directory)}:$PATH\n`,
   )
-  return exitCodes.done
 }
 
 /**

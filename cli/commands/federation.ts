@@ -11,9 +11,9 @@ import {
   type Microcredits,
 } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { credits, instant, jsonText, plural, table } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { credits, instant, plural, table } from '../base/output.ts'
 import { printIssued } from './ledger/statements.ts'
 
 export const federation: Command = {
@@ -98,10 +98,8 @@ async function retire(context: Context, positionals: readonly string[]): Promise
 }
 
 async function show(context: Context): Promise<number> {
-  const { terminal, json } = context
   const response = await context.client().call('GET /v1/federation')
-  await terminal.out.write(json ? jsonText(response) : federationText(context, response))
-  return exitCodes.done
+  return printResult(context, response, () => federationText(context, response))
 }
 
 /**
@@ -189,7 +187,7 @@ function federationText(context: Context, response: FederationResponse): string 
 }
 
 async function setPolicy(context: Context, positionals: readonly string[]): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   if (positionals.length > 0) throw usageFailure(`unexpected argument '${positionals[0]}'`)
   const witnesses = args.list('witness').map((name) => siteOf(name, '--witness'))
   const authorities = args.list('authority').map((name) => siteOf(name, '--authority'))
@@ -211,19 +209,19 @@ async function setPolicy(context: Context, positionals: readonly string[]): Prom
   const body = { witnesses, quorum, authorities }
   const client = context.client()
   const response = await client.call('POST /v1/federation/policy', { body })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `policy set: ${quorum} of ` +
-          `${plural(witnesses.length, 'witness', 'witnesses')}${toleranceText(body)}\n  ` +
-          'statement ' +
-          `${response.sid}\n`,
+  return printResult(
+    context,
+    response,
+    () =>
+      `policy set: ${quorum} of ` +
+      `${plural(witnesses.length, 'witness', 'witnesses')}${toleranceText(body)}\n  ` +
+      'statement ' +
+      `${response.sid}\n`,
   )
-  return exitCodes.done
 }
 
 async function grant(context: Context, positionals: readonly string[]): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const [name = '', allocation = '', text = '', ...more] = positionals
   if (positionals.length < 3 || more.length > 0) {
     throw usageFailure(`expected SITE NAME CREDITS, got '${positionals.join(' ')}'`)
@@ -247,8 +245,7 @@ async function grant(context: Context, positionals: readonly string[]): Promise<
   }
   const client = context.client()
   const response = await client.call('POST /v1/federation/grants', { body })
-  await terminal.out.write(json ? jsonText(response) : grantText(body, amount, response.sid))
-  return exitCodes.done
+  return printResult(context, response, () => grantText(body, amount, response.sid))
 }
 
 function grantText(

@@ -2,9 +2,9 @@
 
 import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { jsonText, plural, printable, table } from '../base/output.ts'
+import { plural, printable, table } from '../base/output.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
@@ -72,14 +72,14 @@ async function runFetch(context: Context): Promise<number> {
         ? ''
         : `job ${home.name.tasks === undefined ? job : `${job}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', job)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
-  await terminal.out.write(json ? jsonText({ job, ...fetched }) : text + uploadsText(fetched))
+  await printResult(context, { job, ...fetched }, () => text + uploadsText(fetched))
   if (!json) await terminal.err.write(unreturnedText(context, home.detail))
   await terminal.err.write(errors)
   return code
 }
 
 async function listResults(context: Context, files: readonly ResultFile[]): Promise<void> {
-  const { terminal, json, style } = context
+  const { terminal, style } = context
   const text =
     files.length === 0
       ? 'no results yet\n'
@@ -94,5 +94,5 @@ async function listResults(context: Context, files: readonly ResultFile[]): Prom
           ]),
           { width: terminal.out.columns(), style },
         )
-  await terminal.out.write(json ? jsonText(files) : text)
+  await printResult(context, files, () => text)
 }

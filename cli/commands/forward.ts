@@ -5,7 +5,14 @@ import { createServer, type AddressInfo, type Server, type Socket } from 'node:n
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { isOwnAccount } from '../base/bridge.ts'
 import type { Command, Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../base/failure.ts'
+import {
+  CommandFailure,
+  exitCodes,
+  failure,
+  hasCode,
+  messageOf,
+  usageFailure,
+} from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { homeOf, type JobHome } from '../jobs/job-home.ts'
 import { copyConnection } from '../jobs/port-connection.ts'
@@ -100,7 +107,7 @@ async function runForward(context: Context): Promise<number> {
 }
 
 function isFinished(error: unknown): error is CommandFailure {
-  return error instanceof CommandFailure && error.code === 'task_finished'
+  return hasCode(error, 'task_finished')
 }
 
 function parseMappings(words: readonly string[]): Mapping[] {

@@ -5,19 +5,9 @@ import type { GuestRow, GuestsResponse } from '../../protocol/api/guests.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import {
-  age,
-  clockText,
-  credits,
-  day,
-  instant,
-  jsonText,
-  plural,
-  printable,
-  table,
-} from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { age, clockText, credits, day, instant, plural, printable, table } from '../base/output.ts'
 import { showHistory, straysText } from './guests/history.ts'
 import { printIssued } from './ledger/statements.ts'
 
@@ -73,7 +63,7 @@ export const guests: Command = {
 }
 
 async function runGuests(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [action, id, ...more] = args.words
   const reason = args.value('reason')
   if (action === 'who') return showHistory(context)
@@ -92,12 +82,11 @@ async function runGuests(context: Context): Promise<number> {
   if (reason !== undefined) throw usageFailure("--reason is valid only with 'cancel' and 'block'")
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
   const response = await context.client().call('GET /v1/guests', { query: { limit } })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : listText(context, response) + straysText(context, response.strays) + lostText(response),
+  return printResult(
+    context,
+    response,
+    () => listText(context, response) + straysText(context, response.strays) + lostText(response),
   )
-  return exitCodes.done
 }
 
 function lostText({ lost = [] }: GuestsResponse): string {
@@ -129,36 +118,33 @@ async function changeBlock(context: Context, action: 'block' | 'unblock'): Promi
 }
 
 async function listBlocks(context: Context): Promise<number> {
-  const { terminal, json, style } = context
+  const { terminal, style } = context
   const rows = await context.client().call('GET /v1/guests/blocked')
-  await terminal.out.write(
-    json
-      ? jsonText(rows)
-      : rows.length === 0
-        ? 'no sites or users are blocked\n'
-        : table(
-            [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
-            rows.map(({ site, user, reason, sinceEpochMs }) => [
-              user === undefined ? site : `${user}@${site}`,
-              day(sinceEpochMs),
-              printable(reason),
-            ]),
-            { width: terminal.out.columns(), style },
-          ),
+  return printResult(context, rows, () =>
+    rows.length === 0
+      ? 'no sites or users are blocked\n'
+      : table(
+          [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
+          rows.map(({ site, user, reason, sinceEpochMs }) => [
+            user === undefined ? site : `${user}@${site}`,
+            day(sinceEpochMs),
+            printable(reason),
+          ]),
+          { width: terminal.out.columns(), style },
+        ),
   )
-  return exitCodes.done
 }
 
 async function cancelGuest(context: Context, id: string, reason: string): Promise<number> {
   const ended = await context.client().call('POST /v1/guests/end', { body: { id, reason } })
   const { job, owner, home, tasks } = ended
-  await context.terminal.out.write(
-    context.json
-      ? jsonText(ended)
-      : `${plural(tasks, 'task')} of job ${job} of ${printable(owner)} at ${home} ` +
-          `${tasks === 1 ? 'is' : 'are'} being cancelled\n`,
+  return printResult(
+    context,
+    ended,
+    () =>
+      `${plural(tasks, 'task')} of job ${job} of ${printable(owner)} at ${home} ` +
+      `${tasks === 1 ? 'is' : 'are'} being cancelled\n`,
   )
-  return exitCodes.done
 }
 
 function listText(context: Context, { guests: rows, total }: GuestsResponse): string {

@@ -6,7 +6,8 @@ import { join } from 'node:path'
 import type { FailoverStatus, Finding, HealthResponse } from '../../protocol/api/health.ts'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
-import { wrap, type Command, type Context } from '../base/command.ts'
+import { rejectWords } from '../base/arguments.ts'
+import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, hasCode, messageOf, usageFailure } from '../base/failure.ts'
 import { age, jsonText, plural, printable } from '../base/output.ts'
 import type { Terminal } from '../base/terminal.ts'
@@ -52,7 +53,7 @@ class DaemonDown extends CommandFailure {}
 
 async function runHealth(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   const to = args.value('test-mail')
   if (to !== undefined) return sendTestMail(context, to)
   const response = await requestHealth(context, timeoutSeconds(args.value('timeout') ?? '10'))
@@ -189,7 +190,7 @@ async function runMetrics({ args, client, terminal, json }: Context): Promise<nu
         "site's state or 'gridnode version --json' for its counters",
     )
   }
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   const parts: Uint8Array[] = []
   for await (const part of client().bytes('GET /v1/metrics')) parts.push(part)
   const text = Buffer.concat(parts).toString()
@@ -221,8 +222,7 @@ async function runVersion(context: Context): Promise<number> {
       failoverText(node)
     : `gridnode ${own}\n`
   const shown = { version: own, node_js: process.versions.node, ...(node ? { node } : {}) }
-  await context.terminal.out.write(context.json ? jsonText(shown) : text)
-  return exitCodes.done
+  return printResult(context, shown, () => text)
 }
 
 function programVersion(): string {

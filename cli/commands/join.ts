@@ -4,7 +4,7 @@
 import type { InvitesResponse } from '../../protocol/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { readAtMost } from '../base/bounded-read.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, jsonText, plural, printable, table } from '../base/output.ts'
 
@@ -61,7 +61,7 @@ async function runInvite(context: Context): Promise<number> {
 }
 
 async function manageInvites(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [action, id = ''] = args.words
   if (args.words.length !== (action === 'list' ? 1 : action === 'revoke' ? 2 : 0)) {
     throw usageFailure('expected: gridnode invite, invite list, or invite revoke ID')
@@ -71,16 +71,14 @@ async function manageInvites(context: Context): Promise<number> {
   }
   if (action === 'list') {
     const response = await context.client().call('GET /v1/invites')
-    await terminal.out.write(json ? jsonText(response) : invitesText(context, response))
-    return exitCodes.done
+    return printResult(context, response, () => invitesText(context, response))
   }
   // The argument may be the token itself, which must not be printed.
   if (!/^[0-9a-f]{12}$/.test(id)) {
     throw usageFailure("expected an id of 12 hexadecimal digits from 'gridnode invite list'")
   }
   const done = await context.client().call('POST /v1/invites/revoke', { body: { id } })
-  await terminal.out.write(json ? jsonText(done) : `${done.detail}\n`)
-  return exitCodes.done
+  return printResult(context, done, () => `${done.detail}\n`)
 }
 
 function invitesText({ terminal, style }: Context, { invites, total }: InvitesResponse): string {
@@ -121,7 +119,7 @@ export const join: Command = {
 }
 
 async function runJoin(context: Context): Promise<number> {
-  const { args, directory, json, terminal } = context
+  const { args, directory, terminal } = context
   const [tokenArg, ...more] = args.words
   if (tokenArg === undefined || more.length > 0) {
     throw usageFailure("expected one token; a member creates it with 'gridnode invite'")
@@ -139,14 +137,14 @@ async function runJoin(context: Context): Promise<number> {
       isReported = true
     },
   })
-  await terminal.out.write(
-    json
-      ? jsonText(joined)
-      : `${joined.site} is a member of ${joined.federationName}, admitted by ${joined.sponsor}: ` +
-          `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
-          `next: ${context.suggest('start')}\n`,
+  return printResult(
+    context,
+    joined,
+    () =>
+      `${joined.site} is a member of ${joined.federationName}, admitted by ${joined.sponsor}: ` +
+      `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
+      `next: ${context.suggest('start')}\n`,
   )
-  return exitCodes.done
 }
 
 /** Returns the URL in the form of `network.url`. */

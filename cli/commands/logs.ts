@@ -4,9 +4,10 @@ import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { PeekResponse } from '../../protocol/api/requests.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../base/command.ts'
+import { taskIndex } from '../base/argument-values.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { age, jsonText, plural, printable, table } from '../base/output.ts'
+import { age, plural, printable, table } from '../base/output.ts'
 import { requestFromTask, type JobHome, type JobReader, type LogRequest } from '../jobs/job-home.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { selectTask } from '../jobs/select-task.ts'
@@ -32,12 +33,6 @@ export const logs: Command = {
   ],
   notes: 'With --json, each chunk is one line: {"task":7,"stream":"stdout","text":"..."}.',
   run: runLogs,
-}
-
-function taskIndex(text: string | undefined): number | undefined {
-  if (text === undefined) return undefined
-  if (/^[0-9]{1,9}$/.test(text)) return Number(text)
-  throw usageFailure(`--task: expected a task index, got '${text}'`)
 }
 
 async function runLogs(context: Context): Promise<number> {
@@ -151,7 +146,7 @@ interface Entry {
 const followMs = 500
 
 async function runPeek(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [jobArg, path = '', ...more] = args.words
   if (more.length > 0) {
     throw usageFailure(`expected a job and a path, got ${args.words.length} arguments`)
@@ -162,8 +157,7 @@ async function runPeek(context: Context): Promise<number> {
   const response = await requestPeek(context, home, { task, path: clean, offset: 0 })
   if (response.kind === 'directory') {
     const entries = JSON.parse(response.entries) as Entry[]
-    await terminal.out.write(json ? jsonText(entries) : listText(context, entries))
-    return exitCodes.done
+    return printResult(context, entries, () => listText(context, entries))
   }
   return printFile(context, home, { task, path: clean, first: response })
 }

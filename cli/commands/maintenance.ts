@@ -3,8 +3,9 @@
 import { resolve } from 'node:path'
 import type { BackupResponse } from '../../protocol/api/site.ts'
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
-import type { Command, Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
+import { rejectWords } from '../base/arguments.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText, plural } from '../base/output.ts'
 import { futureTime } from '../submit/constraints.ts'
 
@@ -22,7 +23,7 @@ export const reload: Command = {
 
 async function runReload(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   const response = await context.client().call('POST /v1/reload', { body: {} })
   const { live, restart, programs = [] } = response
   if (json) {
@@ -56,17 +57,17 @@ export const backup: Command = {
 }
 
 async function runBackup(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
   const response = await requestBackup(context, resolve(terminal.cwd, named))
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `${plural(response.records, 'record')} copied to ${response.directory}\nnot included: ` +
-          'keys/root.key, job inputs and results over 4 KiB\n',
+  return printResult(
+    context,
+    response,
+    () =>
+      `${plural(response.records, 'record')} copied to ${response.directory}\nnot included: ` +
+      'keys/root.key, job inputs and results over 4 KiB\n',
   )
-  return exitCodes.done
 }
 
 /** Each request waits for ten minutes, so this allows a day. */
@@ -78,7 +79,7 @@ async function requestBackup(context: Context, directory: string): Promise<Backu
     try {
       return await context.client().call('POST /v1/backup', { body: { directory } })
     } catch (error) {
-      const isLate = error instanceof CommandFailure && error.code === 'timeout'
+      const isLate = hasCode(error, 'timeout')
       if (!isLate || requests === backupRequestsMax) throw error
     }
   }
@@ -117,8 +118,8 @@ export const undrain: Command = {
 }
 
 async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
-  const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  const { args, terminal } = context
+  rejectWords(args)
   const reason = drained === 1 ? (args.value('reason') ?? '') : ''
   const until = drained === 1 ? args.value('until') : undefined
   const now = terminal.nowEpochMs()
@@ -128,8 +129,7 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
     ...(until !== undefined && { until_ms: endOf(until, now) }),
   }
   const response = await context.client().call('POST /v1/drain', { body })
-  await terminal.out.write(json ? jsonText(response) : `${inLocalTime(response.detail, now)}\n`)
-  return exitCodes.done
+  return printResult(context, response, () => `${inLocalTime(response.detail, now)}\n`)
 }
 
 function endOf(text: string, nowEpochMs: number): number {

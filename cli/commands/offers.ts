@@ -1,12 +1,12 @@
 // `gridnode offers`: lists the capacity and prices of each site, according to the offers that the
 // daemon has received.
 
-import { rentalsText } from '../../protocol/accounting/price-list.ts'
+import { formatMultiplier, rentalsText } from '../../protocol/accounting/price-list.ts'
 import type { OfferRow } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { clockText, credits, jsonText, printable, table } from '../base/output.ts'
 
@@ -101,7 +101,7 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
         String(row.coresTotal),
         formatBytes(row.memoryMibTotal * 2 ** 20),
         String(row.tasksQueued),
-        speedText(row.speedPermille),
+        formatMultiplier(row.speedPermille),
         credits(row.rateCoreHour),
         credits(row.askedCoreHour),
         formatDuration(row.walltimeSecondsMax),
@@ -130,14 +130,6 @@ function currentPrice({ factorPermille }: OfferRow, posted: string): string {
   return `${credits(current)} (posted ${credits(posted)})`
 }
 
-/** Formats a speed relative to the reference core, such as `1.5x`. */
-function speedText(permille: number): string {
-  const digits = String(permille % 1000)
-    .padStart(3, '0')
-    .replace(/0{1,2}$/, '')
-  return `${Math.floor(permille / 1000)}.${digits}x`
-}
-
 function offerText(context: Context, row: OfferRow): string {
   const { style, terminal } = context
   const facts: (readonly [string, string])[] = [
@@ -163,7 +155,7 @@ function offerText(context: Context, row: OfferRow): string {
           `${cores} cores, ${mib(memoryMib)}, ${formatDuration(walltimeSeconds)}`,
         ] as const,
     ),
-    ['speed', `${speedText(row.speedPermille)} the reference core`],
+    ['speed', `${formatMultiplier(row.speedPermille)} the reference core`],
     [
       'prices',
       `${currentPrice(row, row.rateTask)} cr per task, ${currentPrice(row, row.rateCoreHour)} cr ` +
@@ -213,16 +205,13 @@ function mib(count: number): string {
 
 async function listAttributes(context: Context): Promise<number> {
   const { requirementAttributes } = await import('../../protocol/rules/jobs/requirements.ts')
-  const { terminal, json, style } = context
+  const { terminal, style } = context
   const entries = Object.entries(requirementAttributes)
-  await terminal.out.write(
-    json
-      ? jsonText(requirementAttributes)
-      : table(
-          [{ title: 'NAME' }, { title: 'KIND' }, { title: 'MEANING', shrinkTo: 20 }],
-          entries.map(([name, { kind, help }]) => [name, kind, help]),
-          { width: terminal.out.columns(), style },
-        ),
+  return printResult(context, requirementAttributes, () =>
+    table(
+      [{ title: 'NAME' }, { title: 'KIND' }, { title: 'MEANING', shrinkTo: 20 }],
+      entries.map(([name, { kind, help }]) => [name, kind, help]),
+      { width: terminal.out.columns(), style },
+    ),
   )
-  return exitCodes.done
 }

@@ -7,8 +7,9 @@ import type { LoginResponse } from '../../protocol/api/console.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
+import { formatDuration } from '../../protocol/base/units.ts'
 import { auditSecondsMax, signLogin } from '../../protocol/rules/jobs/users/login.ts'
+import { durationOption } from '../base/argument-values.ts'
 import { openBridge } from '../base/bridge.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
@@ -179,9 +180,7 @@ function auditDuration({ args }: Context): number | undefined {
   if (role !== 'auditor' || args.flag('admin')) {
     throw usageFailure('expected --as auditor, optionally with --for TIME (default: 12h)')
   }
-  const seconds = parseDurationSeconds(time ?? '12h')
-  if (seconds !== undefined && seconds >= 60 && seconds <= auditSecondsMax) return seconds
-  throw usageFailure(`--for: expected 1m to ${formatDuration(auditSecondsMax)}, got '${time}'`)
+  return durationOption(args, 'for', auditSecondsMax) ?? 12 * 3_600
 }
 
 async function logIn(

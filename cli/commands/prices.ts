@@ -8,9 +8,9 @@ import {
   timeText,
 } from '../../protocol/accounting/price-list.ts'
 import type { PricesResponse } from '../../protocol/api/prices.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { credits, jsonText, printable, table } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { credits, printable, table, two } from '../base/output.ts'
 
 export const prices: Command = {
   usage: ['[SITE]'],
@@ -28,12 +28,11 @@ export const prices: Command = {
 }
 
 async function runPrices(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [site, ...more] = args.words
   if (more.length > 0) throw usageFailure('expected: gridnode prices, or gridnode prices SITE')
   const response = await context.client().call('GET /v1/prices', { query: { site } })
-  await terminal.out.write(json ? jsonText(response) : pricesText(context, response))
-  return exitCodes.done
+  return printResult(context, response, () => pricesText(context, response))
 }
 
 function pricesText({ terminal, style }: Context, response: PricesResponse): string {
@@ -97,6 +96,5 @@ function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesRe
 /** Formats a UTC offset, such as `+01:00`. */
 export function offsetText(offsetMinutes: number): string {
   const size = Math.abs(offsetMinutes)
-  const two = (count: number): string => String(count).padStart(2, '0')
   return `${offsetMinutes < 0 ? '-' : '+'}${two(Math.floor(size / 60))}:${two(size % 60)}`
 }

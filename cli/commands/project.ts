@@ -3,9 +3,9 @@
 
 import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { credits, jsonText, printable, table } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import { credits, printable, table } from '../base/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 
 export const project: Command = {
@@ -50,14 +50,14 @@ async function runProject(context: Context): Promise<number> {
     name === undefined
       ? undefined
       : await context.client().call('GET /v1/projects/homes', { query: { name, month } })
-  await terminal.out.write(
-    json
-      ? jsonText(rows.map((row) => ({ ...row, spending })))
-      : month !== undefined && spending
+  return printResult(
+    context,
+    rows.map((row) => ({ ...row, spending })),
+    () =>
+      month !== undefined && spending
         ? homesText(context, spending)
         : textOf(context, rows, spending),
   )
-  return exitCodes.done
 }
 
 function textOf(

@@ -1,8 +1,7 @@
 // `gridnode purge`: deletes the stored results of finished jobs.
 
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { jsonText } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
 import { userName } from '../base/user-key.ts'
 import { controlOptions, sendControl } from '../jobs/control-command.ts'
 import { allJobs } from '../jobs/job-filter.ts'
@@ -28,7 +27,7 @@ export const purge: Command = {
 }
 
 async function runPurge(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const [name, user] = [args.value('name'), args.value('user')]
   const isFiltered = args.flag('all') || name !== undefined || user !== undefined
   if (isFiltered === args.words.length > 0) {
@@ -38,6 +37,5 @@ async function runPurge(context: Context): Promise<number> {
   const jobs = await allJobs(context, { state: 'ended', name, user: user ?? userName(terminal) })
   const selected = jobs.flatMap(({ job, isPurged }) => (isPurged ? [] : job))
   if (selected.length > 0) return sendControl(context, 'purge', selected, { isList: true })
-  await terminal.out.write(json ? jsonText([]) : 'no matching jobs have results\n')
-  return exitCodes.done
+  return printResult(context, [], () => 'no matching jobs have results\n')
 }

@@ -7,6 +7,7 @@ import type { ReportResponse } from '../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportHtml } from '../accounting/report-html.ts'
 import { reportTable } from '../accounting/report-table.ts'
+import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, plural, table } from '../base/output.ts'
@@ -89,7 +90,7 @@ const formats = ['text', 'csv', 'json', 'html', 'ur', 'apel'] as const
 
 async function runReport(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   const form = { hasMark: args.flag('spreadsheet'), hasCommas: args.flag('comma') }
   const isForm = form.hasMark || form.hasCommas
   const named = args.value('format') ?? (json ? 'json' : isForm ? 'csv' : 'text')

@@ -5,8 +5,9 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
+import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { exitCodes, failure, isUnreachable } from '../base/failure.ts'
 
 export const start: Command = {
   usage: ['[options]'],
@@ -49,7 +50,7 @@ const pollIntervalMs = 200
 
 async function runStart(context: Context): Promise<number> {
   const { args } = context
-  if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words.join(' ')}'`)
+  rejectWords(args)
   await warnOfDirectoryOverride(context)
   return args.flag('wait') ? startAndWait(context) : runSite(context)
 }
@@ -201,9 +202,7 @@ async function infoIfRunning(context: Context): Promise<DaemonInfo | undefined> 
   try {
     return await context.client().call('GET /v1/info')
   } catch (error) {
-    const isUnreachable =
-      error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
-    if (!isUnreachable) throw error
+    if (!isUnreachable(error)) throw error
     return undefined
   }
 }

@@ -3,7 +3,7 @@
 import type { Done } from '../../protocol/api/routes.ts'
 import type { ForgetResponse } from '../../protocol/api/users.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
-import type { Command, Context } from '../base/command.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../base/output.ts'
@@ -101,8 +101,7 @@ function invalidUsage() {
 }
 
 async function printDone(context: Context, done: Done): Promise<number> {
-  await context.terminal.out.write(context.json ? jsonText(done) : `${done.detail}\n`)
-  return exitCodes.done
+  return printResult(context, done, () => `${done.detail}\n`)
 }
 
 async function removeUser(context: Context, user: string): Promise<number> {
@@ -111,7 +110,7 @@ async function removeUser(context: Context, user: string): Promise<number> {
   const done: Partial<ForgetResponse> = await context.client().call('POST /v1/people/forget', {
     body: { user, ...(args.flag('cancel') && { cancel: 1 }) },
   })
-  await terminal.out.write(json ? jsonText(done) : `${done.detail}\n`)
+  await printResult(context, done, () => `${done.detail}\n`)
   const { openJobs = [], openJobsTotal = 0, cancelled } = done
   if (json || openJobsTotal === 0) return exitCodes.done
   const count = plural(openJobsTotal, 'unfinished job')

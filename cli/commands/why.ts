@@ -10,18 +10,9 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { numberOption } from '../base/arguments.ts'
-import { wrap, type Command, type Context } from '../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import {
-  age,
-  clockText,
-  credits,
-  inLocalTime,
-  jsonText,
-  plural,
-  printable,
-  table,
-} from '../base/output.ts'
+import { printResult, wrap, type Command, type Context } from '../base/command.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import { age, clockText, credits, inLocalTime, plural, printable, table } from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
 import { timeLeftText } from '../jobs/rental-text.ts'
@@ -55,7 +46,7 @@ export const why: Command = {
 const roundsShown = 3
 
 async function runWhy(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [jobArg, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
   const chosen = numberOption(args, 'round', {})
@@ -70,8 +61,7 @@ async function runWhy(context: Context): Promise<number> {
     )
   }
   const shown = { ...response, rounds }
-  await terminal.out.write(json ? jsonText(shown) : whyText(context, shown))
-  return exitCodes.done
+  return printResult(context, shown, () => whyText(context, shown))
 }
 
 function whyText(context: Context, response: WhyResponse): string {
@@ -157,11 +147,9 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
 /** Summarizes by reason the sites that are not listed individually [ANNOUNCE-15]. */
 function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][number]): string {
   if (unnamed.length === 0) return ''
-  const width = Math.min(context.terminal.out.columns(), 100)
   const sites = unnamed.reduce((sum, row) => sum + row.sites, 0)
   const reasons = unnamed.map((row) => `${printable(row.reason)} (${row.sites})`).join(', ')
-  const [first = '', ...more] = wrap(`${plural(sites, 'more site')}: ${reasons}`, width - 6)
-  return `${[`  - ${first}`, ...more.map((line) => `      ${line}`)].join('\n')}\n`
+  return listed(`${plural(sites, 'more site')}: ${reasons}`, context.terminal.out.columns())
 }
 
 function startText(seconds: number | undefined): string {

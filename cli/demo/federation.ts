@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
-import { CommandFailure, exitCodes } from '../base/failure.ts'
+import { isUnreachable } from '../base/failure.ts'
 import { cut, printable } from '../base/output.ts'
 import type { DemoUser } from './demo-user.ts'
 import type { Daemon, Processes } from './processes.ts'
@@ -136,8 +136,7 @@ async function probe(demo: Demo, site: string): Promise<DaemonInfo | undefined> 
   try {
     return await demo.user.client(site).call('GET /v1/info')
   } catch (error) {
-    const starting = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
-    if (starting) return undefined
+    if (isUnreachable(error)) return undefined
     throw error
   }
 }

@@ -1,6 +1,6 @@
 // Waits for a condition or a promise, with a timeout and a description for the error message.
 
-import { setTimeout as delay } from 'node:timers/promises'
+import { sleep } from '../base/terminal.ts'
 
 const pollIntervalMs = 100
 
@@ -22,20 +22,12 @@ export async function pollUntil<Result>(
     const result = await poll()
     if (result !== undefined) return result
     if (performance.now() > deadline) throw timeoutError(wait)
-    await pause(pollIntervalMs, signal)
+    await sleep(pollIntervalMs, signal)
   }
 }
 
 function timeoutError({ what, seconds }: Wait): Error {
   return new Error(`timed out after ${seconds} s waiting for ${what}`)
-}
-
-async function pause(milliseconds: number, signal: AbortSignal | undefined): Promise<void> {
-  try {
-    await delay(milliseconds, undefined, signal ? { signal } : {})
-  } catch (cause) {
-    throw signal?.reason ?? cause
-  }
 }
 
 /** Waits for the promise. @throws on timeout, or the signal's reason on abort */
@@ -44,7 +36,7 @@ export async function withTimeout<Value>(wait: Wait, promise: Promise<Value>): P
   const { seconds, signal } = wait
   const timeout = async (): Promise<never> => {
     const combined = signal ? AbortSignal.any([signal, finished.signal]) : finished.signal
-    await pause(seconds * 1_000, combined)
+    await sleep(seconds * 1_000, combined)
     throw timeoutError(wait)
   }
   try {

@@ -4,7 +4,7 @@
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
 import type { JobAction } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
-import { wrap, type Context } from '../base/command.ts'
+import { printResult, wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
@@ -80,8 +80,7 @@ export async function runControl(
   if (selected.length > 0) {
     return sendControl(context, verb, selected, { params, prepare, isList: words.length !== 1 })
   }
-  await context.terminal.out.write(context.json ? jsonText([]) : 'no matching unfinished jobs\n')
-  return exitCodes.done
+  return printResult(context, [], () => 'no matching unfinished jobs\n')
 }
 
 /** Sends one request per job. A rejected request does not prevent the others. */

@@ -17,6 +17,7 @@ import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
 import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
+import { orWithEarlierVersion } from './job-filter.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
@@ -65,7 +66,7 @@ export async function fetchResults(
       `${fetch.into} is not a directory; specify an existing or new directory`,
     )
   }
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
   const stop = new AbortController()
   const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
@@ -143,10 +144,7 @@ export function uploadsText({ uploads }: Fetched): string {
 
 /** Lists the results. A daemon that runs an older version cannot report empty directories. */
 export async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
-  return job.results(true).catch((error: unknown) => {
-    if (error instanceof CommandFailure && error.code === 'malformed') return job.results(false)
-    throw error
-  })
+  return orWithEarlierVersion(job.results(true), () => job.results(false))
 }
 
 interface PlacedFile extends ResultFile {

@@ -10,7 +10,7 @@ import {
   decodeBundle,
 } from '../../protocol/api/chunk-bundle.ts'
 import type { ResultFile } from '../../protocol/api/jobs.ts'
-import { CommandFailure, failure } from '../base/failure.ts'
+import { failure, hasCode } from '../base/failure.ts'
 import { resultMode, setMode } from '../base/file-modes.ts'
 import type { JobReader } from './job-home.ts'
 
@@ -55,7 +55,7 @@ export async function fetchSmall(
   try {
     if (paths.length > 0) body = await job.smallFiles(paths, signal)
   } catch (error) {
-    if (error instanceof CommandFailure && error.code === 'not_found') return false
+    if (hasCode(error, 'not_found')) return false
     throw error
   }
   const contents = paths.length === 0 ? [] : (decodeBundle(body) ?? [])

@@ -6,7 +6,7 @@ import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, usageFailure } from '../base/failure.ts'
+import { hasCode, usageFailure } from '../base/failure.ts'
 
 export interface Filter {
   readonly name?: string | undefined
@@ -81,7 +81,7 @@ export function orWithEarlierVersion<T>(
   otherwise: () => Promise<T>,
 ): Promise<T> {
   return response.catch((error: unknown) => {
-    if (error instanceof CommandFailure && error.code === 'malformed') return otherwise()
+    if (hasCode(error, 'malformed')) return otherwise()
     throw error
   })
 }

@@ -97,7 +97,7 @@ async function unlessUnknown<T>(response: Promise<T>): Promise<T | CommandFailur
   try {
     return await response
   } catch (error) {
-    if (error instanceof CommandFailure && error.code === 'not_found') return error
+    if (hasCode(error, 'not_found')) return error
     throw error
   }
 }

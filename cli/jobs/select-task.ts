@@ -2,6 +2,7 @@
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
+import { taskIndex } from '../base/argument-values.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import type { JobHome } from './job-home.ts'
@@ -9,11 +10,8 @@ import { exactClockText } from './rental-text.ts'
 
 export function selectTask({ args, terminal }: Context, { name, detail }: JobHome): number {
   requireBegun(detail, terminal.nowEpochMs())
-  const text = args.value('task') ?? name.tasks
-  if (text !== undefined) {
-    if (/^[0-9]{1,9}$/.test(text)) return Number(text)
-    throw usageFailure(`--task: expected a task index, got '${text}'`)
-  }
+  const named = taskIndex(args.value('task') ?? name.tasks)
+  if (named !== undefined) return named
   const running = detail.taskRows.filter(({ state }) => state === 'running')
   if (detail.tasks.total === 1 || running.length === 1)
     return (running[0] ?? detail.taskRows[0])?.task ?? 0

@@ -16,7 +16,7 @@ import {
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
+import { CommandFailure, exitCodes, failure, hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
 import { signForHome, type JobHome } from './job-home.ts'
@@ -64,7 +64,7 @@ export async function openSession(
     .upgrade('GET /v1/jobs/:id/session', { id: home.job, signal })
     .catch((error: unknown) => {
       // The endpoint reports an unknown job in a frame, so this is an unknown endpoint.
-      throw error instanceof CommandFailure && error.code === 'not_found' ? new TooOld(via) : error
+      throw hasCode(error, 'not_found') ? new TooOld(via) : error
     })
   return startSession(connection, { note, key: openUser(context.terminal).signer.key }, signal)
 }

@@ -36,7 +36,7 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   const interrupted = new AbortController()
   const undo = terminal.onInterrupt(() => interrupted.abort(new Error('interrupted')))
   context.client().awaitJob(interrupted.signal)
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const display: Display = {
     watch,
     line,

@@ -22,7 +22,6 @@ import { bundledBytesMax } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { DataEntry } from '../../protocol/rules/jobs/data/data-list.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -190,15 +189,11 @@ export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkLocation
 }
 
 /**
- * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file, a
- * link, or an entry of the data list.
+ * Returns a predicate: whether a path in the job's directory is, or contains, an uploaded file or a
+ * link.
  */
-export function sentPaths(
-  { files, directories, links = [] }: Manifest,
-  entries: readonly DataEntry[] = [],
-): (path: string) => boolean {
-  const remote = entries.filter(({ kind }) => kind !== 'local')
-  const linked = new Set([...links, ...remote].map(({ path }) => path))
+export function sentPaths({ files, directories, links = [] }: Manifest): (path: string) => boolean {
+  const linked = new Set(links.map(({ path }) => path))
   const all = withDirectoriesAbove([...files.map(({ path }) => path), ...directories, ...linked])
   return (path) => all.has(path || '.') || isBelowLink(path, linked)
 }

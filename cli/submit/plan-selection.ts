@@ -13,7 +13,7 @@ import { beginText } from '../../protocol/scripts/options/begin-time.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, failure, usageFailure } from '../base/failure.ts'
+import { failure, hasCode, usageFailure } from '../base/failure.ts'
 import type { Keyboard, Sink } from '../base/terminal.ts'
 import { typedTimes } from './constraints.ts'
 import { noPlan, plansText, sizeText, type QuotedJob } from './quote-text.ts'
@@ -96,7 +96,7 @@ async function planNamed(context: Context, job: QuotedJob, number: string): Prom
   const hash = quoteKey(job.document, job.constraints, job.times)
   const cached = context.client().call('GET /v1/quotes/:hash', { hash })
   const response = await cached.catch((error: unknown) => {
-    if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
+    if (!hasCode(error, 'not_found')) throw error
     throw failure('no_quote', `${error.message}: ${sameCommand(context, 'quote')}`)
   })
   const plan = planOf(response.plans, number)

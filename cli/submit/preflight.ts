@@ -7,7 +7,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure } from '../base/failure.ts'
+import { hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 
 export interface Preflight {
@@ -41,7 +41,7 @@ export async function preflight(
     if (isUnknownRoute(error)) return { document, notes: [] }
     // A host sets this variable in every task.
     const isInTask = context.terminal.env['GRIDNODE_CONTRACT'] && !context.client().remote
-    if (isInTask && error instanceof CommandFailure && error.code === 'unreachable') {
+    if (isInTask && hasCode(error, 'unreachable')) {
       error.message +=
         ' A job can submit jobs to its home only if it was submitted with --may-submit.'
     }
@@ -58,7 +58,7 @@ export async function preflightIfRunning(
   try {
     return await preflight(context, document, options)
   } catch (error) {
-    if (error instanceof CommandFailure && error.code === 'unreachable') return undefined
+    if (hasCode(error, 'unreachable')) return undefined
     throw error
   }
 }
@@ -76,7 +76,7 @@ export async function mailNotes(context: Context, to: string): Promise<readonly 
 
 /** A daemon that was not restarted after an upgrade lacks the routes. */
 function isUnknownRoute(error: unknown): boolean {
-  return error instanceof CommandFailure && error.code === 'not_found'
+  return hasCode(error, 'not_found')
 }
 
 /** Writes to stderr, so that the output of --quiet, --json and --parsable is unchanged. */

@@ -67,7 +67,7 @@ export async function prepareJob(
     await warnOfScriptOptions(context, command)
   }
   await reportVariables(terminal, layers.merged)
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const inputs = await resolveWorkInputs(context, work, layers)
   const { data } = inputs
   const dry = args.flag('dry-run')

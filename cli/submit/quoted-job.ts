@@ -53,7 +53,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     roots,
   })
   const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const given = isIdentified ? await readInputTree(context, inputs, line) : undefined
   const tree = given && (await withShare(context, planned, given)).snapshot
   inputs.data?.localImage?.close()

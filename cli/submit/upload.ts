@@ -9,7 +9,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
-import { CommandFailure, failure } from '../base/failure.ts'
+import { failure, hasCode } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
 import { inputChangedError, readFully, type ChunkLocation, type Snapshot } from './inputs.ts'
 
@@ -31,7 +31,7 @@ export async function uploadAndPost<Response>(
   try {
     return { response: await post(), sentBytes }
   } catch (error) {
-    const mayBeLost = error instanceof CommandFailure && error.code === 'conflict'
+    const mayBeLost = hasCode(error, 'conflict')
     if (!mayBeLost || (await uploadSnapshot(snapshot, client, line)) === 0) throw error
     return { response: await post(), sentBytes }
   }

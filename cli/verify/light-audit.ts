@@ -14,6 +14,7 @@ import {
   openTreeFiles,
   type TreeFiles,
 } from '../../protocol/accounting/verify/tree-files.ts'
+import type { PairResponse } from '../../protocol/api/ledger.ts'
 import { fromHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import {
@@ -32,14 +33,9 @@ import { parseStatement, type PlacedStatement } from '../../protocol/rules/ledge
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
 
 /** This site's stored information about the counterparty. */
-export interface KnownPair {
+export interface KnownPair extends Omit<PairResponse, 'entries'> {
   readonly own: SiteName
   readonly site: SiteName
-  readonly origin: string
-  /** Hexadecimal. */
-  readonly logKey: string
-  readonly head?: { readonly size: number; readonly root: string }
-  readonly reconciled?: { readonly sid: string; readonly index: number }
 }
 
 export interface LightParts {

@@ -3,18 +3,14 @@
 import type { Secret } from '../rules/jobs/data/secrets.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
 import type { Obstacle } from '../rules/jobs/wait-reason.ts'
+import type { ExplainRow } from '../scripts/explain-rows.ts'
 import type { PromptLine } from '../scripts/options/prompts.ts'
 
 /** Canonical JSON (protocol/base/encoding.ts). */
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
 
 /** One job setting and its source, as shown by `gridnode explain`. */
-export interface DraftRow {
-  readonly what: string
-  readonly value: string
-  readonly from: 'line' | 'command line' | 'site' | 'default'
-  readonly line: number
-}
+export type DraftRow = Omit<ExplainRow, 'option'>
 
 /** An error in a draft. `words` is the message. */
 export interface DraftError {

@@ -1,8 +1,7 @@
 // Response types of the local API for the transfer of a job's inputs to its hosts.
 
-import type { JobDetail, JobSummary, WhyRow } from './jobs.ts'
+import type { JobDetail, JobSummary } from './jobs.ts'
 
-export type TransferEstimate = Pick<WhyRow, 'transferBytes' | 'transferSeconds'>
 export type StagingRow = NonNullable<JobSummary['staging']>
 export type TransferRow = NonNullable<JobDetail['transfers']>[number]
 

@@ -17,7 +17,7 @@ export function monthOf(epochMs: number): string {
 /** Formats a timestamp from 1970 to 9999 as ISO 8601, with milliseconds. */
 export function dateTimeText(epochMs: number): string {
   const { month, day } = dateOf(epochMs)
-  const inDay = epochMs % dayMs
+  const inDay = epochMs - Math.floor(epochMs / dayMs) * dayMs
   const part = (unitMs: number, many: number, digits = 2): string =>
     String(Math.floor(inDay / unitMs) % many).padStart(digits, '0')
   const time = `${part(3_600_000, 24)}:${part(60_000, 60)}:${part(1_000, 60)}.${part(1, 1_000, 3)}`

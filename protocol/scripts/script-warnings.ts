@@ -36,15 +36,8 @@ export function commandLines(script: string): readonly ScriptLine[] {
   })
 }
 
-/**
- * Returns one warning per site-specific directory, at its first use.
- *
- * @param isOwnDirectory whether a variable refers to a directory of the submitter that is not sent
- */
-export function siteDirectoryWarnings(
-  lines: readonly ScriptLine[],
-  isOwnDirectory: (name: string) => boolean = () => false,
-): readonly ScriptWarning[] {
+/** Returns one warning per site-specific directory, at its first use. */
+export function siteDirectoryWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
   const seen = new Set<string>()
   const warnings: ScriptWarning[] = []
   const warn = (line: number, name: string): void => {
@@ -62,8 +55,7 @@ export function siteDirectoryWarnings(
     if (tilde.test(text)) warn(line, 'HOME')
     for (const [, name = ''] of text.replaceAll(literalVariable, '').matchAll(variable)) {
       if (temporaryNames.test(name)) continue
-      if (!seen.has(name) && (siteDirectoryNames.test(name) || isOwnDirectory(name)))
-        warn(line, name)
+      if (!seen.has(name) && siteDirectoryNames.test(name)) warn(line, name)
     }
     // A variable that the script assigns was already checked at its assignment.
     for (const [, name = ''] of text.matchAll(/(?:^|[\s;])([A-Za-z_]\w*)=/g)) seen.add(name)

@@ -25,18 +25,12 @@ import {
   unreachable,
 } from '../failure.ts'
 import type { Terminal } from '../terminal.ts'
+import type { Greeting } from './greeting.ts'
 
 /** Describes the HTTP server at the other end of a connection. */
-export interface Peer {
+export interface Peer extends Omit<Greeting, 'site'> {
   /** The site's name, if opening the connection has revealed it. */
   readonly site?: string
-  /** The site's network key, in hexadecimal. */
-  readonly key: string
-  /** Whether the server is node.sock, reached by ssh, rather than the gateway. */
-  readonly isSocket: boolean
-  /** The value of the Host header. */
-  readonly host: string
-  readonly prefix: string
 }
 
 export interface Connection extends Peer {

@@ -2,12 +2,12 @@
 // jobs that `gridnode guests` lists.
 
 import type { StrayJobRow } from '../../../protocol/api/guests.ts'
-import type { Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { instant, jsonText, printable, table } from '../../base/output.ts'
+import { printResult, type Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
+import { instant, printable, table } from '../../base/output.ts'
 
 export async function showHistory(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const [, who, ...more] = args.words
   if (who === undefined || more.length > 0) {
     throw usageFailure('expected: gridnode guests who ACCOUNT|ID|USER@SITE [--at TIME]')
@@ -44,8 +44,7 @@ export async function showHistory(context: Context): Promise<number> {
     hidden > 0 ? `and ${hidden} older records; select a time with --at\n` : '',
     total === 0 ? noRecordText(who, at) : '',
   ]
-  await terminal.out.write(json ? jsonText(history) : parts.filter((part) => part).join('\n'))
-  return exitCodes.done
+  return printResult(context, history, () => parts.filter((part) => part).join('\n'))
 }
 
 /** Without the hint, a bare user name or a shortened job ID would seem to have run nothing. */

@@ -10,7 +10,7 @@ import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
-import { CommandFailure, failure, usageFailure } from '../../base/failure.ts'
+import { failure, hasCode, usageFailure } from '../../base/failure.ts'
 import { jsonText, plural } from '../../base/output.ts'
 import { lightAudit, type LightReport } from '../../verify/light-audit.ts'
 import { checkLogs } from './verify.ts'
@@ -81,7 +81,7 @@ async function runLightAudit(
       api.call('GET /v1/ledger/receipt', { query: { entry: sid } }).then(
         ({ proof }) => proof,
         (error: unknown) => {
-          if (error instanceof CommandFailure && error.code === 'not_found') return undefined
+          if (hasCode(error, 'not_found')) return undefined
           throw error
         },
       ),
@@ -127,7 +127,7 @@ function siteFiles(client: Client, site: string, signal: AbortSignal): LogFiles 
           if (size > bytesMax) break
         }
       } catch (error) {
-        if (error instanceof CommandFailure && error.code === 'not_found') return undefined
+        if (hasCode(error, 'not_found')) return undefined
         throw error
       }
       return Buffer.concat(parts).subarray(0, bytesMax + 1)

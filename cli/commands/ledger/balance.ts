@@ -17,12 +17,12 @@ import {
   openLedgers,
   requireMember,
   selectLedger,
-  siteArgument,
   walkLedger,
   type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
-import { wrap, type Command, type Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
+import { siteArgument } from '../../base/argument-values.ts'
+import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
 import { plural, table } from '../../base/output.ts'
 
 export const balance: Command = {
@@ -52,7 +52,7 @@ export const balance: Command = {
 }
 
 async function runBalance(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const directories = args.list('from')
   const isNetting = args.flag('netting')
   if (isNetting && directories.length === 0) {
@@ -68,8 +68,7 @@ async function runBalance(context: Context): Promise<number> {
   if (isNetting) {
     const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)
-    await terminal.out.write(json ? plainJson(netting) : nettingText(context, netting, debts))
-    return exitCodes.done
+    return printResult(context, netting, () => nettingText(context, netting, debts))
   }
   const ledger = selectLedger(sources, { as: args.value('as'), other })
   const ages = openDebtAges(ledger.site)
@@ -94,12 +93,11 @@ async function runBalance(context: Context): Promise<number> {
       : balanceText(context, ledger.site, rows) + debtAgeText(context, rows),
     allocationText(context, allocations) + debtAgeText(context, allocations),
   ]
-  await terminal.out.write(
-    json
-      ? plainJson({ site: ledger.site, balances: rows, total: totalOf(rows), allocations })
-      : parts.filter(Boolean).join('\n'),
+  return printResult(
+    context,
+    { site: ledger.site, balances: rows, total: totalOf(rows), allocations },
+    () => parts.filter(Boolean).join('\n'),
   )
-  return exitCodes.done
 }
 
 /** Signed amounts. A positive amount is owed to this site. */
@@ -228,9 +226,4 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
     `${amountText(netting.cleared)} cr of ${plural(debts.length, 'debt')}\n` +
     `${wrap(caution, 80).join('\n')}\n`
   )
-}
-
-function plainJson(value: unknown): string {
-  const plain = (_: string, one: unknown): unknown => (typeof one === 'bigint' ? String(one) : one)
-  return `${JSON.stringify(value, plain, 2)}\n`
 }

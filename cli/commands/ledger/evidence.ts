@@ -10,7 +10,7 @@ import {
   evidenceBytesMax,
   type ProvenMisbehavior,
 } from '../../../protocol/rules/ledger/evidence.ts'
-import { wrap, type Command, type Context } from '../../base/command.ts'
+import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { instant, jsonText, printable, table } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
@@ -53,7 +53,7 @@ async function runEvidence(context: Context): Promise<number> {
 }
 
 async function list(context: Context, arg: string | undefined): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const all = await context.client().call('GET /v1/evidence')
   const rows =
     arg === undefined
@@ -70,8 +70,7 @@ async function list(context: Context, arg: string | undefined): Promise<number> 
   }
   const file = args.value('export')
   if (file !== undefined) return exportDocument(context, rows, file)
-  await terminal.out.write(json ? jsonText(rows) : rowsText(context, rows))
-  return exitCodes.done
+  return printResult(context, rows, () => rowsText(context, rows))
 }
 
 function rowsText(context: Context, rows: readonly EvidenceRow[]): string {
@@ -130,7 +129,7 @@ async function exportDocument(
 }
 
 async function check(context: Context, positionals: readonly string[]): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const directories = args.list('ledger')
   const [file, ...more] = positionals
   if (file === undefined || more.length > 0 || directories.length === 0) {
@@ -151,8 +150,7 @@ async function check(context: Context, positionals: readonly string[]): Promise<
           detail,
       )
     }
-    await terminal.out.write(json ? jsonText(checked.value) : proofText(context, checked.value))
-    return exitCodes.done
+    return printResult(context, checked.value, () => proofText(context, checked.value))
   } catch (error) {
     if (stop.signal.aborted) return exitCodes.interrupted
     if (error instanceof CommandFailure) throw error

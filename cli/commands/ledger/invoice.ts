@@ -16,11 +16,11 @@ import {
   openLedgers,
   requireMember,
   selectLedger,
-  siteArgument,
   walkLedger,
   type LedgerSource,
 } from '../../accounting/open-ledgers.ts'
 import { parsePeriod, type NamedPeriod } from '../../accounting/period.ts'
+import { siteArgument } from '../../base/argument-values.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 

@@ -3,11 +3,11 @@
 
 import { resolve } from 'node:path'
 import type { LedgerEntryRow } from '../../../protocol/api/ledger.ts'
-import { compareBytes, parseSiteName } from '../../../protocol/base/ids.ts'
+import { compareBytes } from '../../../protocol/base/ids.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
-import { parseCredits } from '../../../protocol/base/units.ts'
+import { creditsArgument, expectArguments, siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
-import { wrap, type Command, type Context } from '../../base/command.ts'
+import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { credits, cut, jsonText, plural, printable, table } from '../../base/output.ts'
 import { receipt } from './receipt.ts'
@@ -151,16 +151,6 @@ async function runLedger(context: Context): Promise<number> {
   }
 }
 
-function expectArguments(
-  positionals: readonly string[],
-  names: readonly string[],
-): readonly string[] {
-  if (positionals.length === names.length) return positionals
-  const expected = names.length === 0 ? 'no arguments' : names.join(' and ')
-  const got = positionals.length === 0 ? 'nothing' : positionals.join(' ')
-  throw usageFailure(`expected ${expected}, got ${got}`)
-}
-
 async function summary(context: Context, _positionals: readonly string[]): Promise<number> {
   const { terminal, json, style } = context
   const response = await context.client().call('GET /v1/ledger')
@@ -200,7 +190,7 @@ async function summary(context: Context, _positionals: readonly string[]): Promi
 }
 
 async function entries(context: Context, _positionals: readonly string[]): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const limit = numberOption(args, 'limit', {}) ?? 20
   let from = numberOption(args, 'from', { min: 0 })
   if (from === undefined) {
@@ -208,8 +198,7 @@ async function entries(context: Context, _positionals: readonly string[]): Promi
     from = Math.max(0, count - limit)
   }
   const rows = await context.client().call('GET /v1/ledger/entries', { query: { from, limit } })
-  await terminal.out.write(json ? jsonText(rows) : entriesText(context, rows))
-  return exitCodes.done
+  return printResult(context, rows, () => entriesText(context, rows))
 }
 
 function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string {
@@ -264,34 +253,29 @@ function fullEntryText(context: Context, row: LedgerEntryRow): string {
 }
 
 async function exportLedger(context: Context, [named]: readonly string[]): Promise<number> {
-  const { terminal, json } = context
+  const { terminal } = context
   const directory = resolve(terminal.cwd, named!)
   const response = await context.client().call('POST /v1/ledger/export', { body: { directory } })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `${plural(response.entries, 'entry', 'entries')} written to ${response.directory}, root ` +
-          `hash\n  ${response.rootHash}\nverify the export with: gridnode verify ${shellWord(named!)}\n`,
+  return printResult(
+    context,
+    response,
+    () =>
+      `${plural(response.entries, 'entry', 'entries')} written to ${response.directory}, root ` +
+      `hash\n  ${response.rootHash}\nverify the export with: gridnode verify ${shellWord(named!)}\n`,
   )
-  return exitCodes.done
 }
 
 async function setCreditLimit(context: Context, positionals: readonly string[]): Promise<number> {
-  const { terminal, json } = context
-  const [site = '', text = ''] = positionals
-  if (parseSiteName(site) === undefined) {
-    throw usageFailure(`expected a site name such as b.example, got '${site}'`)
-  }
+  const [name, text = ''] = positionals
+  const site = siteArgument(name)
   if (text === 'default') return requestStatement(context, { verb: 'credit_default', site })
-  const limit = parseCredits(text)
-  if (limit === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
-  const body = { site, limit: String(limit) }
+  const limit = creditsArgument(text)
+  const body = { site, limit }
   const response = await context.client().call('POST /v1/credit', { body })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `${site} may owe this site up to ${credits(String(limit))} ` +
-          `cr\n  statement ${response.sid}\n`,
+  return printResult(
+    context,
+    response,
+    () =>
+      `${site} may owe this site up to ${credits(limit)} ` + `cr\n  statement ${response.sid}\n`,
   )
-  return exitCodes.done
 }

@@ -18,7 +18,7 @@ import {
 } from '../../../protocol/base/tlog-proof.ts'
 import { logVerifier } from '../../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Context } from '../../base/command.ts'
+import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { jsonText } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
@@ -39,7 +39,7 @@ export async function receipt(context: Context, positionals: readonly string[]):
 }
 
 async function show(context: Context, entry: string): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   if (!/^([0-9a-f]{64}|[0-9]{1,15})$/.test(entry)) {
     throw usageFailure(`expected a statement id or an entry index, got '${entry}'`)
   }
@@ -55,11 +55,10 @@ async function show(context: Context, entry: string): Promise<number> {
     `${response.siteIndex} of ${response.site}\n`
   const where =
     out === undefined ? `\n${response.proof}` : `  written to ${out} and ${out}${entrySuffix}\n`
-  await terminal.out.write(json ? jsonText(response) : `${heading}${where}`)
-  return exitCodes.done
+  return printResult(context, response, () => `${heading}${where}`)
 }
 
-function writeFailure(out: string): (cause: unknown) => never {
+export function writeFailure(out: string): (cause: unknown) => never {
   return (cause) => {
     const why = messageOf(cause)
     throw failure('exists', `cannot write ${out}: ${why}; specify a file that does not exist`)

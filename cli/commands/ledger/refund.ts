@@ -2,10 +2,10 @@
 // an allowance once.
 
 import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
-import { parseCredits } from '../../../protocol/base/units.ts'
-import type { Command, Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { jsonText, printable } from '../../base/output.ts'
+import { creditsArgument } from '../../base/argument-values.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
 
 const reason = {
   kind: 'value',
@@ -35,7 +35,7 @@ export const refund: Command = {
           `'${context.args.words.join(' ')}'`,
       )
     }
-    const amount = credits === undefined ? undefined : amountOf(credits)
+    const amount = credits === undefined ? undefined : creditsArgument(credits)
     const body = { job, amount, reason: requiredReason(context) }
     return printAdjustment(context, await context.client().call('POST /v1/refunds', { body }))
   },
@@ -69,17 +69,11 @@ export const topup: Command = {
     const body = {
       payer: user === undefined ? 'project' : 'user',
       name: user ?? project!,
-      amount: amountOf(args.words.join(' ')),
+      amount: creditsArgument(args.words.join(' ')),
       reason: requiredReason(context),
     } as const
     return printAdjustment(context, await context.client().call('POST /v1/topups', { body }))
   },
-}
-
-function amountOf(text: string): string {
-  const amount = parseCredits(text)
-  if (amount === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
-  return String(amount)
 }
 
 function requiredReason({ args }: Context): string {
@@ -89,8 +83,5 @@ function requiredReason({ args }: Context): string {
 }
 
 async function printAdjustment(context: Context, response: AdjustmentResponse): Promise<number> {
-  await context.terminal.out.write(
-    context.json ? jsonText(response) : `${printable(response.detail)}\n`,
-  )
-  return exitCodes.done
+  return printResult(context, response, () => `${printable(response.detail)}\n`)
 }

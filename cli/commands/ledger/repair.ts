@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { wrap, type Command, type Context } from '../../base/command.ts'
+import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { jsonText, plural } from '../../base/output.ts'
 import { requireLocal } from '../../base/site-selection.ts'
@@ -130,16 +130,16 @@ async function printRecovered(
 }
 
 export async function rotateKeys(context: Context): Promise<number> {
-  const { directory, json, terminal } = context
+  const { directory } = context
   requireLocal(directory, 'ledger rotate')
   const { rotate } = await import('../../../node/site/repair.ts')
   const done = await rotate({ directory, rootKey: rootKeyOf(context) })
-  await terminal.out.write(
-    json
-      ? jsonText(done)
-      : `${done.site} has new statement and witness keys in ${done.keys}. Existing signatures ` +
-          'remain valid;\neach peer rejects new signatures by the old keys as soon as it is ' +
-          `notified\n${backupReminder(context, done.keys)}\nnext: ${context.suggest('start')}\n`,
+  return printResult(
+    context,
+    done,
+    () =>
+      `${done.site} has new statement and witness keys in ${done.keys}. Existing signatures ` +
+      'remain valid;\neach peer rejects new signatures by the old keys as soon as it is ' +
+      `notified\n${backupReminder(context, done.keys)}\nnext: ${context.suggest('start')}\n`,
   )
-  return exitCodes.done
 }

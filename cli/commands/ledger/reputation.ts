@@ -15,14 +15,14 @@ import {
   openLedgers,
   requireMember,
   selectLedger,
-  siteArgument,
   walkLedger,
   type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
 import { parseDay } from '../../accounting/period.ts'
+import { siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
-import { wrap, type Command, type Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
+import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
 import { credits, instant, plural, table } from '../../base/output.ts'
 
 export const reputation: Command = {
@@ -65,7 +65,7 @@ export const reputation: Command = {
 }
 
 async function runReputation(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const subject = siteArgument(args.words[0])
   const directories = args.list('from')
   const more = args.words.slice(1)
@@ -76,12 +76,9 @@ async function runReputation(context: Context): Promise<number> {
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
   const sources = await openLedgers(context, [...directories, ...more])
   const scores = await scoreAll(context, sources, subject, asOfEpochMs)
-  await terminal.out.write(
-    json
-      ? reputationJson(scores)
-      : scores.map((score) => reputationText(context, score, shown)).join('\n'),
+  return printResult(context, scores, () =>
+    scores.map((score) => reputationText(context, score, shown)).join('\n'),
   )
-  return exitCodes.done
 }
 
 function asOf({ args, terminal }: Context): number {
@@ -155,12 +152,6 @@ async function scoreAll(
 async function isChallenged(context: Context, subject: SiteName): Promise<boolean> {
   const peers = await context.client().call('GET /v1/peers')
   return peers.some(({ site, challenged }) => site === subject && challenged === true)
-}
-
-function reputationJson(scores: readonly Reputation[]): string {
-  const plain = (_: string, value: unknown): unknown =>
-    typeof value === 'bigint' ? String(value) : value
-  return `${JSON.stringify(scores, plain, 2)}\n`
 }
 
 function reputationText(context: Context, found: Reputation, shown: number): string {

@@ -8,10 +8,11 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
-import type { Context } from '../../base/command.ts'
-import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
+import { printResult, type Context } from '../../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { jsonText, plural, table } from '../../base/output.ts'
 import { jobArgument } from '../../jobs/job-name.ts'
+import { writeFailure } from './receipt.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
   const response = await client().call('POST /v1/ledger/snapshot', { body: {} })
@@ -25,7 +26,7 @@ export async function snapshot({ client, terminal, json }: Context): Promise<num
 }
 
 export async function prune(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const below = args.value('below') ?? ''
   if (!/^[0-9]{1,15}$/.test(below)) {
     throw usageFailure('--below INDEX is required: the first entry to retain')
@@ -45,12 +46,11 @@ export async function prune(context: Context): Promise<number> {
       ...(seconds !== undefined && { retention_seconds: seconds }),
     },
   })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `pruned the entries below ${response.below}; they remain in the mirrors\n`,
+  return printResult(
+    context,
+    response,
+    () => `pruned the entries below ${response.below}; they remain in the mirrors\n`,
   )
-  return exitCodes.done
 }
 
 export async function digest(context: Context, arg: string): Promise<number> {
@@ -126,10 +126,7 @@ export async function documents(context: Context, arg: string): Promise<number> 
   const text = response.lines.map((line) => `${line}\n`).join('')
   if (out !== undefined) {
     await writeFile(resolve(terminal.cwd, out), text, { flag: 'wx', mode: 0o600 }).catch(
-      (cause: unknown) => {
-        const why = messageOf(cause)
-        throw failure('exists', `cannot write ${out}: ${why}; specify a file that does not exist`)
-      },
+      writeFailure(out),
     )
   }
   if (json) await terminal.out.write(jsonText(response))

@@ -7,12 +7,11 @@ import { resolve } from 'node:path'
 import type { IssuedResponse, OpenRow } from '../../../protocol/api/ledger.ts'
 import type { StatementBody } from '../../../protocol/api/request-bodies.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { parseSiteName } from '../../../protocol/base/ids.ts'
-import { parseCredits } from '../../../protocol/base/units.ts'
+import { creditsArgument, expectArguments, siteArgument } from '../../base/argument-values.ts'
 import type { OptionTable } from '../../base/arguments.ts'
-import type { Context } from '../../base/command.ts'
+import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
-import { age, credits, jsonText, plural, printable, table } from '../../base/output.ts'
+import { age, credits, day, jsonText, plural, printable, table } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
   contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },
@@ -92,8 +91,8 @@ export const statementActions: Readonly<Record<string, Run>> = {
         amount: creditsArgument(amount),
       })
     }
-    const day = new Date(context.terminal.nowEpochMs()).toISOString().slice(0, 10)
-    const reference = context.args.value('reference') ?? `forgiven ${day}`
+    const today = day(context.terminal.nowEpochMs())
+    const reference = context.args.value('reference') ?? `forgiven ${today}`
     return requestStatement(context, {
       verb: 'forgive_balance',
       site: siteArgument(target),
@@ -177,33 +176,12 @@ function settle(context: Context, positionals: readonly string[]): Promise<numbe
   })
 }
 
-function expectArguments(
-  positionals: readonly string[],
-  names: readonly string[],
-  min = names.length,
-): readonly string[] {
-  if (positionals.length >= min && positionals.length <= names.length) return positionals
-  const got = positionals.length === 0 ? 'nothing' : positionals.join(' ')
-  throw usageFailure(`expected ${names.join(' and ')}, got ${got}`)
-}
-
 function holdArgument(arg: string | undefined): string {
   if (arg !== undefined && /^[0-9a-f]{4,64}$/.test(arg)) return arg
   throw usageFailure(
     "expected at least 4 digits of a statement or tranche id, as shown by 'ledger open', got " +
       `'${arg}'`,
   )
-}
-
-function siteArgument(arg: string | undefined): string {
-  if (arg !== undefined && parseSiteName(arg) !== undefined) return arg
-  throw usageFailure(`expected a site name such as b.example, got '${arg}'`)
-}
-
-function creditsArgument(text: string | undefined): string {
-  const amount = text === undefined ? undefined : parseCredits(text)
-  if (amount !== undefined) return String(amount)
-  throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
 }
 
 function requiredOption({ args }: Context, name: string): string {
@@ -248,10 +226,8 @@ export async function printIssued(
 
 async function listOpen(context: Context, positionals: readonly string[]): Promise<number> {
   expectArguments(positionals, [])
-  const { terminal, json } = context
   const rows = await context.client().call('GET /v1/ledger/open')
-  await terminal.out.write(json ? jsonText(rows) : openText(context, rows))
-  return exitCodes.done
+  return printResult(context, rows, () => openText(context, rows))
 }
 
 function openText(context: Context, rows: readonly OpenRow[]): string {

@@ -69,7 +69,7 @@ export async function checkLogs(
 ): Promise<number> {
   const { terminal, json } = context
   const { adjust = (report) => report, all = false, documents = [] } = options
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const stop = new AbortController()
   const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
   const sinceEpochMs = terminal.nowEpochMs()

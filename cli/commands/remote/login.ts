@@ -19,7 +19,7 @@ import {
 } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { encodeLoginKey } from '../../../protocol/rules/jobs/users/token.ts'
 import { siteClient } from '../../base/client.ts'
-import type { Command, Context } from '../../base/command.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
 import {
   exitCodes,
   failure,
@@ -29,7 +29,7 @@ import {
   unreachable,
   usageFailure,
 } from '../../base/failure.ts'
-import { day, jsonText, printable } from '../../base/output.ts'
+import { day, printable } from '../../base/output.ts'
 import { connectToAny, describeGateway } from '../../base/remote/connection.ts'
 import { loginKeyPath, readRemoteSite } from '../../base/remote/site-files.ts'
 import { runBySsh } from '../../base/remote/ssh.ts'
@@ -76,7 +76,7 @@ const waitMsMax = 15 * 60_000
 const describeMs = 20_000
 
 async function runLogin(context: Context): Promise<number> {
-  const { terminal, args, json } = context
+  const { terminal, args } = context
   if (args.value('dir') !== undefined) throw usageFailure('login does not take --dir')
   const remote = await findSite(addressesOf(args.words), terminal)
   const directory = join(loginsDirectory(terminal), remote.site)
@@ -106,10 +106,10 @@ async function runLogin(context: Context): Promise<number> {
   writeFileSync(pending, formatRemoteSite({ ...remote, user }), { mode: 0o600, flush: true })
   renameSync(pending, complete)
   const until = untilEpochMs === undefined ? '' : ` until ${day(untilEpochMs)}`
-  await terminal.out.write(
-    json
-      ? jsonText({ site: remote.site, user, untilEpochMs, directory })
-      : `You are ${user} at ${remote.site}${until}.\n`,
+  await printResult(
+    context,
+    { site: remote.site, user, untilEpochMs, directory },
+    () => `You are ${user} at ${remote.site}${until}.\n`,
   )
   await warnOfPrecedence(terminal, directory)
   return exitCodes.done
@@ -215,7 +215,7 @@ async function warnOfPrecedence(terminal: Terminal, directory: string): Promise<
 }
 
 async function runLogout(context: Context): Promise<number> {
-  const { terminal, args, json } = context
+  const { terminal, args } = context
   const directory = loginToEnd(context)
   const file = [remoteSiteFile, pendingFile].map((name) => join(directory, name)).find(existsSync)
   const site = basename(directory)
@@ -238,8 +238,7 @@ async function runLogout(context: Context): Promise<number> {
     )
   }
   rmSync(directory, { recursive: true })
-  await terminal.out.write(json ? jsonText({ site, isRevoked }) : `Logged out of ${site}.\n`)
-  return exitCodes.done
+  return printResult(context, { site, isRevoked }, () => `Logged out of ${site}.\n`)
 }
 
 /** Returns only a directory that `login` has created, because it is deleted. */

@@ -20,7 +20,7 @@ import {
 } from '../../../protocol/rules/jobs/users/token.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { signVouch, vouchOutlastsMs } from '../../../protocol/rules/jobs/users/vouch.ts'
-import type { Command, Context } from '../../base/command.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, credits, day, jsonText, plural, table } from '../../base/output.ts'
 import { freshSeed, openUser } from '../../base/user-key.ts'
@@ -189,9 +189,7 @@ async function alter(context: Context, name: string, owner: Owner): Promise<void
   if (budget === undefined)
     throw usageFailure('expected: gridnode token alter NAME --budget CREDITS')
   const row = await requestKeys(context, { kind: 'alter_token', name, budget, ...owner })
-  await context.terminal.out.write(
-    context.json ? jsonText(row) : `altered token ${name}: ${budgetText(row)}\n`,
-  )
+  await printResult(context, row, () => `altered token ${name}: ${budgetText(row)}\n`)
 }
 
 function budgetText({ budget, left }: TokenRow): string {
@@ -218,7 +216,7 @@ async function createSecret(
   const secret = secretOf(context, keyPairFromSeed(seed), { site, key })
   const row = await register(secret)
   const word = encodeToken({ site, key, addresses, user: row.user, seed })
-  await terminal.out.write(json ? jsonText({ ...row, token: word }) : `${word}\n`)
+  await printResult(context, { ...row, token: word }, () => `${word}\n`)
   const budget = row.scope === 'read' ? '' : `, ${budgetText(row)}`
   const until = clockText(row.untilEpochMs, terminal.nowEpochMs())
   if (!json) {
@@ -266,7 +264,7 @@ function secretOf(
 async function remove(context: Context, name: string, owner: Owner): Promise<void> {
   const done = await requestKeys(context, { kind: 'remove_token', name, ...owner })
   const jobs = done.openJobs === 0 ? '' : `; ${plural(done.openJobs, 'active job')} will continue`
-  await context.terminal.out.write(context.json ? jsonText(done) : `${done.detail}${jobs}\n`)
+  await printResult(context, done, () => `${done.detail}${jobs}\n`)
 }
 
 async function list(context: Context, owner: Owner): Promise<void> {

@@ -55,11 +55,7 @@ export async function readBatchInputs(
     return { snapshot: packSnapshot({ ...manifest, files }, chunks), manifest }
   }
   const placed = placedBelow(below, data)
-  const snapshot = await packWithData(
-    placed,
-    { ...listing, archives },
-    liveLine(terminal.err, () => terminal.nowEpochMs()),
-  )
+  const snapshot = await packWithData(placed, { ...listing, archives }, liveLine(terminal))
   return { snapshot, manifest }
 }
 

@@ -14,7 +14,7 @@ import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, failure, messageOf } from '../../base/failure.ts'
+import { failure, hasCode, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { openPathRules, type PathRules } from '../../submit/share/path-rules.ts'
@@ -95,7 +95,7 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
     if (row.endedEpochMs === undefined) return
     records.put({ ...record, whole: true })
   } catch (error) {
-    if (error instanceof CommandFailure && error.code === 'unreachable') throw error
+    if (hasCode(error, 'unreachable')) throw error
     const message = messageOf(error)
     await warn(context, `job ${decimalOf(row.job)}: cannot copy results back yet: ${message}`)
   }
@@ -123,7 +123,7 @@ async function copyTaskBack(context: Context, one: Task): Promise<Messages> {
     tree = await client.call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
   } catch (error) {
     // The task never ran, or its results could not be fetched. There is nothing to copy.
-    if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
+    if (!hasCode(error, 'not_found')) throw error
     const notes = row.isPurged ? ['its results were purged before they were copied back'] : []
     return { notes, conflicts: [] }
   }

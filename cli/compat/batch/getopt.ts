@@ -22,8 +22,6 @@ export interface GetoptRules {
   readonly command: string
   /** `jobs j =`, `noheader h`, `long l ?`: name, letter or `-`, and whether it takes a value. */
   readonly options: readonly string[]
-  /** Stops option parsing at the first operand. */
-  readonly stopAtOperand?: boolean
   /** Options are single-dash long options. */
   readonly words?: boolean
   /** With `words`, a value may be attached to its option, as in `-ualice`. */
@@ -63,9 +61,7 @@ export function getopt(args: readonly string[], rules: GetoptRules): Parsed {
     const isOption = /^-./.test(word)
     if (!isOption) {
       operands.push(word)
-      if (!rules.stopAtOperand) continue
-      operands.push(...args.slice(at + 1))
-      break
+      continue
     }
     if (rules.words) {
       const named = word.slice(1)

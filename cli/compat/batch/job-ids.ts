@@ -2,8 +2,8 @@
 // one array task, or a set of tasks.
 
 import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
-import { limits } from '../../../protocol/base/limits.ts'
-import { addRanges, emptyRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
+import { addRanges, emptyRanges, type Ranges } from '../../../protocol/base/ranges.ts'
+import { readArrayPart } from '../../../protocol/scripts/options/array-part.ts'
 
 export interface NamedJob {
   readonly job: string
@@ -49,19 +49,9 @@ export function readId(text: string): NamedJob | undefined {
 export function readTasks(list: string): Ranges | undefined {
   let tasks = emptyRanges
   for (const part of list.replace(/%\d+$/, '').split(',')) {
-    const match = /^(\d{1,9})(?:-(\d{1,9})(?::(\d{1,9}))?)?$/.exec(part)
-    if (!match) return undefined
-    const first = Number(match[1])
-    const [last, step] = [Number(match[2] ?? first), Number(match[3] ?? 1)]
-    if (last < first || step === 0) return undefined
-    const count = Math.floor((last - first) / step) + 1
-    if (step > 1 && count > limits.tasksPerJob) return undefined
-    tasks = addRanges(
-      tasks,
-      step === 1
-        ? [[first, last]]
-        : rangesOf(Array.from({ length: count }, (_, at) => first + at * step)),
-    )
+    const ranges = readArrayPart(part)
+    if (ranges === undefined || ranges === 'too_many') return undefined
+    tasks = addRanges(tasks, ranges)
   }
   return tasks
 }

@@ -8,7 +8,8 @@
 import { inParallel } from '../../../node/system/parallel.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { CommandFailure, hasCode } from '../../base/failure.ts'
+import { noLine } from '../../base/progress.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { requestControl } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
@@ -22,7 +23,6 @@ export const rescanDelayMs = 1_000
 /** Delay after which a job starts if its directory is not rescanned. */
 export const startDelayMs = 10_000
 const concurrentRequests = 8
-const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 /** Converts a listing to its stored form, with the digest, mode and time of each file. */
 export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
@@ -104,7 +104,7 @@ async function rescanDirectory(
       now = { tree: snapshot.treeHash, bytes: snapshot.sizeBytes, listing }
     }
   } catch (error) {
-    const isChanging = error instanceof CommandFailure && error.code === 'inputs_changed'
+    const isChanging = hasCode(error, 'inputs_changed')
     // Files are still being written; retry in the next round.
     if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return false
   }

@@ -380,11 +380,6 @@ export function idsOfLines(selected: readonly Line[], all: readonly Line[]): rea
   })
 }
 
-/** Returns the number of tasks in a line. */
-export function tasksOf(line: Line): number {
-  return line.waiting === '' ? 1 : rangesSize(rangesIn(line))
-}
-
 export function elapsedSeconds(line: Line, nowEpochMs: number): number {
   if (line.startedEpochMs === undefined) return 0
   const end = line.endedEpochMs ?? nowEpochMs

@@ -58,6 +58,19 @@ interface Conventions {
   defaultStreams(name: string, array: boolean): { readonly out: string; readonly error: string }
 }
 
+/** PBS and TORQUE differ only in the character before the array index in the names of streams. */
+const pbsConventions = (separator: string): Conventions => ({
+  command: 'qsub',
+  shell: '/bin/bash',
+  commandLine: false,
+  stdinName: 'STDIN',
+  appends: false,
+  defaultStreams(name, array) {
+    const tail = array ? `${separator}^array_index^` : ''
+    return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
+  },
+})
+
 const conventionsByDialect: Readonly<Record<Dialect, Conventions>> = {
   slurm: {
     command: 'sbatch',
@@ -70,28 +83,8 @@ const conventionsByDialect: Readonly<Record<Dialect, Conventions>> = {
       return { out, error: out }
     },
   },
-  pbs: {
-    command: 'qsub',
-    shell: '/bin/bash',
-    commandLine: false,
-    stdinName: 'STDIN',
-    appends: false,
-    defaultStreams(name, array) {
-      const tail = array ? '.^array_index^' : ''
-      return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
-    },
-  },
-  torque: {
-    command: 'qsub',
-    shell: '/bin/bash',
-    commandLine: false,
-    stdinName: 'STDIN',
-    appends: false,
-    defaultStreams(name, array) {
-      const tail = array ? '-^array_index^' : ''
-      return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
-    },
-  },
+  pbs: pbsConventions('.'),
+  torque: pbsConventions('-'),
   grid_engine: {
     command: 'qsub',
     shell: '/bin/bash',

@@ -18,7 +18,7 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { printable } from '../../base/output.ts'
-import { liveLine } from '../../base/progress.ts'
+import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
@@ -71,8 +71,6 @@ export interface Submitted {
 
 /** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
-
-const noLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
   const { merged } = optionLayers({
@@ -134,7 +132,7 @@ async function submitOnce(
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
   const { share } = planned
-  const line = liveLine(terminal.err, () => terminal.nowEpochMs())
+  const line = liveLine(terminal)
   const { roots, archives, options: shared } = await sendLayers(context, planned, line)
   const { snapshot, manifest } = await readBatchInputs(context, planned, {
     directory,

@@ -1,5 +1,7 @@
 // Formats values that appear in the output of several batch systems.
 
+import { two } from '../../base/output.ts'
+
 /** Formats a time in the local time zone, as Slurm prints it. */
 export function slurmInstant(epochMs: number): string {
   const at = new Date(epochMs)
@@ -7,10 +9,6 @@ export function slurmInstant(epochMs: number): string {
     `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}T` +
     `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`
   )
-}
-
-export function two(number: number): string {
-  return String(number).padStart(2, '0')
 }
 
 /** Formats a time as `Fri Nov 20 18:00:00 2026`, in the local time zone. */

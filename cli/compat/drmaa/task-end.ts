@@ -3,7 +3,7 @@
 
 import { join, relative } from 'node:path'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { hasCode } from '../../base/failure.ts'
 import { endRecordName } from '../batch/records.ts'
 import type { Line } from '../batch/rows.ts'
 
@@ -43,7 +43,7 @@ async function readEndRecord(context: Context, { row, record, task }: Line): Pro
       if (text.length > recordBytesMax) break
     }
   } catch (error) {
-    if (!(error instanceof CommandFailure && error.code === 'not_found')) throw error
+    if (!hasCode(error, 'not_found')) throw error
   }
   return text.trim()
 }

@@ -181,19 +181,17 @@ export async function bqueues(context: Context, args: readonly string[]): Promis
   return exitCodes.done
 }
 
+/** Returns the offers of the named sites, or of all sites if none is named. */
+async function namedHosts(context: Context, names: readonly string[]) {
+  const offers = await context.client().call('GET /v1/offers')
+  const rows = offers.filter(({ site }) => names.length === 0 || names.includes(site))
+  if (rows.length > 0) return rows
+  throw new CommandFailure(unknownCode, 'not_found', `${names.join(' ')}: Bad host name`)
+}
+
 export async function bhosts(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, { command: 'bhosts', words: true, options: ['l -', 'w -', 'X -'] })
-  const offers = await context.client().call('GET /v1/offers')
-  const rows = offers.filter(
-    ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
-  )
-  if (rows.length === 0) {
-    throw new CommandFailure(
-      unknownCode,
-      'not_found',
-      `${parsed.operands.join(' ')}: Bad host name`,
-    )
-  }
+  const rows = await namedHosts(context, parsed.operands)
   const head = 'HOST_NAME          STATUS       JL/U    MAX  NJOBS    RUN  SSUSP  USUSP    RSV \n'
   await context.terminal.out.write(
     head +
@@ -214,17 +212,7 @@ export async function bhosts(context: Context, args: readonly string[]): Promise
 /** Shows the static resources of each site. bhosts shows the load. */
 export async function lshosts(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, { command: 'lshosts', words: true, options: ['w -', 'l -', 'T -'] })
-  const offers = await context.client().call('GET /v1/offers')
-  const rows = offers.filter(
-    ({ site }) => parsed.operands.length === 0 || parsed.operands.includes(site),
-  )
-  if (rows.length === 0) {
-    throw new CommandFailure(
-      unknownCode,
-      'not_found',
-      `${parsed.operands.join(' ')}: Bad host name`,
-    )
-  }
+  const rows = await namedHosts(context, parsed.operands)
   const head = 'HOST_NAME      type    model  cpuf ncpus maxmem maxswp server RESOURCES\n'
   await context.terminal.out.write(
     head +

@@ -1,9 +1,9 @@
 // Defines the job fields of bjobs: the name for `-o`, the heading, the default width, and the
 // value.
 
+import { two } from '../../base/output.ts'
 import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
-import { two } from '../batch/value-text.ts'
 
 export interface LsfField {
   readonly name: string

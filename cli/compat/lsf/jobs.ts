@@ -120,6 +120,13 @@ function matchesFilters(line: Line, parsed: Parsed, named: boolean): boolean {
   const chosen = filters.filter(([name]) => parsed.has(name))
   return (
     (chosen.length > 0 ? chosen.some(([, is]) => is) : named || parsed.has('a') || !ended) &&
+    matchesAttributes(line, parsed)
+  )
+}
+
+/** Applies the options that select jobs by queue, name, host and project. */
+function matchesAttributes(line: Line, parsed: Parsed): boolean {
+  return (
     (!parsed.has('q') || (line.row.queue || lsfQueue) === parsed.value('q')) &&
     isNamed(line, parsed.value('J')) &&
     (!parsed.has('m') || line.site === parsed.value('m')) &&
@@ -368,11 +375,8 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
     return (
       endedStates.has(line.state) &&
       matchesOutcome &&
-      isNamed(line, parsed.value('J')) &&
       (owner === 'all' || line.row.user === owner) &&
-      (!parsed.has('q') || (line.row.queue || lsfQueue) === parsed.value('q')) &&
-      (!parsed.has('m') || line.site === parsed.value('m')) &&
-      (!parsed.has('P') || isSameProject(line.row.project || 'default', parsed.value('P')!))
+      matchesAttributes(line, parsed)
     )
   })
   if (lines.length === 0) {

@@ -1,6 +1,7 @@
 // Defines the job attributes of `qstat -f`: their names in OpenPBS and Torque and their values, in
 // the order in which both print them.
 
+import { two } from '../../base/output.ts'
 import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { ctime } from '../batch/value-text.ts'
@@ -200,7 +201,6 @@ function path({ line }: PbsJob, { server }: PbsView, which: 'out' | 'error'): st
 
 /** Formats a duration as `HH:MM:SS`; the hours may exceed 24. */
 export function pbsTime(seconds: number): string {
-  const two = (number: number): string => String(number).padStart(2, '0')
   return (
     `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:` + two(seconds % 60)
   )

@@ -4,7 +4,7 @@
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import type { Line } from '../batch/rows.ts'
 
@@ -29,7 +29,7 @@ export async function sitesOfClusters(
   const info = await client.call('GET /v1/info')
   const members = await client.call('GET /v1/peers').catch((error: unknown) => {
     // A token can list only the offers.
-    if (!(error instanceof CommandFailure) || error.code !== 'not_allowed') throw error
+    if (!hasCode(error, 'not_allowed')) throw error
     return client.call('GET /v1/offers')
   })
   const known = [info.site, ...members.map(({ site }) => site)]

@@ -1,9 +1,10 @@
 // Defines the job fields of squeue, sacct and scontrol: the letter for `squeue --format`, the name
 // for `squeue --Format` and `sacct --format`, the heading, the width, and the value.
 
+import { two } from '../../base/output.ts'
 import { plainTaskId } from '../batch/job-ids.ts'
 import { elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
-import { slurmInstant, two } from '../batch/value-text.ts'
+import { slurmInstant } from '../batch/value-text.ts'
 import { federationCluster } from './clusters.ts'
 import { pendingReasons } from './pending-reasons.ts'
 

@@ -81,7 +81,7 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
     client: recordingOrigins(client, origins),
     signal: abort.signal,
     env: terminal.env,
-    line: liveLine(terminal.err, () => terminal.nowEpochMs()),
+    line: liveLine(terminal),
     user: () => (user ??= openUser(terminal)),
     secrets: new Map(),
     origins,

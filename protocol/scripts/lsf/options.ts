@@ -13,6 +13,7 @@ import {
   ignore,
   note,
   noteQueues,
+  recordSetting,
   recordSource,
   rejectLocal,
   selectNodes,
@@ -202,8 +203,7 @@ function takeName(reading: Reading, option: ParsedOption): void {
   if (!array.ok) return applyValue(reading, option, array)
   reading.options.push(array.value)
   recordSource(reading, 'array', option)
-  if (name === '')
-    reading.settings.push({ line: option.line, option: option.written, value: option.value })
+  if (name === '') recordSetting(reading, option)
 }
 
 /** Parses `all`, `none`, or names with optional values. `~NAME` entries are skipped. */

@@ -14,6 +14,7 @@ import {
   exclusiveNode,
   ignore,
   note,
+  recordSetting,
   recordSource,
   rejectLocal,
   selectNodes,
@@ -159,7 +160,7 @@ function conclude(
   }
   for (const option of given) {
     if (/^(x|hl|nnodes)$/.test(option.name)) continue
-    reading.settings.push({ line: option.line, option: option.written, value: option.value })
+    recordSetting(reading, option)
   }
   const memory = memoryOption(given)
   if (memory && chunks.some(({ memoryMib }) => memoryMib > 0 && memoryMib < tinyMib)) {

@@ -152,7 +152,11 @@ export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
 export function applyOption(reading: Reading, option: ParsedOption, options: JobOptions): void {
   reading.options.push(options)
   for (const key of Object.keys(options)) recordSource(reading, key as keyof JobOptions, option)
-  reading.settings.push({ line: option.line, option: option.written, value: option.value })
+  recordSetting(reading, option)
+}
+
+export function recordSetting(reading: Reading, { line, written, value }: ParsedOption): void {
+  reading.settings.push({ line, option: written, value })
 }
 
 export function recordSource(reading: Reading, key: keyof JobOptions, option: ParsedOption): void {
@@ -256,7 +260,7 @@ export function exclusiveNode(
     return undefined
   }
   recordSource(reading, 'cores', option)
-  reading.settings.push({ line: option.line, option: option.written, value: option.value })
+  recordSetting(reading, option)
   noteWhole(reading, option, `${node.cores} cores`)
   return node
 }

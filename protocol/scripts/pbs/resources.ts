@@ -16,6 +16,7 @@ import {
   ignore,
   lastWins,
   note,
+  recordSetting,
   recordSource,
   rejectLocal,
   selectNodes,
@@ -208,7 +209,7 @@ function applyNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOp
     processesOf(reading, spec.value, { word: 'ppn', packed })
   }
   for (const item of nodes.values()) {
-    reading.settings.push({ line: item.line, option: item.written, value: item.value })
+    recordSetting(reading, item)
   }
 }
 

@@ -13,6 +13,7 @@ import {
   describeLine,
   ignore,
   note,
+  recordSetting,
   recordSource,
   refuseValue,
   rejectLocal,
@@ -145,7 +146,7 @@ export function applyLayout(reading: Reading, given: OptionsByName, layout: Layo
     }
   }
   for (const item of given.values()) {
-    reading.settings.push({ line: item.line, option: item.written, value: item.value })
+    recordSetting(reading, item)
   }
   const runVariables = [
     ...variablesOf(given, tasks),

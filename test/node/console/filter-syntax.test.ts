@@ -1,10 +1,6 @@
 // Tests the syntax of the job filter, and how menus edit it.
 
-import {
-  parseFilter,
-  states,
-  withFilterValue,
-} from '../../../node/console/page/jobs/filter-syntax.ts'
+import { parseFilter, withFilterValue } from '../../../node/console/page/jobs/filter-syntax.ts'
 import { jobStates } from '../../../protocol/api/job-states.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -30,13 +26,12 @@ t('field:value terms become parameters, and other terms match part of the name',
   })
   assert.equal(asked('name:"my job" http://x'), { name: 'my job', like: 'http://x' })
   assert.equal([asked('site: name:"'), asked('')], [{}, {}])
-  assert.equal(states, jobStates)
 })
 
 t('an unknown state is reported as an error and omitted from the request', () => {
   assert.equal(parseFilter('state:broken x'), {
     params: { like: 'x' },
-    error: `state: expected ${states.join(', ')}`,
+    error: `state: expected ${jobStates.join(', ')}`,
   })
   assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
 })

@@ -8,7 +8,7 @@ import { Button, Dialog, Field as Labeled, FieldGroup } from '../shared/controls
 import { capitalized, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
-import { call, Refused } from '../shared/session.ts'
+import { asRefused, call, Refused } from '../shared/session.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
 import { toText } from './entry-text.tsx'
 import { readFields, type Field, type LedgerAction } from './ledger-actions.ts'
@@ -54,13 +54,7 @@ export function StatementDialog({
   const during = (work: Promise<void>): void => {
     setBusy(true)
     setError(undefined)
-    work
-      .catch((cause: unknown) =>
-        setError(
-          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
-        ),
-      )
-      .finally(() => setBusy(false))
+    work.catch((cause: unknown) => setError(asRefused(cause))).finally(() => setBusy(false))
   }
   const draft = async (given: Readonly<Record<string, string>>): Promise<void> => {
     const body = order.body(given)

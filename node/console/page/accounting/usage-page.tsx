@@ -7,7 +7,14 @@ import type { ReportResponse } from '../../../../protocol/api/report.ts'
 import type { AllowanceRow } from '../../../../protocol/api/users.ts'
 import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
-import { Ago, Command, Money as Amount, Table, type Column } from '../shared/components.tsx'
+import {
+  Ago,
+  Command,
+  JobLink,
+  Money as Amount,
+  Table,
+  type Column,
+} from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, lastDay, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -276,10 +283,7 @@ function monthColumns(spent: ReportResponse): readonly Column<MonthRow>[] {
 
 const jobLink = ({ job, name }: { readonly job: string; readonly name: string }): Rendered => (
   <>
-    <a class="name" href={linkTo(`jobs/${job}`)}>
-      {plain(name) || job.slice(0, 4)}
-    </a>{' '}
-    <span class="id">{job.slice(0, 4)}</span>
+    <JobLink job={job} name={name} /> <span class="id">{job.slice(0, 4)}</span>
   </>
 )
 

@@ -10,7 +10,7 @@ import { Button, Dialog } from '../shared/controls.tsx'
 import { sentence } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { refreshNow } from '../shared/live.ts'
-import { call, Refused, type CallArgs } from '../shared/session.ts'
+import { asRefused, call, Refused, type CallArgs } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 
 /** A sentence for the banner, or the title and content of a dialog. */
@@ -88,9 +88,7 @@ function Confirmation({
       .then(action.run.bind(action))
       .then(finish, (cause: unknown) => {
         isBusy.current = false
-        setError(
-          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
-        )
+        setError(asRefused(cause))
       })
   }
   return (

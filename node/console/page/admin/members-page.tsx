@@ -5,7 +5,7 @@ import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
-import { fullDate, plain } from '../shared/format.ts'
+import { capitalized, fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -99,9 +99,4 @@ const columns: readonly SortedColumn<MemberRow>[] = [
   ),
   textColumn<MemberRow>('version', ({ version }) => plain(version)),
   textColumn<MemberRow>('since', dayOf, (row) => dayOf(row) ?? '?'),
-].map((column) =>
-  labeled(
-    column.title.replace(/./, (first) => first.toUpperCase()),
-    column,
-  ),
-)
+].map((column) => labeled(capitalized(column.title), column))

@@ -1,10 +1,11 @@
 // Drop-down menus that edit the job filter text.
 
 import type { JobValues } from '../../../../protocol/api/console.ts'
+import { jobStates } from '../../../../protocol/api/job-states.ts'
 import { capitalized, grouped } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
-import { filterValue, states, withFilterValue, type Field } from './filter-syntax.ts'
+import { filterValue, withFilterValue, type Field } from './filter-syntax.ts'
 
 const pollIntervalMs = 60_000
 
@@ -51,7 +52,7 @@ export function FilterMenus({
     <div class="form menus" role="group" aria-label="job filters">
       {menu(
         'state',
-        states.map((state) => [state, state]),
+        jobStates.map((state) => [state, state]),
       )}
       {(['site', 'queue', 'project'] as const).map((field) =>
         (value && value[field].length > 0) || filterValue(text, field) !== ''

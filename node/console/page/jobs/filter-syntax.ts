@@ -1,20 +1,9 @@
 // The job filter syntax, such as `align state:failed site:birch -name:test*`: parses it into query
 // parameters, edits it for the menus, and builds the equivalent command.
 
-import type { JobStateName } from '../../../../protocol/api/jobs.ts'
+import { jobStates } from '../../../../protocol/api/job-states.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
-/** Mirrors `jobStates`. */
-export const states = [
-  'waiting',
-  'held',
-  'auctioning',
-  'active',
-  'done',
-  'failed',
-  'cancelled',
-  'expired',
-] as const satisfies readonly JobStateName[]
 const fields = ['state', 'site', 'queue', 'project', 'name', 'user'] as const
 export type Field = (typeof fields)[number]
 
@@ -39,7 +28,7 @@ export function parseFilter(text: string): ParsedFilter {
       const value =
         field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
       if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
-      else if (typed !== '') error = `${not}${field}: expected ${states.join(', ')}`
+      else if (typed !== '') error = `${not}${field}: expected ${jobStates.join(', ')}`
       return before
     },
   )
@@ -53,7 +42,7 @@ function statesLike(typed: string): string {
     .toLowerCase()
     .split(',')
     .filter((part) => part !== '')
-  return states.filter((state) => parts.some((part) => state.startsWith(part))).join()
+  return jobStates.filter((state) => parts.some((part) => state.startsWith(part))).join()
 }
 
 /** Returns the value of a field in the filter text, or ''. */

@@ -27,22 +27,26 @@ export async function sendJobRequest(
   verb: JobAction,
   options: RequestOptions = {},
 ): Promise<VerbResponse> {
-  const { site, user, key, at } = currentSigner()
-  const { note } = await signedNote(
-    'request',
-    {
-      verb,
-      job: job.job,
-      user,
-      key: key.publicKey,
-      home: site,
-      via: site,
-      at,
-      nonce: randomHex(16),
-      ...options,
-      ...(job.user !== user && { operator: 1 }),
-    },
-    { user, key },
-  )
+  const note = await signedRequest({
+    verb,
+    job: job.job,
+    ...options,
+    ...(job.user !== currentSigner().user && { operator: 1 }),
+  })
   return call('POST /v1/view/jobs/:id/order', { id: job.job, body: note })
+}
+
+/** Completes a control request with its sender, time and nonce, and signs it. */
+export async function signedRequest(fields: { readonly [key: string]: Value }): Promise<string> {
+  const { site, user, key, at } = currentSigner()
+  const body = {
+    user,
+    key: key.publicKey,
+    home: site,
+    via: site,
+    at,
+    nonce: randomHex(16),
+    ...fields,
+  }
+  return (await signedNote('request', body, { user, key })).note
 }

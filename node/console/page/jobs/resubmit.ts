@@ -2,7 +2,7 @@
 
 import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
 import { linkTo } from '../shared/route.ts'
-import { call, Refused } from '../shared/session.ts'
+import { asRefused, call, Refused } from '../shared/session.ts'
 import type { ResubmitOffer } from './resubmit-offers.ts'
 
 /** The daemon's page size limit, and the maximum number of pages requested. */
@@ -18,9 +18,7 @@ export function resubmit(
     location.hash = linkTo('submit', offer.query(rows))
   }
   if (known.length >= job.tasks.failed || offer.kind === 'job') return open(known)
-  allFailed(job.job).then(open, (cause: unknown) =>
-    fail(cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.')),
-  )
+  allFailed(job.job).then(open, (cause: unknown) => fail(asRefused(cause)))
 }
 
 async function allFailed(job: string): Promise<readonly TaskRow[]> {

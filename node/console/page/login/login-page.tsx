@@ -4,10 +4,10 @@ import { useEffect, useState } from 'preact/hooks'
 import type { SignOnInfo } from '../../../../protocol/api/sign-on.ts'
 import { Command } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
-import { plain } from '../shared/format.ts'
+import { capitalized, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import type { PageRoute } from '../shared/route.ts'
-import { currentSiteInfo, hasLoggedOut, Refused, send } from '../shared/session.ts'
+import { asRefused, currentSiteInfo, hasLoggedOut, Refused, send } from '../shared/session.ts'
 import { Banner, Loading } from '../shared/status.tsx'
 import { startSignOn } from './sign-on.ts'
 
@@ -28,9 +28,7 @@ export function Login({ why, place }: { why: Refused; place: PageRoute }): Rende
     setBusy(true)
     startSignOn(hasLoggedOut() || why.code === 'not_allowed' || why.code === 'not_yours')
       .finally(() => setBusy(false))
-      .catch((cause: unknown) =>
-        setFailure(cause instanceof Refused ? cause.message : 'The site is not responding.'),
-      )
+      .catch((cause: unknown) => setFailure(asRefused(cause).message))
   }
   return (
     <>
@@ -49,7 +47,7 @@ export function Login({ why, place }: { why: Refused; place: PageRoute }): Rende
             {isLoggedOut && <LoggedOut signOn={signOn} />}
             {problem !== '' && (
               <Banner tone={why.code === 'no_login' && !failure ? 'warn' : 'bad'} role="alert">
-                {plain(problem.charAt(0).toUpperCase() + problem.slice(1))}
+                {plain(capitalized(problem))}
               </Banner>
             )}
             {signOn && (

@@ -6,7 +6,7 @@ import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'
-import { Ago, Money, Table, type Column } from '../shared/components.tsx'
+import { Ago, JobLink, Money, Table, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -119,14 +119,8 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   )
 }
 
-const jobLink = ({ job, name }: JobSummary): Rendered => (
-  <a class="name" href={linkTo(`jobs/${job}`)}>
-    {plain(name) || job.slice(0, 4)}
-  </a>
-)
-
 const columns: readonly Column<JobSummary>[] = [
-  { title: 'Job', wide: true, cell: jobLink },
+  { title: 'Job', wide: true, cell: JobLink },
   { title: 'State', cell: (job) => <JobBadge job={job} /> },
   { title: 'Tasks', cell: ({ tasks }) => <TaskBar tasks={tasks} /> },
   { title: 'Cost (cr)', number: true, cell: ({ spent }) => <Money amount={spent} /> },
@@ -145,7 +139,7 @@ function FailedJobs(): Rendered {
         <ul class="summary-list">
           {value.rows.map((job) => (
             <li key={job.job}>
-              {jobLink(job)}{' '}
+              <JobLink job={job.job} name={job.name} />{' '}
               <span class="note">
                 <Ago at={job.endedEpochMs ?? job.submittedEpochMs} /> ago
               </span>

@@ -7,7 +7,7 @@ import { Button, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
-import { call, Refused } from '../shared/session.ts'
+import { asRefused, call, Refused } from '../shared/session.ts'
 import { Pending } from '../shared/status.tsx'
 
 const eventLabels: Readonly<Record<Exclude<NoticeKind, 'ending'>, string>> = {
@@ -36,10 +36,7 @@ export function MailDefaults({ user }: { user: string }): Rendered {
     const [notify, to] = [form.getAll('notify'), (form.get('to') as string | null)?.trim()]
     call('POST /v1/view/notices', { body: { notify, ...(to && { notify_to: to }) } }).then(
       () => setOutcome('Saved. This applies to jobs that you submit from now on.'),
-      (cause: unknown) =>
-        setOutcome(
-          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
-        ),
+      (cause: unknown) => setOutcome(asRefused(cause)),
     )
   }
   const [domain] = value.domains

@@ -7,7 +7,7 @@ import { plural, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { Refused } from '../shared/session.ts'
+import { asRefused } from '../shared/session.ts'
 import { ErrorState, Loading } from '../shared/status.tsx'
 import { nothingDropped } from '../submit/dropped.ts'
 import { fromChosen } from '../submit/from-drop.ts'
@@ -61,7 +61,7 @@ export function Rent(): Rendered {
         'errors' in found ? { kind: 'invalid', ...found } : { kind: 'found', offers: found },
       (error: unknown): Search => ({
         kind: 'failed',
-        message: error instanceof Refused ? sentence(error.message) : 'The site is not responding.',
+        message: sentence(asRefused(error).message),
       }),
     )
     if (own === version.current) setSearch(next)

@@ -12,7 +12,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { refreshNow, useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
-import { currentSiteInfo, Refused } from '../shared/session.ts'
+import { asRefused, currentSiteInfo } from '../shared/session.ts'
 import { Banner, Empty, Pending } from '../shared/status.tsx'
 import { cancelCostText } from './rental-text.ts'
 import { periodText, Timeline, type Period } from './timeline.tsx'
@@ -152,10 +152,7 @@ function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): R
         refreshNow()
         close()
       },
-      (error: unknown) =>
-        setProblem(
-          error instanceof Refused ? sentence(error.message) : 'The site is not responding.',
-        ),
+      (error: unknown) => setProblem(sentence(asRefused(error).message)),
     )
   }
   return (

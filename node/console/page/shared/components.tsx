@@ -2,9 +2,10 @@
 
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { age, credits, fullDate, hundredths, message } from './format.ts'
+import { age, credits, fullDate, hundredths, message, plain } from './format.ts'
 import type { Inside, Rendered } from './html.ts'
 import { isExact } from './preferences.ts'
+import { linkTo } from './route.ts'
 import type { Refused } from './session.ts'
 
 /**
@@ -195,6 +196,15 @@ function SortLink({
     <a href={order.linkTo(order.by === sort ? `-${sort}` : sort)}>
       {title}
       <span aria-hidden="true">{mark}</span>
+    </a>
+  )
+}
+
+/** Links to a job by its name, or by the start of its id if it has none. */
+export function JobLink({ job, name }: { job: string; name: string }): Rendered {
+  return (
+    <a class="name" href={linkTo(`jobs/${job}`)}>
+      {plain(name) || job.slice(0, 4)}
     </a>
   )
 }

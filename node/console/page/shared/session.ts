@@ -312,3 +312,8 @@ function browserName(): string {
   )
   return `${browser === 'Edg' ? 'Edge' : (browser ?? 'a browser')} on ${system ?? 'an unknown system'}`
 }
+
+/** Any error other than a refusal means that the request did not reach the daemon. */
+export function asRefused(cause: unknown): Refused {
+  return cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.')
+}

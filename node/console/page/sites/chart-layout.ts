@@ -1,6 +1,8 @@
 // Computes the geometry of a line chart: lines, axes and line labels. Coordinates are in pixels, so
 // that text is not scaled.
 
+import { dayMs, minuteMs } from '../../../../protocol/base/units.ts'
+
 export interface ChartPoint {
   readonly epochMs: number
   readonly value: number
@@ -34,7 +36,6 @@ const [wide, narrow] = [
   { width: 328, height: 170, left: 44, end: 126 },
 ] as const
 const [top, foot, nameHeight] = [12, 24, 17] as const
-const [minuteMs, dayMs] = [60_000, 86_400_000] as const
 const tickIntervalsMs = [
   ...[1, 2, 5, 10, 15, 30, 60, 120, 180].map((minutes) => minutes * minuteMs),
   ...[0.25, 0.5, 1, 2, 7, 14, 30].map((days) => days * dayMs),

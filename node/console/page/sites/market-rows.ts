@@ -4,10 +4,10 @@
 import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
+import { dayMs, hourMs, minuteMs } from '../../../../protocol/base/units.ts'
 import type { ChartPoint } from './chart-layout.ts'
 
 export const sitesMax = 6
-const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000] as const
 
 export interface Period {
   readonly label: string

@@ -3,12 +3,11 @@
 
 import type { QueueRow } from '../../../../protocol/api/console.ts'
 import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
-import { Command } from '../shared/components.tsx'
+import { Command, JobLink } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo } from '../shared/route.ts'
 import {
   labeled,
   numberColumn,
@@ -70,14 +69,6 @@ export function Queue(): Rendered {
   )
 }
 
-function JobLink({ row: { job, name } }: { row: QueueRow }): Rendered {
-  return (
-    <a class="name" href={linkTo(`jobs/${job}`)}>
-      {plain(name) || job.slice(0, 4)}
-    </a>
-  )
-}
-
 /** Explains a position that does not follow from the points. */
 function tierText({ isUrgent, isOverAllowance }: QueueRow): string {
   return isUrgent ? ', urgent' : isOverAllowance ? ', allowance exhausted' : ''
@@ -112,7 +103,7 @@ const before: readonly Column[] = [
   textColumn(
     'job',
     ({ name }) => name,
-    (row) => <JobLink row={row} />,
+    (row) => <JobLink job={row.job} name={row.name} />,
   ),
   user,
   tasks,
@@ -148,7 +139,7 @@ const short: readonly Column[] = [
     ({ name }) => name,
     (row) => (
       <>
-        {row.place}. <JobLink row={row} />
+        {row.place}. <JobLink job={row.job} name={row.name} />
       </>
     ),
   ),

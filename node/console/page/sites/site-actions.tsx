@@ -9,7 +9,7 @@ import { capitalized, plain, sentence } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { refreshNow } from '../shared/live.ts'
-import { call, Refused } from '../shared/session.ts'
+import { asRefused, call, Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 import { describeDrain, describeReload } from './site-text.ts'
 
@@ -27,11 +27,7 @@ export function SiteHeader({
   const [preview, setPreview] = useState<DrainPreview>()
   const report = (work: Promise<string>): void =>
     void work
-      .then(setOutcome, (error: unknown) =>
-        setOutcome(
-          error instanceof Refused ? error : new Refused('away', 'The site is not responding.'),
-        ),
-      )
+      .then(setOutcome, (error: unknown) => setOutcome(asRefused(error)))
       // Even a failed reload changes the health findings.
       .finally(refreshNow)
   const drain = (state: 0 | 1, reason = ''): void =>

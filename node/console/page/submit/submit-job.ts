@@ -4,6 +4,7 @@
 import type { DraftJob, DraftResponse, TreeResponse } from '../../../../protocol/api/drafts.ts'
 import type { SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
+import { signedRequest } from '../jobs/job-requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { call, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
@@ -84,22 +85,7 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
   async send({ id, note, change, secrets }) {
     if (Object.keys(change).length === 0)
       return call('POST /v1/jobs', { body: secrets ? { job: note, secrets } : note })
-    const { site, user, key, at } = currentSigner()
-    const { note: alter } = await signedNote(
-      'request',
-      {
-        verb: 'alter',
-        job: id,
-        user,
-        key: key.publicKey,
-        home: site,
-        via: site,
-        at,
-        nonce: randomHex(16),
-        change,
-      },
-      { user, key },
-    )
+    const alter = await signedRequest({ verb: 'alter', job: id, change })
     return call('POST /v1/jobs', { body: { job: note, alter, secrets } })
   },
   async letGo({ id }) {

@@ -6,7 +6,7 @@ import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { call, Refused } from '../shared/session.ts'
+import { asRefused, call, Refused } from '../shared/session.ts'
 
 interface Change {
   readonly was?: string
@@ -32,9 +32,7 @@ export function useTemplates(begin: (template: Template, name: string) => void):
       await work()
       setProblem(undefined)
     } catch (cause) {
-      setProblem(
-        cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
-      )
+      setProblem(asRefused(cause))
     }
   }
   useEffect(() => void tried(async () => setNames(await call('GET /v1/view/templates'))), [])

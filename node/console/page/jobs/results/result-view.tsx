@@ -9,7 +9,7 @@ import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Button } from '../../shared/controls.tsx'
 import { grouped, plain } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
-import { Refused, requestBytes, type Download } from '../../shared/session.ts'
+import { asRefused, requestBytes, type Download } from '../../shared/session.ts'
 import { Empty, ErrorState, Loading } from '../../shared/status.tsx'
 import { styledText } from '../log/ansi.ts'
 import { parseDelimited, previewLimits, type DelimitedTable } from './delimited-text.ts'
@@ -46,7 +46,7 @@ export function ResultView({ request, file }: { request: Download; file: ResultF
         else setPreview(found)
       },
       (cause: unknown) => {
-        const message = cause instanceof Refused ? cause.message : 'The site is not responding.'
+        const { message } = asRefused(cause)
         if (!stop.signal.aborted) setPreview({ kind: 'failed', message })
       },
     )

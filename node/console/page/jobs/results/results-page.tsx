@@ -16,7 +16,7 @@ import { Icon } from '../../shared/icon.tsx'
 import { Card } from '../../shared/layout.tsx'
 import { useResponse } from '../../shared/live.ts'
 import { linkTo, type PageRoute } from '../../shared/route.ts'
-import { download, downloadOf, Refused, type Download } from '../../shared/session.ts'
+import { asRefused, download, downloadOf, Refused, type Download } from '../../shared/session.ts'
 import { Empty, Pending } from '../../shared/status.tsx'
 import { ResultView } from './result-view.tsx'
 
@@ -52,10 +52,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
   const startDownload = (request: Download, name: string): void => {
     download(request, name).then(
       () => setProblem(undefined),
-      (cause) =>
-        setProblem(
-          cause instanceof Refused ? cause : new Refused('away', 'The site is not responding.'),
-        ),
+      (cause) => setProblem(asRefused(cause)),
     )
   }
   const fileAt = (path: string): Download =>
