@@ -19,6 +19,7 @@ import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { parseStatement, type ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
+import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { bar, liveLine } from '../base/progress.ts'
@@ -48,6 +49,13 @@ export async function openLedgers(
   return directories.length > 0
     ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
     : { ledgers: [await liveLedger(context)], origin: 'node' }
+}
+
+/** Returns the directories of `--from DIR...`. Those after the first are the `words` after SITE. */
+export function fromDirectories(args: Arguments, words = args.words.slice(1)): readonly string[] {
+  const directories = args.list('from')
+  if (words.length === 0 || directories.length > 0) return [...directories, ...words]
+  throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
 }
 
 /** Runs `work`. Ctrl-C aborts it and throws a failure with exit code 130. */

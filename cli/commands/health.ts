@@ -119,8 +119,10 @@ async function reportFailure(error: unknown, terminal: Terminal, json: boolean):
 
 async function sendTestMail({ client, terminal, json }: Context, to: string): Promise<number> {
   const response = await client().call('POST /v1/mail/test', { body: { to } })
-  await terminal.out.write(
-    json ? jsonText(response) : `OK: the mail program accepted a test mail to ${printable(to)}\n`,
+  await printResult(
+    { terminal, json },
+    response,
+    () => `OK: the mail program accepted a test mail to ${printable(to)}\n`,
   )
   return codes.ok
 }

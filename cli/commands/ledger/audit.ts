@@ -9,9 +9,9 @@ import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
-import type { Command, Context } from '../../base/command.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
 import { failure, hasCode, usageFailure } from '../../base/failure.ts'
-import { jsonText, plural } from '../../base/output.ts'
+import { plural } from '../../base/output.ts'
 import { lightAudit, type LightReport } from '../../verify/light-audit.ts'
 import { checkLogs } from './verify.ts'
 
@@ -86,7 +86,7 @@ async function runLightAudit(
         },
       ),
   })
-  await terminal.out.write(json ? jsonText(report) : lightText(report))
+  await printResult({ terminal, json }, report, () => lightText(report))
   return report.verdict === 'holds' ? 0 : report.verdict === 'broken' ? 1 : 2
 }
 

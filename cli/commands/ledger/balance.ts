@@ -14,6 +14,7 @@ import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { amountText } from '../../accounting/invoice-text.ts'
 import {
+  fromDirectories,
   openLedgers,
   requireMember,
   selectLedger,
@@ -53,18 +54,14 @@ export const balance: Command = {
 
 async function runBalance(context: Context): Promise<number> {
   const { args, terminal } = context
-  const directories = args.list('from')
   const isNetting = args.flag('netting')
-  if (isNetting && directories.length === 0) {
+  if (isNetting && args.list('from').length === 0) {
     throw usageFailure('--netting requires the ledgers of the sites: --netting --from DIR...')
   }
   const siteArg = isNetting ? undefined : args.words[0]
-  const more = isNetting ? args.words : args.words.slice(1)
-  if (more.length > 0 && directories.length === 0) {
-    throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
-  }
+  const directories = fromDirectories(args, isNetting ? args.words : args.words.slice(1))
   const other = siteArg === undefined ? undefined : siteArgument(siteArg)
-  const sources = await openLedgers(context, [...directories, ...more])
+  const sources = await openLedgers(context, directories)
   if (isNetting) {
     const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)

@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/rules/ledger/evidence.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
-import { instant, jsonText, printable, table } from '../../base/output.ts'
+import { instant, printable, table } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
 
@@ -120,12 +120,11 @@ async function exportDocument(
   await writeFile(path, response.document, { flag: 'wx' }).catch((error: unknown) => {
     throw failure('conflict', `cannot write ${path}: ${messageOf(error)}; choose another file name`)
   })
-  await terminal.out.write(
-    json
-      ? jsonText({ id: row.id, file: path })
-      : `${path}\nverify it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
+  return printResult(
+    { terminal, json },
+    { id: row.id, file: path },
+    () => `${path}\nverify it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
   )
-  return exitCodes.done
 }
 
 async function check(context: Context, positionals: readonly string[]): Promise<number> {
@@ -150,7 +149,7 @@ async function check(context: Context, positionals: readonly string[]): Promise<
           detail,
       )
     }
-    return printResult(context, checked.value, () => proofText(context, checked.value))
+    return await printResult(context, checked.value, () => proofText(context, checked.value))
   } catch (error) {
     if (stop.signal.aborted) return exitCodes.interrupted
     if (error instanceof CommandFailure) throw error

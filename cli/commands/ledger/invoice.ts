@@ -13,6 +13,7 @@ import { invoiceHtml } from '../../accounting/invoice-html.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../accounting/invoice-text.ts'
 import {
+  fromDirectories,
   openLedgers,
   requireMember,
   selectLedger,
@@ -75,12 +76,8 @@ async function runInvoice(context: Context): Promise<number> {
   const them = siteArgument(args.words[0])
   const period = parsePeriod(args.value('period'))
   const format = formatOf(context)
-  const directories = args.list('from')
-  const more = args.words.slice(1)
-  if (more.length > 0 && directories.length === 0) {
-    throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
-  }
-  const sources = await openLedgers(context, [...directories, ...more])
+  const directories = fromDirectories(args)
+  const sources = await openLedgers(context, directories)
   const ledger = selectLedger(sources, { as: args.value('as'), other: them })
   if (ledger.site === them) {
     throw usageFailure(`${them} cannot invoice itself; specify another site`)

@@ -12,6 +12,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { dayMs, formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
 import {
+  fromDirectories,
   openLedgers,
   requireMember,
   selectLedger,
@@ -67,14 +68,10 @@ export const reputation: Command = {
 async function runReputation(context: Context): Promise<number> {
   const { args } = context
   const subject = siteArgument(args.words[0])
-  const directories = args.list('from')
-  const more = args.words.slice(1)
-  if (more.length > 0 && directories.length === 0) {
-    throw usageFailure(`expected one site, got ${args.words.join(' ')}`)
-  }
+  const directories = fromDirectories(args)
   const asOfEpochMs = asOf(context)
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
-  const sources = await openLedgers(context, [...directories, ...more])
+  const sources = await openLedgers(context, directories)
   const scores = await scoreAll(context, sources, subject, asOfEpochMs)
   return printResult(context, scores, () =>
     scores.map((score) => reputationText(context, score, shown)).join('\n'),

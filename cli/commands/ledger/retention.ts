@@ -16,13 +16,13 @@ import { writeFailure } from './receipt.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
   const response = await client().call('POST /v1/ledger/snapshot', { body: {} })
-  await terminal.out.write(
-    json
-      ? jsonText(response)
-      : `the state after ${plural(response.size, 'entry', 'entries')} is\n  ${response.state}\n` +
-          `  statement ${response.sid}\n`,
+  return printResult(
+    { terminal, json },
+    response,
+    () =>
+      `the state after ${plural(response.size, 'entry', 'entries')} is\n  ${response.state}\n` +
+      `  statement ${response.sid}\n`,
   )
-  return exitCodes.done
 }
 
 export async function prune(context: Context): Promise<number> {

@@ -2,14 +2,13 @@
 
 import { resolve } from 'node:path'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
-import { reportJson } from '../../../protocol/accounting/verify/report.ts'
 import {
   verifyExitCode,
   type Progress,
   type VerifyReport,
 } from '../../../protocol/accounting/verify/verify.ts'
 import { formatDuration } from '../../../protocol/base/units.ts'
-import type { Command, Context } from '../../base/command.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { bar, liveLine } from '../../base/progress.ts'
 import { readDocumentFiles } from '../../verify/document-files.ts'
@@ -67,7 +66,7 @@ export async function checkLogs(
     readonly documents?: readonly string[]
   } = {},
 ): Promise<number> {
-  const { terminal, json } = context
+  const { terminal } = context
   const { adjust = (report) => report, all = false, documents = [] } = options
   const line = liveLine(terminal)
   const stop = new AbortController()
@@ -84,7 +83,7 @@ export async function checkLogs(
       }),
     )
     line.clear()
-    await terminal.out.write(json ? reportJson(report) : reportText(context, report, all))
+    await printResult(context, report, () => reportText(context, report, all))
     return verifyExitCode(report)
   } catch (error) {
     line.clear()

@@ -1,9 +1,8 @@
 // `gridnode certificate`: prints the certificate with which programs verify the site's port.
 
 import { curlPin } from '../../../protocol/api/gateway.ts'
-import type { Command } from '../../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
-import { jsonText } from '../../base/output.ts'
+import { printResult, type Command } from '../../base/command.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
 
 export const certificate: Command = {
   usage: ['[options]'],
@@ -22,7 +21,6 @@ export const certificate: Command = {
     if (pem === undefined) {
       throw failure('too_old', `${site} runs a version without an authority; pin ${curlPin(key)}`)
     }
-    await terminal.out.write(json ? jsonText({ site, certificate: pem, pin: curlPin(key) }) : pem)
-    return exitCodes.done
+    return printResult({ terminal, json }, { site, certificate: pem, pin: curlPin(key) }, () => pem)
   },
 }

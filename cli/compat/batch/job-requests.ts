@@ -131,3 +131,20 @@ export function changeOf(command: string, options: JobOptions, nowEpochMs: numbe
     ),
   }
 }
+
+/** Applies the options of qalter: first the changes, then the hold. Returns the exit code. */
+export async function alterJobs(
+  context: Context,
+  ids: readonly string[],
+  options: JobOptions,
+  requestFor: (verb: 'alter' | 'hold' | 'release') => ControlRequest,
+): Promise<number> {
+  const change = changeOf('qalter', options, context.terminal.nowEpochMs())
+  let worst = 0
+  if (Object.keys(change).length > 0) {
+    worst = await sendToEachJob(context, ids, { ...requestFor('alter'), params: { change } })
+  }
+  if (options.hold === undefined) return worst
+  const request = requestFor(options.hold ? 'hold' : 'release')
+  return Math.max(worst, await sendToEachJob(context, ids, request))
+}

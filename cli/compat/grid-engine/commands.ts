@@ -9,7 +9,7 @@ import { printable, two } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
-import { changeOf, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
+import { alterJobs, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
 import { namedIds } from '../batch/named-ids.ts'
 import {
   elapsedSeconds,
@@ -410,20 +410,11 @@ export async function qalter(context: Context, args: readonly string[]): Promise
   if (!read.ok) throw refused('qalter', read.refusal.faults.map(formatDirectiveError))
   const { options, operands } = read.value
   const ids = await namedIds(context, splitIds(operands))
-  const change = changeOf('qalter', options, context.terminal.nowEpochMs())
-  let worst = 0
-  if (Object.keys(change).length > 0) {
-    const request = controlRequest('qalter', 'alter', (id) => `modified job ${id}`)
-    worst = await sendToEachJob(context, ids, { ...request, params: { change } })
-  }
-  if (options.hold === undefined) return worst
-  const verb = options.hold ? 'hold' : 'release'
-  return Math.max(
-    worst,
-    await sendToEachJob(
-      context,
-      ids,
-      controlRequest('qalter', verb, (id) => `modified hold of job ${id}`),
+  return alterJobs(context, ids, options, (verb) =>
+    controlRequest(
+      'qalter',
+      verb,
+      (id) => `modified ${verb === 'alter' ? '' : 'hold of '}job ${id}`,
     ),
   )
 }

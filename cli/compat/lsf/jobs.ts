@@ -15,7 +15,6 @@ import {
   findLines,
   isPending,
   type Line,
-  type LineQuery,
 } from '../batch/rows.ts'
 import { ctime } from '../batch/value-text.ts'
 import {
@@ -65,19 +64,11 @@ export async function bjobs(context: Context, args: readonly string[]): Promise<
     joined: true,
   })
   const { out, err } = context.terminal
-  const ids = parsed.operands.filter((word) => word !== '0')
-  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
   rejectGroups('bjobs', parsed)
-  const found = await findLines(context, {
-    ...selectionOf(ids, owner),
-    state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
+  const { lines, unknown, hasIds } = await selectLines(context, parsed, {
+    asArrays: parsed.has('A'),
   })
-  const { unknown } = found
-  const lines = parsed.has('A') ? found.lines : eachTask(found.lines)
-  const shown = lines.filter(
-    (line) =>
-      (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
-  )
+  const shown = lines.filter((line) => matchesFilters(line, parsed, hasIds))
   const { site: home } = await context.client().call('GET /v1/info')
   const view: LsfView = { home, nowEpochMs: context.terminal.nowEpochMs() }
   const format = requestedFormat(context, parsed)
@@ -304,16 +295,8 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
     words: true,
     options: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
   })
-  const ids = parsed.operands.filter((word) => word !== '0')
-  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
-  const { lines: found, unknown } = await findLines(context, {
-    ...selectionOf(ids, owner),
-    state: parsed.has('a') || parsed.has('d') ? 'all' : 'open',
-  })
-  const lines = eachTask(found).filter(
-    (line) =>
-      (owner === 'all' || line.row.user === owner) && matchesFilters(line, parsed, ids.length > 0),
-  )
+  const { lines: found, unknown, hasIds } = await selectLines(context, parsed)
+  const lines = found.filter((line) => matchesFilters(line, parsed, hasIds))
   if (unknown.length > 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
   }
@@ -366,18 +349,11 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
       'x -',
     ],
   })
-  const ids = parsed.operands.filter((word) => word !== '0')
-  const owner = parsed.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
-  const found = await findLines(context, { ...selectionOf(ids, owner), state: 'all' })
-  const lines = eachTask(found.lines).filter((line) => {
+  const { lines: found, owner } = await selectLines(context, parsed, { withFinished: true })
+  const lines = found.filter((line) => {
     const isDone = line.state === 'done'
     const matchesOutcome = parsed.has('d') === parsed.has('e') || isDone === parsed.has('d')
-    return (
-      endedStates.has(line.state) &&
-      matchesOutcome &&
-      (owner === 'all' || line.row.user === owner) &&
-      matchesAttributes(line, parsed)
-    )
+    return endedStates.has(line.state) && matchesOutcome && matchesAttributes(line, parsed)
   })
   if (lines.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
@@ -405,6 +381,22 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   return exitCodes.done
 }
 
-function selectionOf(ids: readonly string[], owner: string): Pick<LineQuery, 'ids' | 'user'> {
-  return ids.length > 0 ? { ids } : { user: owner === 'all' ? undefined : owner }
+/** Finds the jobs that the operands and `-u` select, by default with one line per task. */
+async function selectLines(
+  context: Context,
+  parsed: Parsed,
+  { asArrays = false, withFinished = parsed.has('a') || parsed.has('d') } = {},
+) {
+  const ids = parsed.operands.filter((word) => word !== '0')
+  const hasIds = ids.length > 0
+  const owner = parsed.value('u') ?? (hasIds ? 'all' : userName(context.terminal))
+  const user = owner === 'all' ? undefined : owner
+  const found = await findLines(context, {
+    ...(hasIds ? { ids } : { user }),
+    state: withFinished ? 'all' : 'open',
+  })
+  const lines = (asArrays ? found.lines : eachTask(found.lines)).filter(
+    ({ row }) => user === undefined || row.user === user,
+  )
+  return { lines, unknown: found.unknown, owner, hasIds }
 }

@@ -8,7 +8,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import type { RequestParams } from '../../jobs/job-home.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
-import { changeOf, sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
+import { alterJobs, sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
 import { pbsQueue, type PbsFlavor } from './fields.ts'
@@ -131,22 +131,6 @@ export function qalterOf(flavor: PbsFlavor) {
     if (!read.ok) throw refused('qalter', read.refusal.faults.map(formatDirectiveError))
     const { options, operands } = read.value
     const ids = idsOf('qalter', operands)
-    const change = changeOf('qalter', options, context.terminal.nowEpochMs())
-    let worst = 0
-    if (Object.keys(change).length > 0) {
-      worst = await sendToEachJob(
-        context,
-        ids,
-        controlRequest('qalter', flavor, 'alter', { change }),
-      )
-    }
-    if (options.hold !== undefined) {
-      const verb = options.hold ? 'hold' : 'release'
-      worst = Math.max(
-        worst,
-        await sendToEachJob(context, ids, controlRequest('qalter', flavor, verb)),
-      )
-    }
-    return worst
+    return alterJobs(context, ids, options, (verb) => controlRequest('qalter', flavor, verb))
   }
 }

@@ -82,11 +82,7 @@ function dated(text: string, form: string, { date, clock }: Dated): Read {
   return checked(begin, text, form)
 }
 
-interface Clock {
-  readonly hour: number
-  readonly minute: number
-  readonly second: number
-}
+type Clock = Pick<LocalTime, 'hour' | 'minute' | 'second'>
 
 const namedClocks: ReadonlyMap<string, number> = new Map([
   ['midnight', 0],
