@@ -5,7 +5,7 @@ import { aliasesOf } from './base/arguments.ts'
 import { reasonsHelp } from './jobs/why-reasons.ts'
 import { jobOptionTable } from './submit/option-help.ts'
 
-export interface HelpPage {
+interface HelpPage {
   readonly summary: string
   readonly text: string
 }

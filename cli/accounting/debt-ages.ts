@@ -10,7 +10,7 @@ import type { Context } from '../base/command.ts'
 import { plural, table } from '../base/output.ts'
 import { amountText } from './invoice-text.ts'
 
-export interface AgedDebt extends DebtAge {
+interface AgedDebt extends DebtAge {
   readonly debtor: SiteName
   readonly creditor: SiteName
   readonly ageDays: number
@@ -18,7 +18,7 @@ export interface AgedDebt extends DebtAge {
   readonly money?: { readonly currency: string; readonly amount: string }
 }
 
-export interface DebtAges {
+interface DebtAges {
   take(event: HistoryEvent): void
   /** Returns undefined if nothing is owed. `net` is positive if `site` is the debtor. */
   of(

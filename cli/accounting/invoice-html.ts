@@ -9,7 +9,7 @@ import { periodText, type NamedPeriod } from './period.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 
 /** Identifies the ledger from which the amounts were computed, and its length at that time. */
-export interface Provenance {
+interface Provenance {
   readonly ledger: string
   readonly entries: number
   readonly generatedEpochMs: number

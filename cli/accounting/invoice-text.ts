@@ -16,7 +16,7 @@ export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: Invoic
   return jsonText({ ...rest, period, invoice: head })
 }
 
-export interface TextLayout {
+interface TextLayout {
   readonly width: number
   readonly style: Style
 }

@@ -52,7 +52,10 @@ export async function openLedgers(
 }
 
 /** Returns the directories of `--from DIR...`. Those after the first are the `words` after SITE. */
-export function fromDirectories(args: Arguments, words = args.words.slice(1)): readonly string[] {
+export function fromDirectories(
+  args: Arguments,
+  words: readonly string[] = args.words.slice(1),
+): readonly string[] {
   const directories = args.list('from')
   if (words.length === 0 || directories.length > 0) return [...directories, ...words]
   throw usageFailure(`expected one site, got ${args.words.join(' ')}`)

@@ -7,7 +7,7 @@ import { credits } from '../base/output.ts'
 
 type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]
 
-export interface ReportTable {
+interface ReportTable {
   readonly titles: readonly string[]
   /**
    * Number of leading columns by which the report is grouped. The remaining columns are numeric.

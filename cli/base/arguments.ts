@@ -33,7 +33,7 @@ export interface Arguments {
   readonly rest: readonly string[] | undefined
 }
 
-export interface ParseRules {
+interface ParseRules {
   readonly options: OptionTable
   /** Stops parsing at the first positional argument, as in `submit job.sh --script-option`, or at the second. */
   readonly stopAtWord: boolean | 2

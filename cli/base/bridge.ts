@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 
-export interface Bridge {
+interface Bridge {
   readonly port: number
   close(): Promise<void>
 }

@@ -49,7 +49,7 @@ export interface Command {
 export const roles = ['user', 'administrator', 'auditor'] as const
 
 /** An entry of the command table. */
-export interface CommandEntry {
+interface CommandEntry {
   readonly role: (typeof roles)[number]
   /** Whether the short help lists the command. */
   readonly isCommon?: boolean

@@ -9,7 +9,7 @@ import { failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
 
 /** The user at a remote site. The key is a token's seed, or the path of a login's key file. */
-export interface Credentials {
+interface Credentials {
   readonly user: string
   readonly key: Uint8Array | string
 }

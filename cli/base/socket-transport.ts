@@ -22,7 +22,7 @@ import {
 import { CommandFailure, failure, isUnreachable, unreachable } from './failure.ts'
 import { identification, type SignRequest } from './identify.ts'
 
-export interface SocketUser {
+interface SocketUser {
   /** Proves the user's login if the site requires it. */
   readonly prove?: (() => Promise<void>) | undefined
   /** The name recorded in the admin log. */

@@ -94,7 +94,7 @@ function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesRe
 }
 
 /** Formats a UTC offset, such as `+01:00`. */
-export function offsetText(offsetMinutes: number): string {
+function offsetText(offsetMinutes: number): string {
   const size = Math.abs(offsetMinutes)
   return `${offsetMinutes < 0 ? '-' : '+'}${two(Math.floor(size / 60))}:${two(size % 60)}`
 }

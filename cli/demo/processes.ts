@@ -21,7 +21,7 @@ export const program = fileURLToPath(new URL('../gridnode', import.meta.url))
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-export interface BackgroundProcess {
+interface BackgroundProcess {
   readonly logPath: string
   /** Describes how the process exited; undefined while it is running. */
   exitStatus(): string | undefined
@@ -32,7 +32,7 @@ export interface Daemon extends BackgroundProcess {
   readonly identity: ProcessIdentity
 }
 
-export interface CommandResult {
+interface CommandResult {
   readonly code: number
   readonly out: string
   readonly err: string
@@ -59,7 +59,7 @@ export interface Processes {
   leaveRunning(): void
 }
 
-export interface ProcessOptions {
+interface ProcessOptions {
   readonly directory: string
   readonly env: Environment
   /** Called when a daemon exits although the demo did not stop it. */

@@ -6,7 +6,7 @@ import { wrap } from '../base/command.ts'
 import { styleFor, type Style } from '../base/output.ts'
 import type { Sink, Terminal } from '../base/terminal.ts'
 
-export interface Printer {
+interface Printer {
   /** Prints text wrapped to the screen width. */
   paragraph(text: string): Promise<void>
   line(text?: string): Promise<void>

@@ -10,7 +10,7 @@ export const directoryPrefix = 'gridnode-demo-'
 const stateFileName = 'demo.json'
 const processesMax = 1_000
 
-export interface DemoState {
+interface DemoState {
   readonly demo: 'gridnode'
   /** The process that created the directory. */
   readonly owner: ProcessIdentity

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeBundle, parseTilePath, tileWidth } from '../../protocol/base/tiles.ts'
 
-export interface Forgery {
+interface Forgery {
   /** Index of the entry in the ledger. */
   readonly entry: number
   /** The entry's amount before and after the change, in microcredits. */

@@ -7,7 +7,7 @@ import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 
 /** The output of `gridnode open --json`. */
-export interface ConsoleLogin {
+interface ConsoleLogin {
   readonly link: string
   /** In an ssh session, the command that forwards the console to the user's machine. */
   readonly forward?: string

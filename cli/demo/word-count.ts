@@ -7,7 +7,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 export type Counts = ReadonlyMap<string, number>
 
 /** Counts words as the job does: sequences of the letters a to z, ignoring case. */
-export function countWords(text: string): Counts {
+function countWords(text: string): Counts {
   const counts = new Map<string, number>()
   for (const [word] of text.toLowerCase().matchAll(/[a-z]+/g)) {
     counts.set(word, (counts.get(word) ?? 0) + 1)
@@ -16,7 +16,7 @@ export function countWords(text: string): Counts {
 }
 
 /** Parses the `N WORD` lines of a task's `counts.txt`. @throws if a line is malformed */
-export function readCounts(text: string, path: string): Counts {
+function readCounts(text: string, path: string): Counts {
   const counts = new Map<string, number>()
   for (const line of text.trimEnd().split('\n')) {
     const [, count, word = ''] = /^([1-9][0-9]{0,8}) ([a-z]+)$/.exec(line) ?? []
@@ -43,7 +43,7 @@ export function total(counts: Counts): number {
   return [...counts.values()].reduce((sum, count) => sum + count, 0)
 }
 
-export interface TextCount {
+interface TextCount {
   readonly name: string
   readonly counts: Counts
 }

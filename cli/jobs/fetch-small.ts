@@ -14,7 +14,7 @@ import { failure, hasCode } from '../base/failure.ts'
 import { resultMode, setMode } from '../base/file-modes.ts'
 import type { JobReader } from './job-home.ts'
 
-export interface SmallResult extends ResultFile {
+interface SmallResult extends ResultFile {
   /** Relative to the directory. */
   readonly target: string
 }

@@ -11,7 +11,7 @@ import { freshNonce } from '../base/user-key.ts'
 import type { JobHome } from './job-home.ts'
 import { openSession, type Session } from './session.ts'
 
-export interface TaskPortOptions {
+interface TaskPortOptions {
   readonly home: JobHome
   readonly task: number
   readonly port: number

@@ -125,7 +125,7 @@ function isBidder({ verdict, reason }: QuotedSite): boolean {
 /**
  * Lists the sites that cannot run the job, with their reasons. Many sites are summarized by reason.
  */
-export function excludedLines(
+function excludedLines(
   { sites, unnamed = [], madeEpochMs }: QuoteResponse,
   all: boolean,
 ): string[] {
@@ -152,10 +152,7 @@ function siteText(row: QuotedSite): string {
 }
 
 /** Counts the sites by reason, such as `2 sites have too few GPUs`. */
-export function reasonsText({
-  sites,
-  unnamed = [],
-}: Pick<QuoteResponse, 'sites' | 'unnamed'>): string {
+function reasonsText({ sites, unnamed = [] }: Pick<QuoteResponse, 'sites' | 'unnamed'>): string {
   const counts = new Map(unnamed.map(({ reason, sites: count }) => [reason, count]))
   const reasonOf = ({ reason, verdict }: QuotedSite): string => reason ?? verdict
   for (const row of sites) {

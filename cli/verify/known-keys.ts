@@ -20,7 +20,7 @@ const keyKinds: ReadonlySet<string> = new Set(['federation', 'genesis', 'key', '
 const checkKeyKinds: SignatureCheck = (sealed, verifier) =>
   !keyKinds.has(sealed.kind) || checkNow(sealed, verifier)
 
-export interface KnownKeys extends EvidenceContext {
+interface KnownKeys extends EvidenceContext {
   /** The sites whose ledgers were read. */
   readonly sites: readonly SiteName[]
 }

@@ -33,7 +33,7 @@ import { parseStatement, type PlacedStatement } from '../../protocol/rules/ledge
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
 
 /** This site's stored information about the counterparty. */
-export interface KnownPair extends Omit<PairResponse, 'entries'> {
+interface KnownPair extends Omit<PairResponse, 'entries'> {
   readonly own: SiteName
   readonly site: SiteName
 }

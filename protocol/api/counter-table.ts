@@ -1,7 +1,7 @@
 // Describes the counters of `gridnode version --json`. In a name that ends in `_…`, the dots stand
 // for a reason or a request kind.
 
-export interface CounterGroup {
+interface CounterGroup {
   readonly about: string
   readonly counters: Readonly<Record<string, string>>
 }

@@ -43,7 +43,7 @@ export interface GuestsResponse {
 }
 
 /** `site` is the job's home. */
-export interface LostWorkRow extends LostWork {
+interface LostWorkRow extends LostWork {
   readonly job: string
 }
 

@@ -25,7 +25,7 @@ export interface ReportSumsResponse {
   readonly jobs: number
 }
 
-export interface ReportRowResponse extends ReportSumsResponse {
+interface ReportRowResponse extends ReportSumsResponse {
   /** Values that identify this row's group, one for each column in `by`. */
   readonly of: readonly string[]
   /**

@@ -6,7 +6,7 @@ import type { Routes, WebSocketResponse } from './routes.ts'
 export type Route = keyof Routes
 export type ResponseOf<R extends Route> = Routes[R]['response']
 export type QueryOf<R extends Route> = Field<Routes[R], 'query'>
-export type BodyOf<R extends Route> = Field<Routes[R], 'body'>
+type BodyOf<R extends Route> = Field<Routes[R], 'body'>
 
 /** The routes whose response is a `Response`. */
 export type RouteTo<Response> = { [R in Route]: ResponseOf<R> extends Response ? R : never }[Route]

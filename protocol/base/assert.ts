@@ -1,7 +1,7 @@
 // Assertions that detect internal bugs; they are always enabled. A broken invariant stops the
 // process, and a restart recovers. External input is never asserted: it is validated and rejected.
 
-export class BrokenInvariant extends Error {
+class BrokenInvariant extends Error {
   override name = 'BrokenInvariant'
 }
 

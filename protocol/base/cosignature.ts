@@ -27,7 +27,7 @@ import {
 } from './note.ts'
 import { ok, type Outcome } from './outcome.ts'
 
-export interface Cosignature {
+interface Cosignature {
   /** Name of the witness key. */
   readonly name: string
   readonly publicKey: Uint8Array
@@ -35,14 +35,14 @@ export interface Cosignature {
   readonly seconds: number
 }
 
-export interface QuorumRule {
+interface QuorumRule {
   /** All n witnesses of the policy. */
   readonly witnesses: readonly Verifier[]
   /** Number of cosignatures required. */
   readonly quorum: number
 }
 
-export interface QuorumTime {
+interface QuorumTime {
   /** Whether the quorum is met. */
   readonly met: boolean
   /** Number of distinct witnesses of the rule that have cosigned. */

@@ -39,7 +39,7 @@ export interface KeyPair {
 }
 
 /** Refusal of an invalid public key. */
-export interface BadKey {
+interface BadKey {
   readonly reason: 'bad_key'
   readonly detail: string
 }

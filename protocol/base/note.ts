@@ -24,7 +24,7 @@ export interface Verifier {
   readonly publicKey: Uint8Array
 }
 
-export interface NoteSignature {
+interface NoteSignature {
   readonly name: string
   /** The first four bytes, big-endian. Together with the name it only selects the key. */
   readonly keyId: number

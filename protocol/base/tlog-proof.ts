@@ -25,7 +25,7 @@ import {
 } from './note.ts'
 import { ok, refuse, type Outcome } from './outcome.ts'
 
-export interface TlogProof {
+interface TlogProof {
   /** Zero-based index of the entry. */
   readonly index: number
   /** The inclusion proof of RFC 6962, 32 bytes each. */
@@ -43,7 +43,7 @@ export type ProofRefusal =
   /** The entry is not at that index of the tree. */
   | { readonly reason: 'not_included'; readonly detail: string }
 
-export interface ProvenInclusion {
+interface ProvenInclusion {
   readonly index: number
   readonly checkpoint: Checkpoint
   /** The note, for checking cosignatures. The log's signature is already verified. */

@@ -65,7 +65,7 @@ export interface JobRequest {
   readonly distribution?: string | undefined
 }
 
-export interface BadJob {
+interface BadJob {
   readonly reason: 'bad_job'
   readonly detail: string
 }

@@ -12,7 +12,7 @@ import { looksSecret } from '../rules/jobs/secret-variables.ts'
 import { hasQuery } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
 
-export interface EnvironmentRequest {
+interface EnvironmentRequest {
   readonly options: JobOptions
   readonly env: Readonly<Record<string, string | undefined>>
   readonly dialect?: Dialect | undefined
@@ -24,7 +24,7 @@ interface BadVariable {
 }
 
 /** The names of the submitter's variables that are not sent, by reason. */
-export interface Withheld {
+interface Withheld {
   readonly secret: string[]
   /** The value is too long, or the name is invalid. */
   readonly unfit: string[]

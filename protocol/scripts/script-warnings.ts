@@ -8,7 +8,7 @@ export interface ScriptLine {
   readonly text: string
 }
 
-export interface ScriptWarning {
+interface ScriptWarning {
   readonly line: number
   readonly text: string
 }
@@ -23,10 +23,10 @@ const tilde = /(?:^|[\s=:"'(])~(?:[a-z_][\w.-]*)?(?:\/|\s|$)/
 const namedEnvironment = /\b(?:conda|mamba|micromamba|source)\s+activate\s+([\w][\w.-]*)(?:\s|$)/
 const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|bsub)(?:\s|$)/
 
-export const ownSoftwareFix =
+const ownSoftwareFix =
   "use an image that contains it (--image), put the environment in the job's directory, select " +
   'sites that have the software with --require, or run the job here with --place home'
-export const remoteDataFix = "use --in URL or a site's data set (--in data:NAME)"
+const remoteDataFix = "use --in URL or a site's data set (--in data:NAME)"
 
 /** Returns the lines of a script without comments and directives. */
 export function commandLines(script: string): readonly ScriptLine[] {

@@ -15,7 +15,7 @@ export interface Greeting {
   readonly prefix: string
 }
 
-export interface PipeError {
+interface PipeError {
   readonly code: string
   readonly message: string
 }

@@ -15,7 +15,7 @@ import { configDirectory } from '../site-selection.ts'
 import type { Terminal } from '../terminal.ts'
 import { greetingBytesMax, readGreeting, type Greeting } from './greeting.ts'
 
-export type SshAddress = Extract<RemoteAddress, { kind: 'ssh' }>
+type SshAddress = Extract<RemoteAddress, { kind: 'ssh' }>
 
 /** Leaves time to type a password and a second factor. */
 const connectMs = 180_000

@@ -17,7 +17,7 @@ import { causeOf, connectToAny } from './connection.ts'
 import { openPool, type Pool } from './pool.ts'
 import { readRemoteSite } from './site-files.ts'
 
-export interface RemoteOptions {
+interface RemoteOptions {
   readonly reconnection: Reconnection
   /** The directory's own socket, which is preferred while it accepts connections. */
   readonly local?: Transport | undefined

@@ -15,7 +15,7 @@ import { statusOf } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { listShare } from '../../submit/share/list-share.ts'
 
-export interface BatchInputs {
+interface BatchInputs {
   readonly snapshot: InputTree
   /** The files of the directory. */
   readonly manifest: Manifest

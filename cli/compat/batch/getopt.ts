@@ -18,7 +18,7 @@ export interface Parsed {
   values(name: string): readonly string[]
 }
 
-export interface GetoptRules {
+interface GetoptRules {
   readonly command: string
   /** `jobs j =`, `noheader h`, `long l ?`: name, letter or `-`, and whether it takes a value. */
   readonly options: readonly string[]

@@ -71,7 +71,7 @@ export interface Line {
   readonly memoryBytesPeak?: number
 }
 
-export interface LineQuery {
+interface LineQuery {
   /** Decimal job ids, optionally with tasks: `12`, `12_3`, `12[3-5]`, `12.3`, `12.site`. */
   readonly ids?: readonly string[]
   readonly state: 'open' | 'all'

@@ -39,7 +39,7 @@ export interface GeneratedScript {
   readonly options: JobOptions
 }
 
-export interface BatchScript {
+interface BatchScript {
   readonly job: BatchJob
   readonly directives: Directives
 }

@@ -7,7 +7,7 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 
 type Variables = Readonly<Record<string, string>>
 
-export interface JobEnvironment {
+interface JobEnvironment {
   readonly options: JobOptions
   /** The environment in which the job is submitted. */
   readonly env: Variables

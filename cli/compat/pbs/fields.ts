@@ -89,7 +89,7 @@ export function isPbsJobFinished({ line }: PbsJob): boolean {
 }
 
 /** Returns the PBS exit status: 256 plus the signal number if killed, so 271 for a deleted job. */
-export function pbsExit({ lines }: PbsJob): number {
+function pbsExit({ lines }: PbsJob): number {
   return Math.max(
     ...lines.map(({ state, exitCode }) =>
       state === 'cancelled' || state === 'walltime' || state === 'memory'

@@ -273,7 +273,7 @@ export function findLetter(letter: string): SlurmField | undefined {
   return slurmFields.find((one) => one.letter === letter)
 }
 
-export function taskId({ id, task, waiting }: Line): string {
+function taskId({ id, task, waiting }: Line): string {
   if (task !== undefined) return `${id}_${task}`
   return waiting === '' ? id : `${id}_[${waiting}]`
 }
@@ -389,7 +389,7 @@ function cpuTime(ms: number): string {
 }
 
 /** Formats a duration as `[[D-]H:]M:SS`. */
-export function squeueTime(seconds: number): string {
+function squeueTime(seconds: number): string {
   const [days, hours] = [Math.floor(seconds / 86_400), Math.floor(seconds / 3_600) % 24]
   const rest = `${Math.floor(seconds / 60) % 60}:${two(seconds % 60)}`
   if (days > 0) return `${days}-${two(hours)}:${rest.padStart(5, '0')}`

@@ -16,7 +16,7 @@ import {
 import { failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { statusOf } from '../local-paths.ts'
 
-export interface EachPattern {
+interface EachPattern {
   /** The leading directories that have no wildcard, with a trailing slash; may be empty. */
   readonly base: string
   readonly rest: OutputPattern

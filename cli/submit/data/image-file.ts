@@ -12,7 +12,7 @@ export interface ImageFile {
 }
 
 /** Returns up to `length` bytes of the file. */
-export type ReadAt = (offset: number, length: number) => Buffer
+type ReadAt = (offset: number, length: number) => Buffer
 
 const header = { bytes: 128, magic: 32, descriptorCount: 88, descriptorOffset: 96 }
 const descriptor = { bytes: 585, isUsed: 4, offset: 17, size: 25, extra: 201 }

@@ -36,7 +36,7 @@ const pollMs = { first: 50, max: 2_000 } as const
 const graceMs = 10 * 60_000
 
 /** Returns the constraints that take a plan [RENT-6]. */
-export function bookingChange(plan: RentalPlan, at: Rental['machines']): JobChange {
+function bookingChange(plan: RentalPlan, at: Rental['machines']): JobChange {
   const planned = plan.sites.map(({ site, machines }) => ({
     site: site as SiteName,
     count: machines,

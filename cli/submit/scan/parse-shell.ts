@@ -13,7 +13,7 @@ import {
 } from './read-word.ts'
 import { plainText, textWord, type Redirection, type Statement, type Word } from './shell-syntax.ts'
 
-export interface ParsedShell {
+interface ParsedShell {
   readonly body: Statement
   /** The nesting exceeds the limit, so the rest of the text was skipped. */
   readonly isTooDeep: boolean

@@ -9,7 +9,7 @@ import { reportPaths } from './report-paths.ts'
 import type { Shell } from './shell-state.ts'
 import type { Values } from './values.ts'
 
-export interface Declaration {
+interface Declaration {
   readonly line: number
   readonly inputs: Values
   readonly outputs: Values

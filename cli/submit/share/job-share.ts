@@ -40,7 +40,7 @@ import {
   topOf,
 } from './share-settings.ts'
 
-export interface ShareRequest extends ScannedWork {
+interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
   /** The real paths of the files that `--in` sends. */
   readonly inputs?: readonly string[]

@@ -26,7 +26,7 @@ import { lockCacheFile, quietMs, readCacheFile, writeCacheFile } from './file-ha
 import type { ListedLayer } from './list-layer.ts'
 
 /** What binaries require of a host. */
-export interface BinaryNeeds {
+interface BinaryNeeds {
   readonly arch?: string
   readonly libc?: string
 }

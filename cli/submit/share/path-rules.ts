@@ -9,7 +9,7 @@ import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { openPrivatePaths, type PrivatePaths } from './private-paths.ts'
 
 /** Lists the paths that are sent only if a job names them, and are always copied back. */
-export const resultsName = '.gridnoderesults'
+const resultsName = '.gridnoderesults'
 
 /** All paths are absolute, without symbolic links. */
 export interface PathRules extends PrivatePaths {

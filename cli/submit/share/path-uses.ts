@@ -11,8 +11,8 @@ import { readableEntries } from './select-files.ts'
  * How likely the job is to need a path: it names the path, a literal or an index suggests it, it is
  * one of the matches of a pattern, or only a symbolic link leads to it.
  */
-export const certainties = ['named', 'suggested', 'matched', 'linked'] as const
-export type Certainty = (typeof certainties)[number]
+const certainties = ['named', 'suggested', 'matched', 'linked'] as const
+type Certainty = (typeof certainties)[number]
 
 export interface UsedPath {
   /** The real path. */

@@ -11,7 +11,7 @@ import { resolveLinks, statusOf } from '../local-paths.ts'
 import { entriesOf, textOf } from '../software/file-lookup.ts'
 
 /** `own_key`: gridnode's keys and tokens, with which any host could act as the user. */
-export type Privacy = 'own_key' | 'credential' | 'startup'
+type Privacy = 'own_key' | 'credential' | 'startup'
 
 const startupNames =
   /^\.(bashrc|bash_(profile|login|logout|aliases)|profile|z(shrc|shenv|profile|login|logout)|t?cshrc|kshrc|login)$/

@@ -47,7 +47,7 @@ export interface PlanRequest {
   readonly exportedSoftware: readonly string[]
 }
 
-export type ObstacleKind = 'site_software' | 'too_large' | 'other'
+type ObstacleKind = 'site_software' | 'too_large' | 'other'
 
 /** A reason why the job cannot be expected to work at another site. */
 export interface Obstacle {

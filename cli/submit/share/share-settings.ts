@@ -14,7 +14,7 @@ import { resolveLinks, statusOf, type PassedLink } from '../local-paths.ts'
 import { markedAbove } from './path-rules.ts'
 
 /** An entry of `--share` with its real path, and the links through which it was named. */
-export interface ListedPath extends ShareOption {
+interface ListedPath extends ShareOption {
   readonly links: readonly PassedLink[]
 }
 

@@ -9,7 +9,7 @@ import type { JobShare } from './job-share.ts'
 import { isUnder, type Draft, type Obstacle } from './share-draft.ts'
 
 /** A path that a job's tasks see. */
-export interface SharedPath {
+interface SharedPath {
   readonly path: string
   /** `writable`: a copy whose changes return. `in place`: the original, which is not sent. */
   readonly access: 'writable' | 'read-only' | 'in place'

@@ -10,7 +10,7 @@ import type { Scan } from '../scan/scan-result.ts'
 import { textOf } from '../software/file-lookup.ts'
 import { isStartupFile, startupNames } from '../software/startup-file.ts'
 
-export interface StartupSettings {
+interface StartupSettings {
   readonly variables: readonly { readonly name: string; readonly value: string }[]
   /** Nouns such as "the function align", for what cannot be provided. */
   readonly missing: readonly string[]

@@ -19,7 +19,7 @@ import { planJobShare, type JobShare } from './job-share.ts'
 import { listShare } from './list-share.ts'
 import { sendLayers, type SentLayers } from './send-layers.ts'
 
-export interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
+interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly snapshot: InputTree
   /** The files that the share has added. */
   readonly manifest: Manifest

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { entriesOf, exists, textOf } from './file-lookup.ts'
 
-export interface EditablePackages {
+interface EditablePackages {
   /** The files and directories outside `site-packages` from which Python imports. */
   readonly imported: readonly string[]
   /** The directories from which the packages were installed. */

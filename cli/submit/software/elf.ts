@@ -17,7 +17,7 @@ export interface Elf {
 }
 
 /** Returns up to `length` bytes; fewer at the end of the file. */
-export type ReadBytes = (range: { readonly offset: number; readonly length: number }) => Buffer
+type ReadBytes = (range: { readonly offset: number; readonly length: number }) => Buffer
 
 /** By `e_machine`, word size and byte order. Code for GPUs and other devices is not listed. */
 const architectures: Readonly<Record<string, string>> = {

@@ -22,7 +22,7 @@ import {
   type Search,
 } from './search.ts'
 
-export interface Interpreter {
+interface Interpreter {
   readonly name: string
   /** Undefined if the program is not known before the job runs, as with one from a module. */
   readonly path: string | undefined

@@ -4,7 +4,7 @@
 
 import { coresMax, memoryMibMax, type ChunkOption, type JobOptions } from './job-options.ts'
 
-export const chunksMax = 16
+const chunksMax = 16
 export const nodesMax = 65_536
 export const gpusPerNodeMax = 1_024
 

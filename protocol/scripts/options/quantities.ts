@@ -188,7 +188,7 @@ export function readVariables(text: string): Read {
 }
 
 /** Splits at commas that are not quoted or escaped, and removes the quotes and backslashes. */
-export function splitList(text: string): string[] {
+function splitList(text: string): string[] {
   const parts: string[] = []
   let part = ''
   let quote = ''

@@ -25,7 +25,7 @@ import {
 import { entry } from '../options/parser-state.ts'
 import { readFirstQueue, readPath, readSlurmTime, readVariables } from '../options/quantities.ts'
 
-export type SbatchTreatment =
+type SbatchTreatment =
   | { readonly kind: 'honoured'; readonly options: JobOptions }
   /** Its effect depends on other options (layout.ts). */
   | { readonly kind: 'layout' }
@@ -116,7 +116,7 @@ const synonyms: Readonly<Record<string, string>> = {
 
 export const sbatchOptionNames: readonly string[] = [...longOptions.keys()]
 
-export interface SbatchOption {
+interface SbatchOption {
   readonly name: string
   readonly takes: Takes
 }

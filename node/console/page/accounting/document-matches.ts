@@ -29,7 +29,7 @@ export interface Opening {
   readonly unread?: string
 }
 
-export interface DocumentFile {
+interface DocumentFile {
   readonly name: string
   readonly bytes: AsyncIterable<Uint8Array>
 }

@@ -8,7 +8,7 @@ import { parseNote, verifyNote, type Verifier } from '../../../../protocol/base/
 import { parseTlogProof, verifyTlogProof } from '../../../../protocol/base/tlog-proof.ts'
 import { grouped, plain } from '../shared/format.ts'
 
-export interface CheckedLine {
+interface CheckedLine {
   readonly isValid: boolean
   readonly text: string
 }

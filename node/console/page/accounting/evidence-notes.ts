@@ -1,6 +1,6 @@
 // Extracts the signed notes from a proof of misbehavior and compares them.
 
-export interface SignedText {
+interface SignedText {
   /** Role of the text in the proof, such as `first`. */
   readonly name: string
   readonly text: string

@@ -2,7 +2,7 @@
 // contain parts of the message (m), key (k) and signature (s). A browser that fails one of them
 // does not verify ledgers.
 
-export interface SignatureVector {
+interface SignatureVector {
   readonly holds: boolean
   readonly message: string
   readonly publicKey: string

@@ -11,7 +11,7 @@ import type { AnyArgs, ArgsList, QueryOf } from '../../../../protocol/api/route-
 import { call, callAny, Refused, withoutEmpty, type ApiRoute, type Received } from './session.ts'
 import { ageMaxMs, restMs, whileVisible } from './while-visible.ts'
 
-export interface ResponseState<Body> {
+interface ResponseState<Body> {
   readonly value?: Body
   readonly error?: Refused
 }

@@ -13,7 +13,7 @@ export interface ChartLine {
   readonly points: readonly ChartPoint[]
 }
 
-export interface ChartShape {
+interface ChartShape {
   readonly width: number
   readonly height: number
   /** Bounds of the plot area. */

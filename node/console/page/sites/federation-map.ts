@@ -23,7 +23,7 @@ export interface MapNode<Row> {
   readonly arrow: string
 }
 
-export interface FederationMap<Row> {
+interface FederationMap<Row> {
   readonly width: number
   readonly height: number
   /** The frame around the local site's name. */

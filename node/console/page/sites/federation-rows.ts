@@ -22,7 +22,7 @@ export interface FederationRow extends MapSite {
   readonly limit: LimitUse | undefined
 }
 
-export interface LimitUse extends Used {
+interface LimitUse extends Used {
   readonly percent: number
   readonly who: 'we' | 'they'
 }

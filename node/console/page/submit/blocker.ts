@@ -5,7 +5,7 @@ import { plain } from '../shared/format.ts'
 import { isEmpty } from './dropped.ts'
 import type { Form } from './form-state.ts'
 
-export interface FormStatus {
+interface FormStatus {
   readonly form: Form
   /** The daemon's response to the current text of the form, if it has arrived. */
   readonly draft: DraftResponse | undefined

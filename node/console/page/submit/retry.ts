@@ -3,7 +3,7 @@
 const waitsMs = [1_000, 2_000, 5_000, 10_000, 20_000, 30_000]
 const triesMax = 25
 
-export interface RetryOptions {
+interface RetryOptions {
   /** Whether the error is permanent, so that a retry is pointless. */
   isFinal(error: unknown): boolean
   /** Called after each failed attempt that will be retried. */

@@ -5,7 +5,7 @@
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { joined, type Dropped, type DroppedFile } from './dropped.ts'
 
-export interface ChosenScript {
+interface ChosenScript {
   readonly script: string
   readonly fileName: string
   readonly dropped: Dropped

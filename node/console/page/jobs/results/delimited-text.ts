@@ -5,7 +5,7 @@
 export const previewLimits = { rows: 200, columns: 50, cellCharacters: 500 } as const
 
 const delimiters = ['\t', ';', ','] as const
-export type Delimiter = (typeof delimiters)[number]
+type Delimiter = (typeof delimiters)[number]
 
 export interface DelimitedTable {
   readonly delimiter: Delimiter
