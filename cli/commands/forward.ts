@@ -6,12 +6,12 @@ import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { isOwnAccount } from '../base/bridge.ts'
 import type { Command, Context } from '../base/command.ts'
 import {
-  CommandFailure,
   exitCodes,
   failure,
   hasCode,
   messageOf,
   usageFailure,
+  type CommandFailure,
 } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { homeOf, type JobHome } from '../jobs/job-home.ts'

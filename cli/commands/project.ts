@@ -33,8 +33,6 @@ export const project: Command = {
 
 async function runProject(context: Context): Promise<number> {
   const {
-    terminal,
-    json,
     args: {
       words: [name, ...more],
     },

@@ -2,7 +2,7 @@
 
 import type { JobDetail, TaskRow, TasksPage } from '../../../../protocol/api/jobs.ts'
 import { linkTo } from '../shared/route.ts'
-import { asRefused, call, Refused } from '../shared/session.ts'
+import { asRefused, call, type Refused } from '../shared/session.ts'
 import type { ResubmitOffer } from './resubmit-offers.ts'
 
 /** The daemon's page size limit, and the maximum number of pages requested. */

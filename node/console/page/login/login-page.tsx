@@ -7,7 +7,7 @@ import { Button } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import type { PageRoute } from '../shared/route.ts'
-import { asRefused, currentSiteInfo, hasLoggedOut, Refused, send } from '../shared/session.ts'
+import { asRefused, currentSiteInfo, hasLoggedOut, send, type Refused } from '../shared/session.ts'
 import { Banner, Loading } from '../shared/status.tsx'
 import { startSignOn } from './sign-on.ts'
 

@@ -6,7 +6,7 @@ import { Refusal, Typed } from '../shared/components.tsx'
 import { Button, Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { asRefused, call, Refused } from '../shared/session.ts'
+import { asRefused, call, type Refused } from '../shared/session.ts'
 
 interface Change {
   readonly was?: string

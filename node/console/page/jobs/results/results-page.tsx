@@ -16,7 +16,13 @@ import { Icon } from '../../shared/icon.tsx'
 import { Card } from '../../shared/layout.tsx'
 import { useResponse } from '../../shared/live.ts'
 import { linkTo, type PageRoute } from '../../shared/route.ts'
-import { asRefused, download, downloadOf, Refused, type Download } from '../../shared/session.ts'
+import {
+  asRefused,
+  download,
+  downloadOf,
+  type Download,
+  type Refused,
+} from '../../shared/session.ts'
 import { Empty, Pending } from '../../shared/status.tsx'
 import { ResultView } from './result-view.tsx'
 
