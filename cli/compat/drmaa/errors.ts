@@ -2,6 +2,7 @@
 
 export const drmaaErrors = {
   success: 0,
+  internal: 1,
   unreachable: 2,
   argument: 4,
   badFormat: 13,

@@ -126,9 +126,23 @@ static size_t read_line(void) {
   }
 }
 
+/* Describes how the helper has ended. It is not reaped, so that later calls report the same. */
+static const char *helper_end(char *text, size_t length) {
+  siginfo_t end;
+  if (session == 0) return "Cannot start gridnode-drmaa";
+  while (waitid(P_PID, (id_t) session, &end, WEXITED | WNOWAIT) < 0) {
+    if (errno != EINTR) return "gridnode-drmaa has ended";
+  }
+  const char *how = end.si_code == CLD_EXITED ? "exited with status" : "was killed by signal";
+  snprintf(text, length, "gridnode-drmaa %s %d", how, end.si_status);
+  return text;
+}
+
 /* Sends a request. Returns the reply's error number, and stores its other fields as a list. */
 static int call(buffer *request, list **reply, char *error, size_t length) {
   int code = NO_CONNECTION;
+  char ended[64];
+  const char *detail = NULL;
   list *fields = calloc(1, sizeof *fields);
   *reply = NULL;
   put(request, "\n", 1);
@@ -150,11 +164,13 @@ static int call(buffer *request, list **reply, char *error, size_t length) {
         decode(field);
         if (!add(fields, field)) code = NO_MEMORY;
       }
-    }
+      if (fields->count > 0) detail = fields->items[0];
+    } else if (unread.bad) code = NO_MEMORY;
+    else if (sent == request->length || errno == EPIPE) detail = helper_end(ended, sizeof ended);
   }
   pthread_mutex_unlock(&lock);
   free(request->text);
-  report(code, fields && fields->count > 0 ? fields->items[0] : NULL, error, length);
+  report(code, detail, error, length);
   if (code == SUCCESS) *reply = fields;
   else free_list(fields);
   return code;

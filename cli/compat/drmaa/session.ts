@@ -92,7 +92,8 @@ async function toResponse(handle: () => Promise<readonly string[]>): Promise<rea
     return [String(drmaaErrors.success), ...(await handle())]
   } catch (error) {
     if (error instanceof DrmaaError) return [String(error.number), error.message]
-    if (!(error instanceof CommandFailure)) throw error
+    // The session must survive an unexpected error, or its client loses track of all its jobs.
+    if (!(error instanceof CommandFailure)) return [String(drmaaErrors.internal), String(error)]
     const { unreachable, invalidJob, tryLater, denied } = drmaaErrors
     const number =
       error.code === 'unreachable'
