@@ -9,7 +9,8 @@ export const compatNotes = [
     'still get long ids.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
     'the same path; this requires bubblewrap at the host. The directory is rescanned one second ' +
-    'after submission, and the job starts with its contents at that time. When a task finishes, ' +
+    'after submission, and the job starts with its contents at that time. If that fails, it ' +
+    'keeps its original files, and the next query reports the reason. When a task finishes, ' +
     'the files it changed, added or deleted are synchronized back, along with its output files. ' +
     'A background process started by the submission performs the rescan and the copy-back ' +
     '(disable it with GRIDNODE_BATCH_HELPER=off); squeue, sacct, qstat and bjobs also copy files ' +

@@ -3,12 +3,13 @@
 // use the job id in the name of an input file, as on a shared file system.
 //
 // Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
-// files.
+// files. The user is notified of a rescan that fails.
 
 import { inParallel } from '../../../node/system/parallel.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
 import { noLine } from '../../base/progress.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { requestControl } from '../../jobs/job-home.ts'
@@ -23,6 +24,7 @@ export const rescanDelayMs = 1_000
 /** Delay after which a job starts if its directory is not rescanned. */
 export const startDelayMs = 10_000
 const concurrentRequests = 8
+const staleText = 'does not see the changes to its directory since it was sent'
 
 /** Converts a listing to its stored form, with the digest, mode and time of each file. */
 export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
@@ -74,7 +76,7 @@ export async function rescanHeld(context: Context, job: string): Promise<void> {
   if (again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job))))
     return
   await context.terminal.err.write(
-    `gridnode: job ${decimalOf(job)} does not see the changes to its directory since it was sent\n`,
+    records.takeNotes([job]) || `gridnode: job ${decimalOf(job)} ${staleText}\n`,
   )
 }
 
@@ -89,8 +91,10 @@ async function rescanDirectory(
   const isRecent = (epochMs: number): boolean =>
     context.terminal.nowEpochMs() < epochMs + startDelayMs / 2
   let now: { readonly tree: string; readonly bytes: number; readonly listing: Listing } | undefined
+  let problem: string | undefined
   try {
     const selection = share && selectAgain(share, context.terminal)
+    if (share && !selection) problem = 'the directory now exceeds the limits on what is sent'
     if (selection) {
       const listing = await listShare(share, selection, context.terminal)
       const { manifest, chunks } = listing
@@ -107,6 +111,7 @@ async function rescanDirectory(
     const isChanging = hasCode(error, 'inputs_changed')
     // Files are still being written; retry in the next round.
     if (isChanging && rescans.some(({ epochMs }) => isRecent(epochMs))) return false
+    problem = (error as Error).message
   }
   let isCurrent = now !== undefined
   await inParallel(rescans, concurrentRequests, begin)
@@ -114,7 +119,8 @@ async function rescanDirectory(
 
   async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {
     const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
-    if (keepsBegin && !hasChanged) return
+    let reason = problem
+    if (keepsBegin && !hasChanged) return reportStale(records, job, reason)
     try {
       await requestControl(
         context,
@@ -135,8 +141,20 @@ async function rescanDirectory(
       if (!(error instanceof CommandFailure)) throw error
       isCurrent = false
       if (error.code === 'unreachable' && isRecent(epochMs)) return
-      // The job was cancelled, or has already started with its original files.
+      // The job was cancelled, has already started, or exceeds its owner's share of the spool.
+      if (hasChanged) reason = error.message
     }
+    reportStale(records, job, reason)
     records.finishRescan(job)
   }
+}
+
+/** The next command prints the message, and a task that fails has it in its error file. */
+function reportStale(records: Records, job: string, reason: string | undefined): void {
+  if (reason === undefined) return
+  const text = `${staleText}: ${reason}`
+  records.addNotes(job, `gridnode: job ${decimalOf(job)} ${printable(text)}\n`)
+  const record = records.get(job)
+  if (!record || record.whole) return
+  records.put({ ...record, omissions: [...(record.omissions ?? []), `the job ${text}`] })
 }

@@ -49,6 +49,8 @@ export interface Rig {
   readonly jobs: JobSummary[]
   /** The signed bodies of the job control requests. */
   readonly requests: Record<string, unknown>[]
+  /** If set, the daemon refuses job control requests with this message. */
+  refusal?: string
   /** Runs before the daemon serves a file of the task. */
   meanwhile?: () => Promise<unknown>
   call(as: string, ...args: readonly string[]): Promise<Ran>
@@ -165,6 +167,7 @@ export async function openRig(
         }
         if (name === 'POST /v1/ask') {
           return ({ text }: { text: string }) => {
+            if (rig.refusal) return refused(507, 'spool_full', rig.refusal)
             const { note } = JSON.parse(text) as { note: string }
             const asked = parseSealed(note, { bytesMax: 1_000_000 })
             if (asked.ok) rig.requests.push(asked.value.body as Record<string, unknown>)
