@@ -5,7 +5,7 @@
 // Invariants: a key can use, or learn of, only the chunks that it uploaded and the inputs of the
 // jobs that it controls. The chunks that a user has uploaded and that no job has used occupy at
 // most a tenth of the spool. The record is in memory and bounded; a client uploads again what is
-// not in it. Callers on a Unix socket have no viewer, and are not restricted.
+// not in it. Callers on a Unix socket have no viewer, and may use all free space.
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
@@ -28,8 +28,11 @@ export interface Uploads {
   missing(viewer: Uploader, hashes: readonly Hash[]): Promise<readonly Hash[]>
   /** Stores a chunk. @throws CHUNK_MISMATCH, SPOOL_FULL */
   put(viewer: Uploader, hash: Hash, bytes: Uint8Array): Promise<void>
-  /** Returns how much more the viewer may upload before a job uses it. */
-  bytesFree(viewer: NonNullable<Uploader>): number
+  /**
+   * Returns how much more the caller may upload before a job uses it. Clients do not start a larger
+   * upload, whose first part would occupy the spool for the grace period.
+   */
+  bytesFree(viewer: Uploader): number
   /** Returns undefined if the viewer may use every chunk of this tree. */
   checkInputs(viewer: Uploader, tree: Hash): Promise<ApiRefused | undefined>
   /** Records that a job uses this tree, whose chunks then no longer count toward the limit. */
@@ -38,7 +41,7 @@ export interface Uploads {
 
 export interface UploadsParts {
   readonly tables: Tables
-  readonly chunks: Pick<ChunkStore, 'has' | 'read' | 'put' | 'usage'>
+  readonly chunks: Pick<ChunkStore, 'has' | 'read' | 'put' | 'usage' | 'retainedBytes'>
   /** Replaces the system clock in tests. */
   readonly now?: () => number
 }
@@ -137,7 +140,10 @@ export function openUploads({
       known.add(viewer.key, hash)
     },
 
-    bytesFree: ({ user }) => Math.max(0, bytesMax() - unusedOf(user).bytes),
+    bytesFree(viewer) {
+      const free = chunks.usage().bytesMax - chunks.retainedBytes()
+      return Math.max(0, viewer ? Math.min(free, bytesMax() - unusedOf(viewer.user).bytes) : free)
+    },
 
     async checkInputs(viewer, tree) {
       if (!viewer) return undefined

@@ -83,7 +83,7 @@ export async function findMissingChunks<Hash extends string>(
     const response = await target.findMissing(requested)
     const named = new Set(response.missing)
     missing.push(...requested.filter((hash) => named.has(hash)))
-    bytesFree = response.bytesFree ?? Infinity
+    bytesFree = response.bytesFree ?? bytesFree
   }
   return { missing, bytesFree }
 }

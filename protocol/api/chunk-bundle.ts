@@ -4,7 +4,7 @@
 /** The response to `POST /v1/chunks/missing`. */
 export interface MissingChunks {
   readonly missing: readonly string[]
-  /** How much a browser or remote client may still upload before a job uses it [GATE-3]. */
+  /** How much the caller may still upload before a job uses it [GATE-3]. */
   readonly bytesFree?: number
 }
 

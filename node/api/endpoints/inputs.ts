@@ -43,7 +43,8 @@ export const inputEndpoints = [
     async ({ uploads }, { hashes }, caller) => {
       const viewer = viewerOf(caller)
       const missing = await uploads.missing(viewer, hashes)
-      return ok({ missing, ...(viewer && { bytesFree: uploads.bytesFree(viewer) }) })
+      if (!viewer && missing.length === 0) return ok({ missing })
+      return ok({ missing, bytesFree: uploads.bytesFree(viewer) })
     },
   ),
 

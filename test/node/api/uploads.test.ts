@@ -88,3 +88,13 @@ t("[GATE-3] a user's chunks without a job fill at most a tenth of the spool", as
   time.ms += graceMsDefault / 2
   assert.equal(uploads.bytesFree(ada), 10_000)
 })
+
+t('no caller is offered more than the space that jobs leave in the spool', async (ctx) => {
+  const chunks = await openSpool(ctx, { bytesMax: spoolBytes })
+  const uploads = openUploads({ tables: new Map() as Tables, chunks })
+  const bytes = Buffer.alloc(95_000)
+  await uploads.put(undefined, sha256Hex(bytes), bytes)
+  assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [spoolBytes, 10_000])
+  await chunks.retain('job', [sha256Hex(bytes)])
+  assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [5_000, 5_000])
+})
