@@ -33,7 +33,7 @@ t('options for the submitting command itself are applied', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { 'job.sh': '#!/bin/sh\n#$ -terse\ntrue\n' })
   assert.match((await rig.call('grid_engine/qsub', '-verify', 'job.sh')).out, 'not submitted')
-  assert.throws(() => rig.job(), /nothing was/)
+  assert.throws(() => rig.job(), /no job was/)
   assert.match((await rig.call('grid_engine/qsub', 'job.sh')).out, /^\d+\n$/)
   for (const [command, option] of [
     ['posix/qsub', '-z'],

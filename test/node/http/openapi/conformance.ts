@@ -52,7 +52,8 @@ export function responseViolations(
 ): string[] {
   const { content = {} } = responses[status] ?? responses['default']!
   const { schema } = content['application/json'] ?? content['application/x-ndjson'] ?? {}
-  return schema ? violations(document, schema, body, 'response') : [`${status} has no JSON body`]
+  if (schema) return violations(document, schema, body, 'response')
+  return body === undefined ? [] : [`${status} has no JSON body`]
 }
 
 function violations(
@@ -113,7 +114,8 @@ export function checkingResponses(
     if (!/^\/v1\/(jobs|offers|prices|account|trees|chunks)\b/.test(path)) return body
     served ??= await client.get<OpenApiDocument>('/v1/openapi.json').catch(() => undefined)
     const operation = served && operationAt(served, method, path)
-    const found = operation ? responseViolations(served!, operation, 200, body) : []
+    const status = body === undefined ? 204 : 200
+    const found = operation ? responseViolations(served!, operation, status, body) : []
     for (const violation of found) report(`${method} ${path}: ${violation}`)
     return body
   }
