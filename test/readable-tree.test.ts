@@ -7,26 +7,29 @@ import { join } from 'node:path'
 import { assert, suite } from './harness.ts'
 import type * as readable from './readable-tree.ts'
 
-const t = suite('a readable checkout')
+const t = suite('test helper for readable checkouts')
 
 for (const mode of [0o755, 0o700]) {
-  t(`with files of mode ${mode.toString(8)}`, async (ctx) => {
-    if (process.getuid?.() !== 0) ctx.skip('needs root, to change user')
-    const closed = ctx.tmp()
-    const checkout = join(closed, 'a clone')
-    mkdirSync(join(checkout, 'test'), { recursive: true, mode })
-    const [module, tool] = [join(checkout, 'test/readable-tree.ts'), join(checkout, 'tool')]
-    copyFileSync(join(import.meta.dirname, 'readable-tree.ts'), module)
-    chmodSync(module, 0o644)
-    writeFileSync(tool, '#!/bin/sh\nid -u\n', { mode })
-    const { withReadableCheckout } = (await import(module)) as typeof readable
-    const [command = '', ...args] = withReadableCheckout(ctx)
-    const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
-    const out = execFileSync(command, [...args, ...nobody, tool], { encoding: 'utf8' })
-    assert.equal(out, '65534\n')
-    assert.equal(
-      [closed, tool].map((path) => statSync(path).mode & 0o777),
-      [0o700, mode],
-    )
-  })
+  t(
+    `another user can run files of mode ${mode.toString(8)} below an inaccessible directory`,
+    async (ctx) => {
+      if (process.getuid?.() !== 0) ctx.skip('needs root, to change user')
+      const closed = ctx.tmp()
+      const checkout = join(closed, 'a clone')
+      mkdirSync(join(checkout, 'test'), { recursive: true, mode })
+      const [module, tool] = [join(checkout, 'test/readable-tree.ts'), join(checkout, 'tool')]
+      copyFileSync(join(import.meta.dirname, 'readable-tree.ts'), module)
+      chmodSync(module, 0o644)
+      writeFileSync(tool, '#!/bin/sh\nid -u\n', { mode })
+      const { withReadableCheckout } = (await import(module)) as typeof readable
+      const [command = '', ...args] = withReadableCheckout(ctx)
+      const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
+      const out = execFileSync(command, [...args, ...nobody, tool], { encoding: 'utf8' })
+      assert.equal(out, '65534\n')
+      assert.equal(
+        [closed, tool].map((path) => statSync(path).mode & 0o777),
+        [0o700, mode],
+      )
+    },
+  )
 }

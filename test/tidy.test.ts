@@ -12,7 +12,7 @@ import { directoryViolations, violations } from './tidy-rules.ts'
 
 const root = join(import.meta.dirname, '..')
 
-const tree = suite('the tree')
+const tree = suite('the source tree')
 
 tree('follows the project rules', () => {
   const paths = trackedFiles()
@@ -78,7 +78,7 @@ function program(name: string, args: readonly string[]): void {
   assert.ok(ran.status === 0, `${name} found faults:\n${text.slice(0, 20_000)}`)
 }
 
-const rules = suite('each rule')
+const rules = suite('project rule checks')
 
 /**
  * A path, a source without its opening comment, and the expected violation, or undefined for none.
@@ -326,14 +326,14 @@ plant('no tracked file contains a machine-specific path or a registry host', [
   ['package-lock.json', '{"name": "gridnode"}', undefined],
 ])
 
-rules('each layer order lists a directory or file only once', () => {
+rules('each import order of the layers lists a directory or file only once', () => {
   for (const [folder, order] of Object.entries(orders)) {
     const names = order.split(/ → | \| /)
     assert.equal(new Set(names).size, names.length, folder)
   }
 })
 
-const text = suite('source text')
+const text = suite('source scanner for project rules')
 
 text('distinguishes code from comments, strings, templates and regular expressions', () => {
   const cases: readonly (readonly [source: string, code: string])[] = [

@@ -34,7 +34,7 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 import { another } from './liar.ts'
 
-const t = suite('attacks detected by an audit')
+const t = suite('ledger attacks detected by an audit')
 
 interface Two {
   readonly home: TestSite
@@ -110,22 +110,25 @@ t("detects a truncated log from the entries in the peer's log", async (ctx) => {
   broken(await verified(ctx, cut, host), 'home.example I3')
 })
 
-t('detects a withheld entry as a gap in the received statements', async (ctx) => {
-  const { home, host } = two()
-  const held = leavesOf(home).find((leaf) => leaf.startsWith('gridnode/v1/held\n'))
-  const report = await verified(
-    ctx,
-    relogged(
-      home,
-      leavesOf(home).filter((leaf) => leaf !== held),
-    ),
-    host,
-  )
-  assert.equal(report.verdict, 'broken')
-  assert.ok(rules(report).includes('home.example I2'), rules(report).join())
-})
+t(
+  "detects a received statement omitted from a log as a gap in the sender's sequence",
+  async (ctx) => {
+    const { home, host } = two()
+    const held = leavesOf(home).find((leaf) => leaf.startsWith('gridnode/v1/held\n'))
+    const report = await verified(
+      ctx,
+      relogged(
+        home,
+        leavesOf(home).filter((leaf) => leaf !== held),
+      ),
+      host,
+    )
+    assert.equal(report.verdict, 'broken')
+    assert.ok(rules(report).includes('home.example I2'), rules(report).join())
+  },
+)
 
-t('detects a rewritten entry, and the two logs together are evidence of it', async (ctx) => {
+t('detects a rewritten entry, and its two signed versions prove misbehavior', async (ctx) => {
   const { home, host, accept } = two()
   const denied = another(home.signer.statement, accept, { amount: credits(1), final: 0 })
   const liar = relogged(
@@ -158,66 +161,75 @@ t('detects a fork when two exports of one log contradict each other', async (ctx
   )
 })
 
-t('accepts an older export of the same log', async (ctx) => {
+t('accepts an earlier, shorter export of a log together with the current export', async (ctx) => {
   const { home, host } = two()
   const older = relogged(host, leavesOf(host).slice(0, -3))
   const report = await verified(ctx, home, host, older)
   assert.equal([report.verdict, rules(report)], ['holds', []])
 })
 
-t('detects a creditor that confirmed a hold above its credit limit', async (ctx) => {
-  const { host } = two()
-  const limit = leavesOf(host).find((leaf) => leaf.startsWith('gridnode/v1/credit\n'))!
-  const low = another(host.signer.statement, limit, { limit: credits(999_999) })
-  const sid = (note: string): string => must(parseStatement(note)).sid
-  let prev = sid(low)
-  const leaves = leavesOf(host).map((leaf) => {
-    if (leaf === limit) return low
-    const { statement } = must(parseStatement(leaf))
-    if (statement.kind === 'federation' || statement.from !== host.name || statement.to === '*') {
-      return leaf
-    }
-    const again = another(host.signer.statement, leaf, { prev })
-    prev = sid(again)
-    return again
-  })
-  const report = await verified(ctx, relogged(host, leaves))
-  assert.equal(report.verdict, 'broken')
-  assert.ok(rules(report).includes('host.example I6'), rules(report).join())
-})
+t(
+  'detects a host that confirmed a credit hold above the credit limit that it granted',
+  async (ctx) => {
+    const { host } = two()
+    const limit = leavesOf(host).find((leaf) => leaf.startsWith('gridnode/v1/credit\n'))!
+    const low = another(host.signer.statement, limit, { limit: credits(999_999) })
+    const sid = (note: string): string => must(parseStatement(note)).sid
+    let prev = sid(low)
+    const leaves = leavesOf(host).map((leaf) => {
+      if (leaf === limit) return low
+      const { statement } = must(parseStatement(leaf))
+      if (statement.kind === 'federation' || statement.from !== host.name || statement.to === '*') {
+        return leaf
+      }
+      const again = another(host.signer.statement, leaf, { prev })
+      prev = sid(again)
+      return again
+    })
+    const report = await verified(ctx, relogged(host, leaves))
+    assert.equal(report.verdict, 'broken')
+    assert.ok(rules(report).includes('host.example I6'), rules(report).join())
+  },
+)
 
-t('detects a claim with a wrong amount, too many tasks or decreasing usage', async (ctx) => {
-  const { host, usage, accept } = two()
-  const { statement, sid } = must(parseStatement(usage))
-  assert.ok(statement.kind === 'usage')
-  const without = leavesOf(host).filter((leaf) => leaf !== accept && leaf !== usage)
-  const lied = (said: Record<string, unknown>): string =>
-    another(host.signer.statement, usage, said)
-  const of = async (...claims: readonly string[]): Promise<string[]> =>
-    rules(await verified(ctx, relogged(host, [...without, ...claims])))
-  assert.equal(await of(lied({ amount: credits(500_001) })), ['host.example I12'])
-  assert.equal(await of(lied({ tasks: 11 })), ['host.example I5'])
-  const first = lied({ final: 0 })
-  const less = { n: statement.n + 1, prev: must(parseStatement(first)).sid, core_s: 900 }
-  assert.equal(await of(first, lied({ ...less, amount: credits(250_000) })), ['host.example I5'])
-  assert.ok(sid !== must(parseStatement(first)).sid)
-})
+t(
+  'detects a payment claim with a wrong amount, too many tasks or decreasing usage',
+  async (ctx) => {
+    const { host, usage, accept } = two()
+    const { statement, sid } = must(parseStatement(usage))
+    assert.ok(statement.kind === 'usage')
+    const without = leavesOf(host).filter((leaf) => leaf !== accept && leaf !== usage)
+    const lied = (said: Record<string, unknown>): string =>
+      another(host.signer.statement, usage, said)
+    const of = async (...claims: readonly string[]): Promise<string[]> =>
+      rules(await verified(ctx, relogged(host, [...without, ...claims])))
+    assert.equal(await of(lied({ amount: credits(500_001) })), ['host.example I12'])
+    assert.equal(await of(lied({ tasks: 11 })), ['host.example I5'])
+    const first = lied({ final: 0 })
+    const less = { n: statement.n + 1, prev: must(parseStatement(first)).sid, core_s: 900 }
+    assert.equal(await of(first, lied({ ...less, amount: credits(250_000) })), ['host.example I5'])
+    assert.ok(sid !== must(parseStatement(first)).sid)
+  },
+)
 
-t('detects a duplicate leaf, and one from another federation, direction or epoch', async (ctx) => {
-  const { home, host, accept } = two()
-  const leaves = leavesOf(host)
-  const { statement } = home.signer
-  const of = async (leaf: string): Promise<string[]> =>
-    rules(await verified(ctx, relogged(host, [...leaves, leaf])))
-  assert.equal(await of(another(statement, accept, { fed: sha256Hex('other') })), [
-    'host.example I1',
-  ])
-  assert.equal(await of(another(statement, accept, { from: host.name, to: home.name })), [
-    'host.example I1',
-  ])
-  assert.equal(await of(another(statement, accept, { e: 2 })), ['host.example I1'])
-  assert.equal(await of(accept), ['host.example I5'])
-})
+t(
+  'detects a duplicate entry, and one with the wrong federation, sender or key epoch',
+  async (ctx) => {
+    const { home, host, accept } = two()
+    const leaves = leavesOf(host)
+    const { statement } = home.signer
+    const of = async (leaf: string): Promise<string[]> =>
+      rules(await verified(ctx, relogged(host, [...leaves, leaf])))
+    assert.equal(await of(another(statement, accept, { fed: sha256Hex('other') })), [
+      'host.example I1',
+    ])
+    assert.equal(await of(another(statement, accept, { from: host.name, to: home.name })), [
+      'host.example I1',
+    ])
+    assert.equal(await of(another(statement, accept, { e: 2 })), ['host.example I1'])
+    assert.equal(await of(accept), ['host.example I5'])
+  },
+)
 
 t('detects a statement signed with a stolen key after its revocation', async (ctx) => {
   const { home, host, accept } = two()

@@ -47,7 +47,7 @@ import {
   twoLeaves,
 } from './sites.ts'
 
-const t = suite('consequences of evidence')
+const t = suite('response to evidence of misbehavior')
 
 t('false evidence is rejected, is counted against its sender, and changes nothing', () => {
   const all = sites()
@@ -88,7 +88,7 @@ function snapshot(at: Site): string {
   )
 }
 
-t('a flood of valid evidence is stored and logged once per site and epoch', () => {
+t('a flood of valid evidence is stored and logged once per accused site and key epoch', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const first = credit(world, liar, home, 5n)
@@ -109,7 +109,7 @@ t('a flood of valid evidence is stored and logged once per site and epoch', () =
   assert.equal(accusations(home).length, 1)
 })
 
-t('evidence is sent once per connection, also to a peer that reconnects without it', () => {
+t('a peer that missed evidence receives it once on reconnecting, despite repeated requests', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const shown: SiteName[] = []
@@ -204,7 +204,7 @@ t('a site proven dishonest finishes its tasks and is paid, but gets no new ones'
   assert.equal(evidenceOf(third).length, 1)
 })
 
-t('evidence closes the contracts with the accused site within the same step', () => {
+t('evidence closes the contracts with the accused site in the same state transition', () => {
   const all = sites()
   const { world, home, liar } = all
   submitJob(
@@ -229,7 +229,7 @@ t('evidence closes the contracts with the accused site within the same step', ()
   )
 })
 
-t('a site that forks its statements still owes its debt', () => {
+t('a site that signs a conflicting statement to deny a payment still owes its debt', () => {
   const all = sites()
   const { world, home, liar } = all
   // Here the dishonest site is the home: it accepted a claim, and now denies it.
@@ -292,7 +292,7 @@ t('an operator can restore credit before the site has logged the evidence', () =
   assert.equal(accusations(home).length, 1)
 })
 
-t('statements after a gap are not logged, and the missing ones are requested', () => {
+t('statements after a sequence gap are not logged, and the missing ones are requested', () => {
   const { world, home, liar, third } = sites()
   const notes = [5n, 6n, 7n].map((limit) => credit(world, liar, home, limit))
   const before = entriesOf(home)
@@ -309,20 +309,23 @@ t('statements after a gap are not logged, and the missing ones are requested', (
   nobodyKnows(home, third)
 })
 
-t('a replay from another federation or direction is not logged and is not evidence', () => {
-  const { world, home, liar, third } = sites()
-  const honest = credit(world, liar, home, 5n)
-  const { statement } = liar.self.signer
-  const before = entriesOf(home)
-  show(world, liar, home, another(statement, honest, { fed: sha256Hex('another') }))
-  show(world, liar, home, another(statement, honest, { to: third.name }))
-  show(world, third, home, honest)
-  show(world, liar, home, another(statement, honest, { e: 2 }))
-  assert.equal(entriesOf(home), before)
-  nobodyKnows(home, third)
-})
+t(
+  'a statement replayed from another federation or site pair is neither logged nor evidence',
+  () => {
+    const { world, home, liar, third } = sites()
+    const honest = credit(world, liar, home, 5n)
+    const { statement } = liar.self.signer
+    const before = entriesOf(home)
+    show(world, liar, home, another(statement, honest, { fed: sha256Hex('another') }))
+    show(world, liar, home, another(statement, honest, { to: third.name }))
+    show(world, third, home, honest)
+    show(world, liar, home, another(statement, honest, { e: 2 }))
+    assert.equal(entriesOf(home), before)
+    nobodyKnows(home, third)
+  },
+)
 
-t('holds above the credit limit are declined, so the exposure stays within it', () => {
+t('a host declines credit holds that would take a home above its credit limit', () => {
   const limits = new Map([[sites().liar.name, microcredits(150_000n)]])
   const [world, host, liar] = federation(2, [
     { credit: { defaultLimit: zeroMicrocredits, limits } },
@@ -346,31 +349,34 @@ t('holds above the credit limit are declined, so the exposure stays within it', 
   assert.ok(BigInt(said.length) * 61_000n <= 150_000n)
 })
 
-t('if the home never accepts, the host settles the tranche and records no evidence', () => {
-  const { world, home, liar, third } = sites()
-  submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
-  runAll(world, home)
-  // The home fetches the results and then stops responding.
-  takeAll(world, liar, (_, from) => from === liar)
-  pass(world, 600_000, (_, from) => from === liar)
-  const [tranche] = hostTranches(home)
-  assert.ok(['claimed', 'settling'].includes(tranche?.phase ?? 'none'), tranche?.phase)
-  world.nowMs += 2 * 86_400_000
-  pass(world, 5_000, (_, from) => from === liar)
-  const left = hostTranches(home).map(({ phase }) => phase)
-  assert.ok(
-    left.every((phase) => phase === 'settled'),
-    `ended: ${left.join()}`,
-  )
-  const open = [...view(home).entries('ledgerHolds')].map(([, { state, claimed }]) => [
-    state,
-    claimed > 0n,
-  ])
-  assert.equal(open, [['held', true]], 'the claim stays open on the ledger')
-  nobodyKnows(home, third)
-})
+t(
+  'if the home never accepts a payment claim, the host settles the tranche without accusing it',
+  () => {
+    const { world, home, liar, third } = sites()
+    submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
+    runAll(world, home)
+    // The home fetches the results and then stops responding.
+    takeAll(world, liar, (_, from) => from === liar)
+    pass(world, 600_000, (_, from) => from === liar)
+    const [tranche] = hostTranches(home)
+    assert.ok(['claimed', 'settling'].includes(tranche?.phase ?? 'none'), tranche?.phase)
+    world.nowMs += 2 * 86_400_000
+    pass(world, 5_000, (_, from) => from === liar)
+    const left = hostTranches(home).map(({ phase }) => phase)
+    assert.ok(
+      left.every((phase) => phase === 'settled'),
+      `ended: ${left.join()}`,
+    )
+    const open = [...view(home).entries('ledgerHolds')].map(([, { state, claimed }]) => [
+      state,
+      claimed > 0n,
+    ])
+    assert.equal(open, [['held', true]], 'the claim stays open on the ledger')
+    nobodyKnows(home, third)
+  },
+)
 
-t('a flood of claims leaves at most 64 pending claims per hold', () => {
+t('a flood of payment claims leaves at most 64 pending claims per credit hold', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const { hold, usage } = running(all)
@@ -398,19 +404,22 @@ t('a flood of claims leaves at most 64 pending claims per hold', () => {
   nobodyKnows(home, third)
 })
 
-t('a site stores evidence against itself for its operator, and does not freeze itself', () => {
-  const all = sites()
-  const { world, liar, third } = all
-  const document = encodeEvidence({
-    kind: 'malformed',
-    note: signedText(liar.self.signer.statement, 'credit', '{"a": 1}'),
-  })
-  tell(world, third, liar, { kind: 'evidence', document })
-  pass(world, 61_000)
-  assert.equal(view(liar).get('counters', 'evidence_against_us'), 1)
-  assert.equal(
-    evidenceOf(liar).map(({ accused, sid }) => [accused, sid]),
-    [[liar.name, '']],
-  )
-  assert.equal([...view(liar).entries('ledgerFrozen')], [])
-})
+t(
+  'a site stores evidence against itself for its operator, but does not freeze its own credit',
+  () => {
+    const all = sites()
+    const { world, liar, third } = all
+    const document = encodeEvidence({
+      kind: 'malformed',
+      note: signedText(liar.self.signer.statement, 'credit', '{"a": 1}'),
+    })
+    tell(world, third, liar, { kind: 'evidence', document })
+    pass(world, 61_000)
+    assert.equal(view(liar).get('counters', 'evidence_against_us'), 1)
+    assert.equal(
+      evidenceOf(liar).map(({ accused, sid }) => [accused, sid]),
+      [[liar.name, '']],
+    )
+    assert.equal([...view(liar).entries('ledgerFrozen')], [])
+  },
+)

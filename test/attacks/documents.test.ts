@@ -46,7 +46,7 @@ import {
 } from '../protocol/rules/ledger/sites.ts'
 import { another, shownLog, signedText, type LogOf } from './liar.ts'
 
-const t = suite('evidence documents')
+const t = suite('validation of evidence of misbehavior')
 
 interface Three {
   readonly home: TestSite
@@ -90,14 +90,14 @@ function credit(from: TestSite, to: TestSite, limit: number): string {
   return say(from, { kind: 'credit', to: to.name, at: start, limit: credits(limit) }).note
 }
 
-t('two heads with the same size and different roots prove a fork', () => {
+t('two signed log heads with the same size and different root hashes prove a fork', () => {
   const { home, third } = three()
   const [one, two] = [shownLog(logOf(home), ['a', 'b']), shownLog(logOf(home), ['a', 'c'])]
   const what = proves(third, { kind: 'fork_head', first: one.head, second: two.head }, home)
   assert.match(what, /two different heads of its log with 2 entries/)
 })
 
-t('heads of different sizes, identical heads and heads of two logs prove nothing', () => {
+t('log heads that differ in size, are identical or belong to different logs prove no fork', () => {
   const { home, host, third } = three()
   const one = shownLog(logOf(home), ['a', 'b'])
   const fork = (second: string): Evidence => ({ kind: 'fork_head', first: one.head, second })
@@ -110,7 +110,7 @@ t('heads of different sizes, identical heads and heads of two logs prove nothing
   provesNothing(third, fork(other.head), 'proves_nothing', /different logs/)
 })
 
-t('rejects a head with the wrong key, an unknown epoch or another federation', () => {
+t('rejects a log head with the wrong key, an unknown key epoch or another federation', () => {
   const { home, host, third } = three()
   const one = shownLog(logOf(home), ['a'])
   const fork = (second: string): Evidence => ({ kind: 'fork_head', first: one.head, second })
@@ -122,7 +122,7 @@ t('rejects a head with the wrong key, an unknown epoch or another federation', (
   provesNothing(third, fork(elsewhere.head), 'other_federation', /federation/)
 })
 
-t('two entries at one index prove a fork, even under heads of different sizes', () => {
+t('two different entries at one log index prove a fork, even if the log sizes differ', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b', 'c'])
   const two = shownLog(logOf(home), ['a', 'x', 'c', 'd', 'e'])
@@ -138,22 +138,25 @@ t('two entries at one index prove a fork, even under heads of different sizes', 
   assert.match(what, /two different entries at index 1/)
 })
 
-t('identical leaves, different indexes and an invalid receipt prove nothing', () => {
-  const { home, third } = three()
-  const one = shownLog(logOf(home), ['a', 'b', 'c'])
-  const longer = shownLog(logOf(home), ['a', 'b', 'c', 'd'])
-  const first = { leaf: 'b', proof: one.receipt(1) }
-  const fork = (leaf: string, proof: string): Evidence => ({
-    kind: 'fork_leaf',
-    first,
-    second: { leaf, proof },
-  })
-  provesNothing(third, fork('b', longer.receipt(1)), 'proves_nothing', /entries are identical/)
-  provesNothing(third, fork('c', longer.receipt(2)), 'proves_nothing', /different indexes/)
-  provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not at index 1/)
-})
+t(
+  'identical entries, entries at different indexes and invalid inclusion proofs prove no fork',
+  () => {
+    const { home, third } = three()
+    const one = shownLog(logOf(home), ['a', 'b', 'c'])
+    const longer = shownLog(logOf(home), ['a', 'b', 'c', 'd'])
+    const first = { leaf: 'b', proof: one.receipt(1) }
+    const fork = (leaf: string, proof: string): Evidence => ({
+      kind: 'fork_leaf',
+      first,
+      second: { leaf, proof },
+    })
+    provesNothing(third, fork('b', longer.receipt(1)), 'proves_nothing', /entries are identical/)
+    provesNothing(third, fork('c', longer.receipt(2)), 'proves_nothing', /different indexes/)
+    provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not at index 1/)
+  },
+)
 
-t('two statements with the same number prove misbehavior', () => {
+t('two different statements with the same sequence number prove misbehavior', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const second = another(host.signer.statement, first, { limit: credits(1) })
@@ -174,7 +177,7 @@ t('the same statement with a different signature proves nothing', () => {
   provesNothing(third, double(padded), 'malformed', /base64/)
 })
 
-t('equal numbers in the sequences of two directions prove nothing', () => {
+t('equal sequence numbers prove nothing if the senders or the recipients differ', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const elsewhere = credit(host, third, 500)
@@ -232,7 +235,7 @@ function secondEpoch(at: TestSite, ...others: readonly TestSite[]): TestSite {
   return { ...at, keys, signer, log: keyFor(at.name, 'log 2') }
 }
 
-t('a repeated number proves misbehavior within an epoch, but not across epochs', () => {
+t('a repeated sequence number proves misbehavior within a key epoch, but not across epochs', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const later = secondEpoch(host, home, third)
@@ -259,7 +262,7 @@ t('a repeated number proves misbehavior within an epoch, but not across epochs',
   )
 })
 
-t('two geneses prove misbehavior in a later epoch, but not in the first', () => {
+t('two genesis statements for one key epoch prove misbehavior, except in the first epoch', () => {
   const { home, host, third } = three()
   const genesis = (after?: { epoch: number; genesis: string }, at = start): string =>
     must(
@@ -315,7 +318,7 @@ t('a malformed statement signed with the valid key proves misbehavior', () => {
   assert.match(what, /signed a malformed credit statement: limit/)
 })
 
-t('other signed texts, other keys and unsigned additions prove no malformed statement', () => {
+t('signed non-statements, wrong keys and unsigned additions prove no malformed statement', () => {
   const { home, host, third } = three()
   const { statement } = host.signer
   const bad = (note: string): Evidence => ({ kind: 'malformed', note })
@@ -378,7 +381,7 @@ function claimed({ home, host }: Three): Claimed {
   return { deal, notes, hold, usage }
 }
 
-t("an amount that differs from the site's own tariff proves an overcharge", () => {
+t("a claimed amount that differs from the host's own tariff proves an overcharge", () => {
   const sites = three()
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
@@ -402,7 +405,7 @@ t("an amount that differs from the site's own tariff proves an overcharge", () =
   )
 })
 
-t('a claim for more tasks than the hold covers proves an overcharge', () => {
+t('a payment claim for more tasks than its credit hold covers proves an overcharge', () => {
   const sites = three()
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
@@ -413,7 +416,7 @@ t('a claim for more tasks than the hold covers proves an overcharge', () => {
   )
 })
 
-t('an honest claim proves nothing, whichever statements accompany it', () => {
+t('a correct payment claim proves no overcharge, even if paired with unrelated statements', () => {
   const sites = three()
   const { deal, notes, usage } = claimed(sites)
   const { home, host, third } = sites
@@ -432,7 +435,7 @@ t('an honest claim proves nothing, whichever statements accompany it', () => {
   provesNothing(third, over({ usage: byThief }), 'bad_signature', /host/)
 })
 
-t('a later claim with lower usage proves misbehavior', () => {
+t('a payment claim with lower usage than the previous claim proves misbehavior', () => {
   const sites = three()
   const { usage } = claimed(sites)
   const { host, third } = sites
@@ -518,7 +521,7 @@ t('a statement signed with a stolen key after its revocation proves nothing', ()
   proves(third, { kind: 'double_number', first, second: before }, host)
 })
 
-t("a stolen key that reuses its revocation's number proves nothing at any site", () => {
+t('a stolen key that reuses the sequence number of its revocation cannot frame its owner', () => {
   const { home, host, third } = three()
   const thief = host.signer.statement
   const { note } = rekey(host, [])
@@ -552,7 +555,7 @@ t("a stolen key that reuses its revocation's number proves nothing at any site",
   )
 })
 
-t('rejects an oversized or noncanonical document', () => {
+t('rejects oversized or noncanonically encoded evidence', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b'])
   const two = shownLog(logOf(home), ['a', 'c'])

@@ -14,9 +14,9 @@ import { assert, suite } from '../harness.ts'
 import { agreedDeal, credits, federation, view } from '../protocol/rules/ledger/sites.ts'
 import { another } from './liar.ts'
 
-const t = suite('example evidence')
+const t = suite('example evidence in the ledger test vectors')
 
-t('the page shows the document that the code generates, and its hash', () => {
+t('examples.md shows the evidence that the code generates, and its hash', () => {
   const [home, host, third] = federation('home.example', 'host.example', 'third.example')
   agreedDeal(home!, host!, 100_000_000)
   const notes = [...host!.tables.get('ledgerEntries')!.values()] as string[]

@@ -43,7 +43,7 @@ import {
 
 const t = suite('misbehavior detected by daemons')
 
-t('detects a second statement with the newest number, and notifies all sites', () => {
+t('detects a second statement with the latest sequence number, and notifies all sites', () => {
   const all = sites()
   const { world, home, liar } = all
   const first = credit(world, liar, home, 5n)
@@ -78,7 +78,7 @@ t('duplicate statements in any order yield no evidence', () => {
   nobodyKnows(home, liar, third)
 })
 
-t('detects two tariffs with the same number that arrive with different bids', () => {
+t('detects two tariffs with the same sequence number that arrive with different bids', () => {
   const all = sites()
   const { world, home, liar } = all
   const [sid, first] = [...view(liar).entries('tariffNotes')][0]!
@@ -121,7 +121,7 @@ t('a malformed statement without a valid signature yields no evidence', () => {
   nobodyKnows(home, liar, third)
 })
 
-t('a claim above the tariff is not logged, and proves an overcharge', () => {
+t('a payment claim above the tariff is not logged, and proves an overcharge', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -130,7 +130,7 @@ t('a claim above the tariff is not logged, and proves an overcharge', () => {
   allKnow(all, 'overcharge')
 })
 
-t('detects a claim for more tasks than the hold covers', () => {
+t('detects a payment claim for more tasks than its credit hold covers', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -140,7 +140,7 @@ t('detects a claim for more tasks than the hold covers', () => {
   allKnow(all, 'overcharge')
 })
 
-t('detects a claim that is lower than the previous one', () => {
+t('detects a payment claim that is lower than the previous claim', () => {
   const all = sites()
   const { world, home, liar } = all
   const { hold, usage } = running(all)
@@ -163,7 +163,7 @@ t('detects a claim that is lower than the previous one', () => {
   allKnow(all, 'fell')
 })
 
-t('detects a fork when two sites receive different heads of the same size', () => {
+t('detects a fork when two sites receive different log heads of the same size', () => {
   const all = sites()
   const { world, home, liar, third } = all
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
@@ -177,7 +177,7 @@ t('detects a fork when two sites receive different heads of the same size', () =
   allKnow(all, 'fork_head')
 })
 
-t('a stale head, or a longer one without a consistency proof, yields no evidence', () => {
+t('a stale log head, or a longer one without a consistency proof, yields no evidence', () => {
   const { world, home, liar, third } = sites()
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
   const head = { from: 0, proof: [], also: 0, also_proof: [] }
@@ -195,7 +195,7 @@ t('a stale head, or a longer one without a consistency proof, yields no evidence
   nobodyKnows(home, third)
 })
 
-t('a site verifies evidence with two conflicting receipts, and forwards it', () => {
+t('a site verifies evidence with two conflicting inclusion proofs, and forwards it', () => {
   const all = sites()
   const { world, home, liar, third } = all
   tell(world, third, home, { kind: 'evidence', document: encodeEvidence(twoLeaves(all)) })
@@ -210,7 +210,7 @@ t('a site verifies evidence with two conflicting receipts, and forwards it', () 
   assert.equal(accusations(home).length, 1)
 })
 
-t('detects receipts that place two statements at the same log index', () => {
+t('detects inclusion proofs that place two statements at the same log index', () => {
   const all = sites()
   const { world, home, liar } = all
   running(all)
@@ -239,7 +239,7 @@ t('detects receipts that place two statements at the same log index', () => {
   allKnow(all, 'fork_leaf')
 })
 
-t('two key rotations with one number are evidence, but a use of the old key is not', () => {
+t('two key rotations with one sequence number are evidence, but use of the old key is not', () => {
   const all = sites()
   const { world, home, liar } = all
   const { site, root } = liar.identity

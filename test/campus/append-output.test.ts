@@ -6,9 +6,9 @@
 import { assert, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 
-const t = suite('appending on the campus')
+const t = suite('campus: appending to output files')
 
-t('a log keeps the output of earlier runs', async (ctx) => {
+t('a job that appends to its output file preserves the output of earlier runs', async (ctx) => {
   const campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} } })
   const [slurm, sge] = [campus.site('slurm'), campus.site('sge')]
   const logs = await Promise.all(

@@ -7,7 +7,7 @@ import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('campus')
+const t = suite('campus test environment')
 let campus: Campus
 
 t.before(async (ctx) => {
@@ -67,7 +67,7 @@ t('Grid Engine runs the job of a user', async () => {
   assert.equal(bob.read('plain.out'), 'bob\n')
 })
 
-t('the tools of RHEL 8 reject newer options and accept the others', async () => {
+t('env and bwrap reject options that RHEL 8 lacks, and accept the others', async () => {
   const out = await campus.site('slurm').user('ada').run(`
     /usr/bin/env --ignore-signal=TERM true; echo $?
     bwrap --dev-bind / / --perms 0755 --tmpfs /tmp true; echo $?
@@ -75,35 +75,41 @@ t('the tools of RHEL 8 reject newer options and accept the others', async () => 
   assert.equal(out, '125\n1\n--perms\n')
 })
 
-t('a user cannot read the keys or act for the site', async () => {
+t("an ordinary user cannot read the site's keys or drain the site", async () => {
   const ada = campus.site('embedded').user('ada')
   assert.match((await ada.attempt('ls /srv/gridnode/keys')).err, /Permission denied/)
   assert.ok((await ada.attempt('gridnode drain')).code !== 0)
 })
 
-t('a job runs at each other site under the right account, also after a restart', async () => {
-  await campus.site('embedded').restart()
-  await Promise.all(
-    campus.sites.map(async (home, index) => {
-      const host = campus.sites[(index + 1) % campus.sites.length]!
-      const out = await home
-        .user('ada')
-        .run(`gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
-      assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
-    }),
-  )
-})
+t(
+  'each site runs a guest job under the expected Unix account, also after a site restart',
+  async () => {
+    await campus.site('embedded').restart()
+    await Promise.all(
+      campus.sites.map(async (home, index) => {
+        const host = campus.sites[(index + 1) % campus.sites.length]!
+        const out = await home
+          .user('ada')
+          .run(`gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
+        assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
+      }),
+    )
+  },
+)
 
-t('the commands of gridnode compat send a directory to another site and copy it back', async () => {
-  const ada = campus.site('embedded').user('ada')
-  ada.write('work/in', 'hello\n')
-  await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'", {
-    cwd: 'work',
-    compat: 'slurm',
-    host: campus.site('slurm'),
-  })
-  assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
-})
+t(
+  'the sbatch substitute sends the job directory to the host and copies the results back',
+  async () => {
+    const ada = campus.site('embedded').user('ada')
+    ada.write('work/in', 'hello\n')
+    await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'", {
+      cwd: 'work',
+      compat: 'slurm',
+      host: campus.site('slurm'),
+    })
+    assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
+  },
+)
 
 t(
   '[LAW-8] a Slurm job outlasts outages of its host, its home and the link, and is paid once',

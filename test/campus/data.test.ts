@@ -14,7 +14,7 @@ import { startS3, type S3Server } from '../real/data/s3-server.ts'
 import { openCampus, type Campus } from './campus.ts'
 import { relayPorts } from './relay.ts'
 
-const t = suite('software and data')
+const t = suite('campus: container images and remote data')
 
 const reference = '>chr1\nACGTACGT\n'
 const samples = ['a', 'b', 'c']

@@ -5,7 +5,7 @@
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('environment at a foreign site')
+const t = suite('campus: job environment at a host')
 let campus: Campus
 t.before(async (ctx) => {
   const slurm = { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2, features: 'ib,SVE2' }] } }
@@ -22,12 +22,14 @@ const hosts = [
 for (const [home, id, software, scratch] of hosts) {
   const host = () => campus.site(id)
 
-  t(`[VAR-7] [VAR-8] from ${home} at ${id}: software and variables`, async () => {
-    const ada = campus.site(home).user('ada')
-    ada.write(`${id}/bin/seqtool-own`, '#!/bin/sh\necho own\n')
-    ada.write(
-      `${id}/job.sh`,
-      `#!/bin/bash -e
+  t(
+    `[VAR-7] [VAR-8] a job from ${home} at ${id} has its modules and variables, but no secrets`,
+    async () => {
+      const ada = campus.site(home).user('ada')
+      ada.write(`${id}/bin/seqtool-own`, '#!/bin/sh\necho own\n')
+      ada.write(
+        `${id}/job.sh`,
+        `#!/bin/bash -e
 #SBATCH -t 1
 echo "$SCRATCH"
 command -v seqtool; seqtool --version; seqtool-own
@@ -35,33 +37,34 @@ module load python; command -v python
 echo "$TOKENIZER $V600 $limit $root [$HF_TOKEN] [$CUDA_VISIBLE_DEVICES]"
 srun bash -c 'greet $task'
 `,
-    )
-    const { err } = await ada.attempt(
-      `module load seqtool/1.0; PATH=$PWD/bin:$PATH
+      )
+      const { err } = await ada.attempt(
+        `module load seqtool/1.0; PATH=$PWD/bin:$PATH
       greet() { echo "hello $1"; }; export -f greet
       for n in $(seq 600); do export V$n=$n; done
       export TOKENIZER=small HF_TOKEN=x CUDA_VISIBLE_DEVICES=0,1,2,3 limit=5 task=mine root=r
       sbatch -W -o log job.sh`,
-      { cwd: id, compat: 'slurm', host: host() },
-    )
-    const [first = '', ...lines] = ada.read(`${id}/log`).trim().split('\n')
-    assert.equal(
-      [first, ...lines].slice(1),
-      [
-        `${software}/seqtool/1.0/bin/seqtool`,
-        'seqtool 1.0',
-        'own',
-        `${software}/python/3.11/bin/python`,
-        'small 600 5 r [] []',
-        'hello mine',
-      ],
-      first,
-    )
-    assert.match(first, scratch)
-    assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
-  })
+        { cwd: id, compat: 'slurm', host: host() },
+      )
+      const [first = '', ...lines] = ada.read(`${id}/log`).trim().split('\n')
+      assert.equal(
+        [first, ...lines].slice(1),
+        [
+          `${software}/seqtool/1.0/bin/seqtool`,
+          'seqtool 1.0',
+          'own',
+          `${software}/python/3.11/bin/python`,
+          'small 600 5 r [] []',
+          'hello mine',
+        ],
+        first,
+      )
+      assert.match(first, scratch)
+      assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
+    },
+  )
 
-  t(`[VAR-8] module in sh, zsh and csh at ${id}`, async () => {
+  t(`[VAR-8] module load works in sh, zsh and csh scripts at ${id}`, async () => {
     const ada = campus.site(home).user('ada')
     const code = 'module load seqtool/2.1\nseqtool --version\n'
     const shells = ['sh', 'zsh', 'csh']
@@ -79,17 +82,20 @@ srun bash -c 'greet $task'
   })
 }
 
-t('[VAR-7] a named variable overrides the login; a missing module is reported', async () => {
-  const ada = campus.site('sge').user('ada')
-  ada.write('gpu/job.sh', '#!/bin/sh\necho "$SLURM_JOB_GPUS $SCRATCH"\n')
-  await ada.run(
-    `LOADEDMODULES=bwa/0.7 sbatch -W -t 1 --gpus 1 -o out -e err \\
+t(
+  "[VAR-7] a variable in --export overrides the host's value; a missing module is reported",
+  async () => {
+    const ada = campus.site('sge').user('ada')
+    ada.write('gpu/job.sh', '#!/bin/sh\necho "$SLURM_JOB_GPUS $SCRATCH"\n')
+    await ada.run(
+      `LOADEDMODULES=bwa/0.7 sbatch -W -t 1 --gpus 1 -o out -e err \\
     --export=ALL,SCRATCH=/mine job.sh`,
-    { cwd: 'gpu', compat: 'slurm', host: campus.site('slurm') },
-  )
-  assert.equal(ada.read('gpu/out'), '0 /mine\n')
-  assert.match(ada.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
-})
+      { cwd: 'gpu', compat: 'slurm', host: campus.site('slurm') },
+    )
+    assert.equal(ada.read('gpu/out'), '0 /mine\n')
+    assert.match(ada.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
+  },
+)
 
 t('[VAR-2] the srun substitute finds a program in the job directory', async () => {
   const ada = campus.site('slurm').user('ada')
@@ -111,38 +117,49 @@ async function submit(name: string, code: string, options = '') {
   return { job: out.trim(), err, ada }
 }
 
-t('[PLATFORM-3] new modules are published, and match as the module system loads them', async () => {
-  const modulefile = '#%Module1.0\n'
-  const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'R/4.3-foss', 'zlib/.1.2']
-  const slurm = campus.site('slurm').user('root')
-  for (const name of names) {
-    slurm.write(`/apps/modulefiles/${name}`, modulefile)
-    campus.site('sge').user('root').write(`/sw/modulefiles/${name}`, modulefile)
-  }
-  slurm.write('/apps/modulefiles/intel/21.lua', 'prepend_path("MODULEPATH", "/apps/by-intel")\n')
-  slurm.write('/apps/modulefiles/chain/1.lua', 'depends_on("intel/21")\n')
-  slurm.write('/apps/by-intel/fftw/3.3.lua', '\n')
-  const matches = async (id: 'slurm' | 'sge', modules: string): Promise<boolean> => {
-    const ada = campus.site('embedded').user('ada')
-    ada.write('probe.sh', `#!/bin/bash\nmodule load ${modules}\n`)
-    const { out, err } = await ada.attempt(
-      `gridnode explain --sites embedded.example,${id}.example probe.sh`,
-    )
-    return !(out + err).includes('the job runs here')
-  }
-  for (const id of ['slurm', 'sge'] as const) {
-    assert.equal(await matches(id, 'base2019'), false)
-    await campus.site(id).user('gridnode').run('gridnode reload')
-  }
-  await eventually(async () => (await matches('slurm', 'intel fftw')) && matches('sge', 'base2019'))
-  const cases = ['base2019 apps/solver gcc/9 zlib/.1.2', 'gcc/13', 'R/4.3', 'fftw', 'chain fftw/3']
-  for (const id of ['slurm', 'sge'] as const) {
-    for (const modules of cases) {
-      const loaded = await campus.site(id).user('bob').attempt(`module load ${modules}`)
-      assert.equal(await matches(id, modules), loaded.code === 0, `${modules} at ${id}`)
+t(
+  '[PLATFORM-3] a reload publishes new modules, and a job matches only if module load would succeed',
+  async () => {
+    const modulefile = '#%Module1.0\n'
+    const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'R/4.3-foss', 'zlib/.1.2']
+    const slurm = campus.site('slurm').user('root')
+    for (const name of names) {
+      slurm.write(`/apps/modulefiles/${name}`, modulefile)
+      campus.site('sge').user('root').write(`/sw/modulefiles/${name}`, modulefile)
     }
-  }
-})
+    slurm.write('/apps/modulefiles/intel/21.lua', 'prepend_path("MODULEPATH", "/apps/by-intel")\n')
+    slurm.write('/apps/modulefiles/chain/1.lua', 'depends_on("intel/21")\n')
+    slurm.write('/apps/by-intel/fftw/3.3.lua', '\n')
+    const matches = async (id: 'slurm' | 'sge', modules: string): Promise<boolean> => {
+      const ada = campus.site('embedded').user('ada')
+      ada.write('probe.sh', `#!/bin/bash\nmodule load ${modules}\n`)
+      const { out, err } = await ada.attempt(
+        `gridnode explain --sites embedded.example,${id}.example probe.sh`,
+      )
+      return !(out + err).includes('the job runs here')
+    }
+    for (const id of ['slurm', 'sge'] as const) {
+      assert.equal(await matches(id, 'base2019'), false)
+      await campus.site(id).user('gridnode').run('gridnode reload')
+    }
+    await eventually(
+      async () => (await matches('slurm', 'intel fftw')) && matches('sge', 'base2019'),
+    )
+    const cases = [
+      'base2019 apps/solver gcc/9 zlib/.1.2',
+      'gcc/13',
+      'R/4.3',
+      'fftw',
+      'chain fftw/3',
+    ]
+    for (const id of ['slurm', 'sge'] as const) {
+      for (const modules of cases) {
+        const loaded = await campus.site(id).user('bob').attempt(`module load ${modules}`)
+        assert.equal(await matches(id, modules), loaded.code === 0, `${modules} at ${id}`)
+      }
+    }
+  },
+)
 
 t(
   '[PLATFORM-5] a job whose module no other site has runs at home, with an explanation',
@@ -170,7 +187,7 @@ t(
 )
 
 t(
-  '[PLATFORM-6] a node selection keeps a job at its home, whose scheduler receives it',
+  '[PLATFORM-6] a job that selects specific nodes runs at home, whose scheduler gets the selection',
   async () => {
     const run = async (id: 'slurm' | 'sge', name: string, lines: string, command: string) => {
       const ada = campus.site(id).user('ada')

@@ -6,7 +6,7 @@ import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('failure reasons')
+const t = suite('campus: reporting of job failures')
 let campus: Campus
 const ada = () => campus.site('embedded').user('ada')
 const slurm = { cwd: 'work', compat: 'slurm' } as const
@@ -21,7 +21,7 @@ t.before(async (ctx) => {
   ada().write('work/keep', '')
 })
 
-t('failed tasks are grouped by their last line, after --wait and in status', async () => {
+t('submit --wait and status group failed tasks by the last line of their stderr', async () => {
   ada().write(
     'array.sh',
     `#!/bin/sh
@@ -94,7 +94,7 @@ t('each submitting command warns of a job that no site can run, and queues it', 
   )
 })
 
-t('a DRMAA client and a job without enough budget are warned too', async () => {
+t('a DRMAA job that no site can run and a job with too small a budget cause warnings', async () => {
   ada().write(
     'work/client.py',
     `import drmaa
@@ -153,7 +153,7 @@ t('the Slurm commands show projects, GPUs, eligible times and expected starts', 
   )
 })
 
-t('sbatch -M runs at that site, also with a singleton dependency', async () => {
+t('sbatch -M SITE runs the job at that site, also with a singleton dependency', async () => {
   const ran = await ada().attempt(
     'sbatch -W --parsable -M slurm.example -d singleton -J one ' +
       "-t 1 -o where --wrap 'echo $GRIDNODE_SITE'",

@@ -8,7 +8,7 @@ import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('campus: files')
+const t = suite('campus: transfer of job files')
 let campus: Campus
 t.before(async (ctx) => {
   const set = { 'staging.spool_max': '"200MiB"' }
@@ -54,24 +54,30 @@ t('submit --in and fetch preserve modification times, including future ones', as
   assert.equal(await work.run('cd got; ls -t *.txt'), 'a.txt\nz.txt\n')
 })
 
-t('[BULK-1] [BULK-3] large files are striped, within a limit that was reloaded', async () => {
-  const work = project('large')
-  const admin = campus.site('slurm').user('gridnode')
-  const configure = (edit: string) =>
-    admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
-  await configure('/^\\[network\\]/a bandwidth = "16MiB"')
-  await work.run(`head -c 20M /dev/urandom >in
+t(
+  '[BULK-1] [BULK-3] large transfers are striped, and obey a bandwidth limit set by a reload',
+  async () => {
+    const work = project('large')
+    const admin = campus.site('slurm').user('gridnode')
+    const configure = (edit: string) =>
+      admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
+    await configure('/^\\[network\\]/a bandwidth = "16MiB"')
+    await work.run(`head -c 20M /dev/urandom >in
     gridnode submit --sites sge.example --in in --out out --fetch got -- sh -c 'tr a b <in >out'
     tr a b <in | cmp - got/out`)
-  await configure('/^bandwidth/d')
-  const peers = JSON.parse(await work.run('gridnode peers --json')) as PeerRow[]
-  const { sent, received } = peers.find(({ site }) => site === 'sge.example')!
-  for (const transfer of [sent, received]) {
-    assert.equal(transfer?.transport, 'striped')
-    assert.ok(transfer!.bytesPerSecond < 18 * 2 ** 20, `${transfer!.bytesPerSecond} bytes/s`)
-  }
-  assert.match(await work.run('gridnode peers'), /sge.example: last sent at .*iB\/s, striped over/)
-})
+    await configure('/^bandwidth/d')
+    const peers = JSON.parse(await work.run('gridnode peers --json')) as PeerRow[]
+    const { sent, received } = peers.find(({ site }) => site === 'sge.example')!
+    for (const transfer of [sent, received]) {
+      assert.equal(transfer?.transport, 'striped')
+      assert.ok(transfer!.bytesPerSecond < 18 * 2 ** 20, `${transfer!.bytesPerSecond} bytes/s`)
+    }
+    assert.match(
+      await work.run('gridnode peers'),
+      /sge.example: last sent at .*iB\/s, striped over/,
+    )
+  },
+)
 
 t('a venv works, and links inside the directory stay links in both directions', async () => {
   const work = project('links')
@@ -182,7 +188,7 @@ t('tasks and jobs that append to one file lose no line', async () => {
   assert.match(work.read('last'), /^\d\n$/)
 })
 
-t('modes are preserved in both directions, also under a job account', async () => {
+t('file permissions are preserved in inputs and results, also under a job account', async () => {
   for (const host of ['sge', 'embedded'] as const) {
     const work = project(`modes-${host}`, host)
     const script = `stat -c "%a %n" notes open private >seen; echo b >>notes; chmod 640 open
@@ -212,7 +218,7 @@ function gate(name: string) {
 }
 
 t(
-  '[VAR-9] output files grow while the task runs, and a later job may send a part of them',
+  '[VAR-9] output files grow while the task runs, and a dependent job sees them complete',
   async () => {
     const work = project('live', 'sge')
     const { wait, open } = gate('live')
@@ -235,28 +241,31 @@ t(
   },
 )
 
-t('[VAR-9] a requeued task replaces or continues the output that has already arrived', async () => {
-  const work = project('live-requeue', 'sge')
-  const [first, second] = [gate('first'), gate('second')]
-  work.write(
-    'job.sh',
-    `#!/bin/sh
+t(
+  '[VAR-9] a requeued task overwrites its earlier output, or appends with --open-mode=append',
+  async () => {
+    const work = project('live-requeue', 'sge')
+    const [first, second] = [gate('first'), gate('second')]
+    work.write(
+      'job.sh',
+      `#!/bin/sh
     [ -n "$SLURM_RESTART_COUNT" ] || { echo first run; ${first.wait}; scontrol requeue $SLURM_JOB_ID; sleep 60; }
     echo again; ${second.wait}; echo end\n`,
-  )
-  await work.run(`touch out log; GRIDNODE_BATCH_OPTIONS+=" --budget=5"
+    )
+    await work.run(`touch out log; GRIDNODE_BATCH_OPTIONS+=" --budget=5"
     sbatch -t 2 -o out job.sh; sbatch -t 2 -o log --open-mode=append job.sh`)
-  const texts = () => `${work.read('out')}|${work.read('log')}`
-  await eventually(() => texts() === 'first run\n|first run\n')
-  await first.open()
-  await eventually(() => texts() === 'again\n|first run\nagain\n')
-  await second.open()
-  await eventually(async () => (await work.run('squeue -h')) === '')
-  assert.equal(texts(), 'again\nend\n|first run\nagain\nend\n')
-})
+    const texts = () => `${work.read('out')}|${work.read('log')}`
+    await eventually(() => texts() === 'first run\n|first run\n')
+    await first.open()
+    await eventually(() => texts() === 'again\n|first run\nagain\n')
+    await second.open()
+    await eventually(async () => (await work.run('squeue -h')) === '')
+    assert.equal(texts(), 'again\nend\n|first run\nagain\nend\n')
+  },
+)
 
 t(
-  '[VAR-9] a task has the umask and limits of the submitter, and the files at its release',
+  "[VAR-9] a task has the submitter's umask and ulimits, and a held job's files as of its release",
   async () => {
     for (const host of ['sge', 'embedded'] as const) {
       const work = project(`process-${host}`, host)

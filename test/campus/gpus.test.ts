@@ -6,7 +6,7 @@
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('GPUs')
+const t = suite('campus: GPUs')
 let campus: Campus
 
 t.before(async (ctx) => {

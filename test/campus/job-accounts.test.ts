@@ -8,7 +8,7 @@ import type { HealthResponse } from '../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
 
-const t = suite('job accounts')
+const t = suite('campus: Unix accounts for jobs')
 let campus: Campus
 t.before(async (ctx) => {
   const slurm = { slurm: { configuration: ['PrivateData=jobs'] } }
@@ -130,56 +130,62 @@ for (const [host, home, stray, list] of [
   ],
   ['sge', 'slurm', '/usr/bin/qsub -terse -o /dev/null -j y -wd / -b y sleep 500', "qstat -u '*'"],
 ] as const) {
-  t(`[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a guest's stray job and names its owner`, async () => {
-    const site = campus.site(host)
-    const [admin, root] = [site.user('gridnode'), site.user('root')]
-    const [job, out] = await runJob(campus.site(home).user('ada'), host, `id -un; ${stray}`)
-    const [account = '', id = ''] = out.trim().split('\n')
-    assert.match(id, /^\d+$/)
-    await eventually(async () => (await root.run(list)) === '', { what: 'the cancellation' })
-    const { strays = [] } = await site.client.get<GuestsResponse>('/v1/guests')
-    assert.equal(
-      strays.map(({ localId }) => localId),
-      [id],
-    )
-    const owner = `ada@${home}.example`
-    const row = new RegExp(`^${id} +${account} +${owner} `, 'm')
-    assert.match(await admin.run('gridnode guests'), row)
-    assert.match(await admin.run(`gridnode guests who ${id}`), row)
-    const finding = `${owner} submitted scheduler job ${id} as ${account}`
-    await eventually(async () => (await admin.attempt('gridnode health')).out.includes(finding))
+  t(
+    `[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a scheduler job that a guest submitted, and names the guest`,
+    async () => {
+      const site = campus.site(host)
+      const [admin, root] = [site.user('gridnode'), site.user('root')]
+      const [job, out] = await runJob(campus.site(home).user('ada'), host, `id -un; ${stray}`)
+      const [account = '', id = ''] = out.trim().split('\n')
+      assert.match(id, /^\d+$/)
+      await eventually(async () => (await root.run(list)) === '', { what: 'the cancellation' })
+      const { strays = [] } = await site.client.get<GuestsResponse>('/v1/guests')
+      assert.equal(
+        strays.map(({ localId }) => localId),
+        [id],
+      )
+      const owner = `ada@${home}.example`
+      const row = new RegExp(`^${id} +${account} +${owner} `, 'm')
+      assert.match(await admin.run('gridnode guests'), row)
+      assert.match(await admin.run(`gridnode guests who ${id}`), row)
+      const finding = `${owner} submitted scheduler job ${id} as ${account}`
+      await eventually(async () => (await admin.attempt('gridnode health')).out.includes(finding))
 
-    const { jobs } = JSON.parse(
-      await admin.run(`gridnode guests who ${owner} --json`),
-    ) as AccountHistory
-    const own = jobs.find((one) => one.job?.startsWith(job))!
-    assert.match(await admin.run(`gridnode guests who ${own.localId}_0`), `${account}  ${owner}`)
-    assert.match(await admin.run('gridnode guests who ada'), 'or USER@SITE')
-    // The guest's earlier jobs had the same account.
-    assert.equal([...new Set(jobs.map((one) => one.account))], [account])
-    assert.match(site.log(), new RegExp(`submitted a scheduler job.*${account}.*ada.*${job}`))
-    assert.match(site.log(), new RegExp(`did not submit.*${id}.*${account}.*ada`))
-    const denied = await site.user('bob').attempt(`gridnode guests who ${id}`)
-    assert.equal([denied.code === 0, denied.out], [false, ''])
-  })
+      const { jobs } = JSON.parse(
+        await admin.run(`gridnode guests who ${owner} --json`),
+      ) as AccountHistory
+      const own = jobs.find((one) => one.job?.startsWith(job))!
+      assert.match(await admin.run(`gridnode guests who ${own.localId}_0`), `${account}  ${owner}`)
+      assert.match(await admin.run('gridnode guests who ada'), 'or USER@SITE')
+      // The guest's earlier jobs had the same account.
+      assert.equal([...new Set(jobs.map((one) => one.account))], [account])
+      assert.match(site.log(), new RegExp(`submitted a scheduler job.*${account}.*ada.*${job}`))
+      assert.match(site.log(), new RegExp(`did not submit.*${id}.*${account}.*ada`))
+      const denied = await site.user('bob').attempt(`gridnode guests who ${id}`)
+      assert.equal([denied.code === 0, denied.out], [false, ''])
+    },
+  )
 }
 
-t('a scheduler job that outlives its forged records is cancelled', async () => {
-  const root = campus.site('slurm').user('root')
-  const ada = campus.site('slurm').user('ada')
-  // The first task claims that its job has run both tasks, and then itself again.
-  ada.write(
-    'forged/job.sh',
-    `#!/bin/sh
+t(
+  "a scheduler job that keeps running after forging its tasks' exit records is cancelled",
+  async () => {
+    const root = campus.site('slurm').user('root')
+    const ada = campus.site('slurm').user('ada')
+    // The first task claims that its job has run both tasks, and then itself again.
+    ada.write(
+      'forged/job.sh',
+      `#!/bin/sh
     own=.gridnode/$GRIDNODE_TRANCHE
     [ "\${PWD##*/}" = 0 ] || exit 0
     until [ -s ../1/$own.end ]; do sleep 0.1; done
     cp $own.start ../1/$own.start && cp ../1/$own.end $own.end && printf '1\\n0\\n' >$own.next
     exec sleep 278`,
-  )
-  await ada.run(`${submit('slurm')} --array 0-1 --wait job.sh`, { cwd: 'forged' })
-  await eventually(async () => (await root.run('squeue -h')) === '', { what: 'the cancellation' })
-})
+    )
+    await ada.run(`${submit('slurm')} --array 0-1 --wait job.sh`, { cwd: 'forged' })
+    await eventually(async () => (await root.run('squeue -h')) === '', { what: 'the cancellation' })
+  },
+)
 
 t('[ACCOUNT-5] nothing of the previous user is left under a reassigned account', async () => {
   const site = campus.site('slurm')
@@ -254,7 +260,7 @@ t(
   },
 )
 
-t("with sudo, a user's own account must have a private group", async () => {
+t("with sudo, a job runs under the user's own account only if it has a private group", async () => {
   const site = campus.site('slurm')
   await site.user('root').run(`usermod -g users bob && usermod -aG users,ada gridnode
     sed -i 's/GRIDNODE_JOBS = /&ada, bob, /' /etc/sudoers.d/gridnode`)
@@ -273,17 +279,20 @@ t("with sudo, a user's own account must have a private group", async () => {
   await reconfigure('slurm', 's/^map = .*/map = ["* * * = pool"]/')
 })
 
-t("an older site's sandbox shows other file systems, but not the backups", async () => {
-  const site = campus.site('embedded')
-  const admin = site.user('gridnode')
-  await admin.run('echo tool >/backup/tool; sed -i /^sandbox_view/d /srv/gridnode/gridnode.toml')
-  await site.restart()
-  const out = await site
-    .user('ada')
-    .run(`gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
-  assert.equal(out, '/backup/tool\n')
-  assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
-})
+t(
+  'without sandbox_view in the config, the sandbox shows other file systems but hides backups',
+  async () => {
+    const site = campus.site('embedded')
+    const admin = site.user('gridnode')
+    await admin.run('echo tool >/backup/tool; sed -i /^sandbox_view/d /srv/gridnode/gridnode.toml')
+    await site.restart()
+    const out = await site
+      .user('ada')
+      .run(`gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
+    assert.equal(out, '/backup/tool\n')
+    assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
+  },
+)
 
 t('reports a task whose directory is missing on the compute node as lost', async () => {
   const site = campus.site('slurm')

@@ -33,7 +33,7 @@ interface Trial {
   readonly hosts: ReadonlyMap<SiteId, Outcome>
 }
 
-const t = suite('job scripts')
+const t = suite('campus: job scripts')
 const siteIds = ['slurm', 'sge', 'embedded'] as const
 const waitOptions: Readonly<Record<Flavour, string>> = {
   slurm: '-W',

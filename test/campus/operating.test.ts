@@ -24,7 +24,7 @@ import { checkout, latest, programOf } from '../released/versions.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
-const t = suite('commands of OPERATING')
+const t = suite('commands in docs/OPERATING.md')
 
 let a: Terminal
 let b: Terminal
@@ -96,19 +96,22 @@ t('the first steps set up a site that runs jobs under job accounts', async () =>
 
 t('a backup restores a lost site, and its balance', () => loseAndRestore(b, member))
 
-t('a site of the last release is upgraded while its job runs', async () => {
-  const job = (
-    await a.run(
-      'ada',
-      'gridnode submit --quiet --sites a.example -- ' +
-        "sh -c 'echo began; until [ -e go ]; do sleep 0.2; done; echo ended'",
-    )
-  ).trim()
-  await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
-  await a.follow('Upgrade')
-  await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
-  assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
-})
+t(
+  'a site is upgraded from the last gridnode release without interrupting a running job',
+  async () => {
+    const job = (
+      await a.run(
+        'ada',
+        'gridnode submit --quiet --sites a.example -- ' +
+          "sh -c 'echo began; until [ -e go ]; do sleep 0.2; done; echo ended'",
+      )
+    ).trim()
+    await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
+    await a.follow('Upgrade')
+    await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
+    assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
+  },
+)
 
 t('keys, sockets, backups and files of other users are inaccessible', () =>
   upgradeAndProbe(b, member),

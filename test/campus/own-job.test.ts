@@ -6,7 +6,7 @@
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type UserRunOptions } from './campus.ts'
 
-const t = suite('campus: a task and its own job')
+const t = suite('campus: a task controls its own job')
 let campus: Campus
 t.before(async (ctx) => {
   campus = await openCampus(ctx, {})
@@ -45,7 +45,7 @@ for (const host of ['slurm', 'sge', 'embedded'] as const) {
   })
 }
 
-t('a requeue from outside keeps the checkpoint, and so does a cancel after it', async () => {
+t('a checkpoint file survives scontrol requeue by the user, and a subsequent scancel', async () => {
   const work = project('outside', 'slurm')
   work.write(
     'job.sh',
@@ -82,27 +82,30 @@ t('each task of an array has its own checkpoint', async () => {
   )
 })
 
-t('scripts of the other schedulers requeue themselves with their own commands', async () => {
-  const scripts = [
-    ['grid_engine', 'qsub -sync y -cwd job.sh', '#$ -S /bin/sh', 'exit 99'],
-    ['posix', 'qsub -W block=true job.sh', '#PBS -j oe', 'qrerun $PBS_JOBID; sleep 600'],
-    ['lsf', 'bsub -K <job.sh', '#BSUB -o out', 'brequeue $LSB_JOBID; sleep 600'],
-  ] as const
-  await Promise.all(
-    scripts.map(async ([flavour, submit, directive, requeue]) => {
-      const work = project(flavour, 'slurm', flavour)
-      work.write(
-        'job.sh',
-        '#!/bin/sh',
-        directive,
-        'echo "run $GRIDNODE_RESTART_COUNT" >>runs',
-        `[ "$(wc -l <runs)" -gt 1 ] || { ${requeue}; }`,
-      )
-      await work.run(submit)
-      assert.equal(work.read('runs'), 'run \nrun 1\n', flavour)
-    }),
-  )
-})
+t(
+  'Grid Engine, PBS and LSF scripts requeue themselves with exit 99, qrerun and brequeue',
+  async () => {
+    const scripts = [
+      ['grid_engine', 'qsub -sync y -cwd job.sh', '#$ -S /bin/sh', 'exit 99'],
+      ['posix', 'qsub -W block=true job.sh', '#PBS -j oe', 'qrerun $PBS_JOBID; sleep 600'],
+      ['lsf', 'bsub -K <job.sh', '#BSUB -o out', 'brequeue $LSB_JOBID; sleep 600'],
+    ] as const
+    await Promise.all(
+      scripts.map(async ([flavour, submit, directive, requeue]) => {
+        const work = project(flavour, 'slurm', flavour)
+        work.write(
+          'job.sh',
+          '#!/bin/sh',
+          directive,
+          'echo "run $GRIDNODE_RESTART_COUNT" >>runs',
+          `[ "$(wc -l <runs)" -gt 1 ] || { ${requeue}; }`,
+        )
+        await work.run(submit)
+        assert.equal(work.read('runs'), 'run \nrun 1\n', flavour)
+      }),
+    )
+  },
+)
 
 t('gridnode submit returns the files of all runs of a requeued script', async () => {
   const work = project('submit', 'sge')

@@ -6,7 +6,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 import type { CampusSite, User } from './site.ts'
 
-const t = suite('projects and mail')
+const t = suite('campus: projects and mail notifications')
 let campus: Campus
 let home: CampusSite
 let ada: User
@@ -67,21 +67,27 @@ t('a project is charged regardless of letter case, and only its members can use 
   assert.match(refused.err, 'bob is not a member of project TG-ABC123')
 })
 
-t('a mistyped project and an address that gets no mail are reported at submission', async () => {
-  const { code, err } = await ada.attempt(
-    'sbatch -H -J held -A tg-abc132 --mail-type=END ' +
-      '--mail-user=ada@uni.example,ada@cs.uni.example job.sh',
-    batch(),
-  )
-  assert.equal(code, 0)
-  assert.match(err, /tg-abc132 is not a project of this site.*did you mean TG-ABC123\?/)
-  assert.match(err, /no mail is sent to ada@cs\.uni\.example: .* only to addresses in uni\.example/)
-  const altered = await ada.attempt('gridnode alter --name held --notify-to ada@home.example')
-  assert.equal(altered.code, 0)
-  assert.match(altered.err, 'no mail is sent to ada@home.example')
-})
+t(
+  'submission warns of a mistyped project and of an address outside the allowed mail domains',
+  async () => {
+    const { code, err } = await ada.attempt(
+      'sbatch -H -J held -A tg-abc132 --mail-type=END ' +
+        '--mail-user=ada@uni.example,ada@cs.uni.example job.sh',
+      batch(),
+    )
+    assert.equal(code, 0)
+    assert.match(err, /tg-abc132 is not a project of this site.*did you mean TG-ABC123\?/)
+    assert.match(
+      err,
+      /no mail is sent to ada@cs\.uni\.example: .* only to addresses in uni\.example/,
+    )
+    const altered = await ada.attempt('gridnode alter --name held --notify-to ada@home.example')
+    assert.equal(altered.code, 0)
+    assert.match(altered.err, 'no mail is sent to ada@home.example')
+  },
+)
 
-t('a job whose dependency has failed is reported to both addresses', async () => {
+t("the failure of a job's dependency is mailed to every address in --mail-user", async () => {
   await ada.run(
     'first=$(sbatch --parsable -t 1 --wrap false) && sbatch -J second ' +
       '-d afterok:$first --mail-type=FAIL,INVALID_DEPEND --mail-user=a@uni.example,b@uni.example ' +
@@ -92,20 +98,23 @@ t('a job whose dependency has failed is reported to both addresses', async () =>
   assert.match(mail, /^args: -i a@uni\.example b@uni\.example\n/)
 })
 
-t('time limits are reported, and a task killed for its memory has that reason', async () => {
-  ada.write('slow.sh', '#!/bin/sh\n#SBATCH --mail-type=TIME_LIMIT,TIME_LIMIT_50\nsleep 3000\n')
-  ada.write(
-    'large.sh',
-    "#!/bin/sh\nexec python3 -c \"x = b'a' * 2**28; " + 'import time; time.sleep(3000)"\n',
-  )
-  await ada.run(
-    'gridnode submit --place home -t 15s slow.sh && ' +
-      'gridnode submit --place home --memory 64MiB --notify fail large.sh',
-  )
-  assert.match(
-    await mailWith(/Subject: .* large\.sh /),
-    /\nTask 0 failed: .*memory limit exceeded.* Request more memory\.\n/,
-  )
-  await mailWith(/slow\.sh \w+: a task reached 50% of its time limit/)
-  await mailWith(/slow\.sh \w+: a task reached its time limit/)
-})
+t(
+  'mail reports a task that nears or reaches its time limit, or exceeds its memory limit',
+  async () => {
+    ada.write('slow.sh', '#!/bin/sh\n#SBATCH --mail-type=TIME_LIMIT,TIME_LIMIT_50\nsleep 3000\n')
+    ada.write(
+      'large.sh',
+      "#!/bin/sh\nexec python3 -c \"x = b'a' * 2**28; " + 'import time; time.sleep(3000)"\n',
+    )
+    await ada.run(
+      'gridnode submit --place home -t 15s slow.sh && ' +
+        'gridnode submit --place home --memory 64MiB --notify fail large.sh',
+    )
+    assert.match(
+      await mailWith(/Subject: .* large\.sh /),
+      /\nTask 0 failed: .*memory limit exceeded.* Request more memory\.\n/,
+    )
+    await mailWith(/slow\.sh \w+: a task reached 50% of its time limit/)
+    await mailWith(/slow\.sh \w+: a task reached its time limit/)
+  },
+)

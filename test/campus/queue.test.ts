@@ -21,7 +21,7 @@ sleep "\${3:-0}"
 `
 
 let campus: Campus
-const t = suite('queue')
+const t = suite('campus: order of pending jobs')
 t.before(async (ctx) => {
   const nodes = [
     { name: 'n1', cpus: 4 },
@@ -113,22 +113,25 @@ async function overtakes(flood: string, between?: () => Promise<void>): Promise<
   assert.ok(starts.indexOf(`${name}.0`) < 4 * slots, starts.join(' '))
 }
 
-t('[QUEUE-6] a flood starts in order across a restart, and another user overtakes it', async () => {
-  const home = campus.site('embedded')
-  const printed = await home.user('ada').run(`for n in $(seq 15); do
+t(
+  "[QUEUE-6] one user's many jobs start in order across a restart, and another user's job overtakes them",
+  async () => {
+    const home = campus.site('embedded')
+    const printed = await home.user('ada').run(`for n in $(seq 15); do
     ${submitCommand} --sites slurm.example -c 4 -t 5m task.sh single-$n single 2 || exit; done`)
-  await overtakes('single', () => home.restart())
-  const jobs = printed.trim().split('\n')
-  for (const [at, job] of jobs.entries()) await finishesOnce(job, `single-${at + 1}`)
-  const order = startsAt('slurm', 'single').map((one) => Number(/\d+/.exec(one)![0]))
-  // Jobs that are placed at the same time may reach Slurm in any order.
-  assert.ok(
-    order.every((n, at) => Math.abs(n - 1 - at) < 2 * slots),
-    order.join(' '),
-  )
-})
+    await overtakes('single', () => home.restart())
+    const jobs = printed.trim().split('\n')
+    for (const [at, job] of jobs.entries()) await finishesOnce(job, `single-${at + 1}`)
+    const order = startsAt('slurm', 'single').map((one) => Number(/\d+/.exec(one)![0]))
+    // Jobs that are placed at the same time may reach Slurm in any order.
+    assert.ok(
+      order.every((n, at) => Math.abs(n - 1 - at) < 2 * slots),
+      order.join(' '),
+    )
+  },
+)
 
-t('[QUEUE-11] another user overtakes an array', async () => {
+t("[QUEUE-11] another user's job overtakes the pending tasks of an array", async () => {
   const job = await submit(
     'ada',
     '--sites slurm.example -c 4 -t 5m --array 1-15 task.sh array array 2',

@@ -6,7 +6,7 @@ import { readlinkSync } from 'node:fs'
 import { assert, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId } from './campus.ts'
 
-const t = suite('campus: roots')
+const t = suite('campus: files outside the job directory')
 let campus: Campus
 t.before(async (ctx) => {
   const set = { 'data.no_export': '["/proj/patients"]' }
@@ -90,21 +90,24 @@ for (const host of ['slurm', 'embedded'] as const) {
   )
 }
 
-t('[ROOT-4] later jobs and all tasks share a layer, and another user gets their own', async () => {
-  const cached = () =>
-    campus.site('slurm').user('root').run('find /shared/gridnode/cache -name pyvenv.cfg | wc -l')
-  const script = `source ~/envs/wf/bin/activate; ${imports} >>all`
-  const work = project('again', 'slurm')
-  await work.submit(script, '-a 1-3')
-  await work.submit(script)
-  assert.equal([work.read('all'), await cached()], ['ada 1\n'.repeat(4), '1\n'])
-  const other = project('again', 'slurm', 'bob')
-  await other.submit(script)
-  assert.equal([other.read('all'), await cached()], ['bob 1\n', '2\n'])
-})
+t(
+  "[ROOT-4] a host caches one copy of a venv per user, shared by all of the user's jobs",
+  async () => {
+    const cached = () =>
+      campus.site('slurm').user('root').run('find /shared/gridnode/cache -name pyvenv.cfg | wc -l')
+    const script = `source ~/envs/wf/bin/activate; ${imports} >>all`
+    const work = project('again', 'slurm')
+    await work.submit(script, '-a 1-3')
+    await work.submit(script)
+    assert.equal([work.read('all'), await cached()], ['ada 1\n'.repeat(4), '1\n'])
+    const other = project('again', 'slurm', 'bob')
+    await other.submit(script)
+    assert.equal([other.read('all'), await cached()], ['bob 1\n', '2\n'])
+  },
+)
 
 t(
-  '[VAR-5] steps on two nodes and a GPU task see the active environment and the roots',
+  "[VAR-5] steps on two nodes and a GPU task see the active venv and the submitter's paths",
   async () => {
     const work = project('steps', 'slurm')
     work.write(
@@ -126,7 +129,7 @@ t('[INHERIT-8] a dependent job in another directory sees the results of its pare
 })
 
 t(
-  'gridnode submit sends what a command names, and copies back what it writes elsewhere',
+  'gridnode submit sends the files that a command names, and copies back results in $SCRATCH',
   async () => {
     const work = project('native')
     work.write('main.py', 'import installed, sys\nopen(sys.argv[1], "w").write(installed.value)\n')
@@ -174,7 +177,7 @@ t('[INHERIT-7] tasks lose no line that a helper script appends to a new file', a
   assert.equal(await work.run('ls counts*'), 'counts.txt\n')
 })
 
-t('--share sends files that the scan misses or may not send', async () => {
+t('--share sends files that the script scan misses or is not allowed to send', async () => {
   const work = project('listed', 'embedded')
   work.write(
     'job.sh',
@@ -184,23 +187,26 @@ t('--share sends files that the scan misses or may not send', async () => {
   assert.equal(work.read('out'), 'notes\nsolved\n')
 })
 
-t('a step beside 20 GiB of results gets only its input, and its results return', async () => {
-  const work = project('large', 'slurm')
-  await work.run(
-    'mkdir -p results/plots; truncate -s 10G results/{a,b}.bam; head -c 1M /dev/urandom >results/in; echo 1 >results/in.idx',
-  )
-  const { err, out } = await work.submit(
-    'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size | cut -f1',
-  )
-  assert.match(err, /too large to send, except for the files that the job names: results\n/)
-  assert.equal(out, '2\n3\n')
-  await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
-  // The job account of the home cannot read the user's files either.
-  const refused = await project('large').attempt(`sbatch --wrap 'cat results/*.bam'`)
-  assert.match(refused.err, /a\.bam does not fit into the 4 GiB/)
-  assert.ok(refused.code !== 0)
-  await work.run('chmod 711 ~')
-  const whole = await project('large').submit('stat -c %s results/*.bam; echo $GRIDNODE_SITE')
-  assert.match(whole.err, /runs at this site: .*a\.bam does not fit/)
-  assert.equal(whole.out, `${10 * 2 ** 30}\n`.repeat(2) + 'sge.example\n')
-})
+t(
+  'a job in a 20 GiB directory is sent only the files it names, and its results are copied back',
+  async () => {
+    const work = project('large', 'slurm')
+    await work.run(
+      'mkdir -p results/plots; truncate -s 10G results/{a,b}.bam; head -c 1M /dev/urandom >results/in; echo 1 >results/in.idx',
+    )
+    const { err, out } = await work.submit(
+      'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size | cut -f1',
+    )
+    assert.match(err, /too large to send, except for the files that the job names: results\n/)
+    assert.equal(out, '2\n3\n')
+    await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
+    // The job account of the home cannot read the user's files either.
+    const refused = await project('large').attempt(`sbatch --wrap 'cat results/*.bam'`)
+    assert.match(refused.err, /a\.bam does not fit into the 4 GiB/)
+    assert.ok(refused.code !== 0)
+    await work.run('chmod 711 ~')
+    const whole = await project('large').submit('stat -c %s results/*.bam; echo $GRIDNODE_SITE')
+    assert.match(whole.err, /runs at this site: .*a\.bam does not fit/)
+    assert.equal(whole.out, `${10 * 2 ** 30}\n`.repeat(2) + 'sge.example\n')
+  },
+)

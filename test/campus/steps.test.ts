@@ -6,7 +6,7 @@
 import { assert, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('steps at a foreign site')
+const t = suite('campus: job steps at a host')
 let campus: Campus
 t.before(async (ctx) => {
   campus = await openCampus(ctx, { sites: { embedded: {}, slurm: { rhel8: true } } })
@@ -63,24 +63,27 @@ srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
   ])
 })
 
-t('[VAR-5] [VAR-6] mpirun on two nodes; ranks of a node share a user namespace', async () => {
-  const read = await runJob('mpi', {
-    input: 'data\n',
-    'job.sh': `#!/bin/bash -e
+t(
+  '[VAR-5] [VAR-6] mpirun spans two nodes, and the ranks on a node share a user namespace',
+  async () => {
+    const read = await runJob('mpi', {
+      input: 'data\n',
+      'job.sh': `#!/bin/bash -e
 #SBATCH -t 2 -N 2 --ntasks-per-node=2
 mpirun sh -c '${asRank}' >ranks
 srun sh -c 'echo $(hostname) $(readlink /proc/self/ns/user); : >up$SLURM_PROCID
   until [ $(ls up? | wc -l) = 4 ]; do sleep 0.1; done' | sort -u | wc -l >namespaces
 false && command -v apptainer && apptainer exec image.sif true || true
 `,
-  })
-  assert.equal(
-    read('ranks'),
-    ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`),
-  )
-  assert.equal(read('namespaces'), ['2'])
-  assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
-})
+    })
+    assert.equal(
+      read('ranks'),
+      ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`),
+    )
+    assert.equal(read('namespaces'), ['2'])
+    assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
+  },
+)
 
 t("[VAR-5] a PBS script's mpirun and srun use the allocation", async () => {
   const read = await runJob(

@@ -10,7 +10,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 import type { CampusSite, User } from './site.ts'
 
-const t = suite('users')
+const t = suite('campus: multiple users')
 let site: CampusSite
 let ada: User, bob: User, admin: User, root: User
 
@@ -42,7 +42,7 @@ t.before(async (ctx) => {
 const idOf = (text: string): string => /[0-9a-f]{12}/.exec(text)![0]
 const detailOf = (job: string) => site.client.get<JobDetail>(`/v1/jobs/${job}`)
 
-t('a second user sees the queue, but no contents, and inherits no files', async () => {
+t("a user sees another user's job in the queue, but cannot read or inherit its files", async () => {
   ada.write('work/job.sh', '#!/bin/sh\necho SECRET | tee result\n')
   const slurm = { cwd: 'work', compat: 'slurm' } as const
   const number = (await ada.run('sbatch -W --parsable -t 1 job.sh', slurm)).trim().split(';')[0]
@@ -73,7 +73,7 @@ t('only an exact group name authorizes submissions and quotes for a project', as
   await ada.run('gridnode quote --project physics -- true')
 })
 
-t('a login with a domain gets its short name unless that is ambiguous', async () => {
+t('a login name with a domain maps to the name without it, unless that is ambiguous', async () => {
   const as = (uid: number, command: string) =>
     root.attempt(
       `cd /home/${uid} && HOME=$PWD ` +
@@ -140,7 +140,7 @@ t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async (
   assert.equal(await missing(), hashes)
 })
 
-t('a large file is rejected as a key without being read', async () => {
+t('account keys add rejects a huge file without reading it', async () => {
   const { err } = await ada.attempt('truncate -s 3G big; gridnode account keys add big')
   assert.match(err, 'big is not a key')
 })

@@ -9,7 +9,7 @@ import { commandTable } from '../../cli/command-table.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { fixtureNode, run } from './fixture-node.ts'
 
-const t = suite('completion')
+const t = suite('shell completion and man pages')
 
 /** Writes the completion script of a shell to a file. */
 async function scriptFor(ctx: Context, shell: string): Promise<string> {
@@ -115,7 +115,7 @@ echo done
   assert.equal(shell(ctx, 'zsh', ['-f', typed]), 'done\n')
 })
 
-t('complete lists the newest jobs, and prints nothing without a daemon', async (ctx) => {
+t('gridnode complete lists the newest jobs, and prints nothing without a daemon', async (ctx) => {
   const jobs = [{ job: '3f2a91c0b7d4', name: 'a\tb', state: 'done' }]
   const { directory, stop } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: jobs } })
   const env = { GRIDNODE_DIR: directory }

@@ -11,7 +11,7 @@ import { readSiteDefaults } from '../../protocol/scripts/site-defaults.ts'
 import { assert, suite } from '../harness.ts'
 import { fixtureNode, run } from './fixture-node.ts'
 
-const t = suite('input limits')
+const t = suite('limits on scripts and config files')
 
 const repeated = (count: number, line: (at: number) => string): string =>
   Array.from({ length: count }, (_, at) => line(at)).join('')
@@ -61,13 +61,13 @@ t('a config that exceeds a limit is rejected with a short message naming the lim
   assert.equal(many.split('\n').length, 21)
 })
 
-t('the error for a name with a dot explains that it needs quotes', () => {
+t('the error for a config key with a dot explains that it needs quotes', () => {
   for (const text of ['[credit.limits]\nb.example = "5 cr"\n', '[person.ada.lovelace]\n']) {
     assert.match(configFaults(text), 'a name that contains a dot must be quoted')
   }
 })
 
-t('a script with a byte order mark or CR line ends is rejected with the fix', () => {
+t('a script with a byte order mark or CR line ends is rejected with an explanation', () => {
   const fault = (script: string): string => {
     const read = readDirectives(script)
     return read.ok ? '' : read.refusal.faults[0]!.detail

@@ -6,7 +6,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
 
-const t = suite('native files')
+const t = suite('shipped native binaries')
 const root = join(import.meta.dirname, '../..')
 
 /** The newest symbol versions of RHEL 8: glibc 2.28, and the libraries of GCC 8. */
@@ -63,7 +63,7 @@ t('need no newer system libraries than those of RHEL 8, or have a fallback', () 
   }
 })
 
-t('the check detects that libsodium needs a newer glibc', () => {
+t('the symbol version check detects that libsodium needs a newer glibc than RHEL 8 has', () => {
   const file = 'node_modules/sodium-native/prebuilds/linux-x64/sodium-native.node'
   assert.ok(versionsNeeded(file).filter(isTooNew).includes('GLIBC_2.33'))
 })

@@ -16,7 +16,7 @@ import {
 import { dirname, join } from 'node:path'
 import { assert, suite, type Context } from '../harness.ts'
 
-const t = suite('package')
+const t = suite('npm package')
 const root = join(import.meta.dirname, '../..')
 const nobody = 65_534
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {

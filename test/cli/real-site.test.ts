@@ -83,7 +83,7 @@ async function startedSite(ctx: Context): Promise<Started> {
   return { alice, node }
 }
 
-const site = suite('a real site')
+const site = suite('commands against a real daemon')
 
 site('runs a job from inputs to results, and its ledger verifies', async (ctx) => {
   const { alice, node } = await startedSite(ctx)
@@ -134,7 +134,7 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   assert.equal((await alice.run('status')).code, 3)
 })
 
-site('reports job failures, cancels jobs, and rejects a second start', async (ctx) => {
+site('reports job failures, cancels jobs, and refuses to start a second daemon', async (ctx) => {
   const { alice, node } = await startedSite(ctx)
   const [failed, second, again] = await Promise.all([
     alice.run('submit', '--wait', '--', 'sh', '-c', 'echo no >&2; exit 9'),

@@ -84,22 +84,25 @@ function sh(
 
 const setup = suite('cli/setup')
 
-setup('installs once from any folder, and again when the lock file has changed', (ctx) => {
-  const at = checkout(ctx)
-  const first = sh(at, 'sh "$ROOT/cli/setup"')
-  assert.equal([first.code, first.out], [0, ''])
-  assert.match(first.err, 'gridnode setup: done')
-  assert.equal(at.calls().length, 1)
-  assert.match(at.calls()[0] ?? '', `${at.root} ci --include=dev --include=optional`)
-  const second = sh(at, 'sh cli/setup', {}, at.root)
-  assert.equal([second.code, second.out, second.err, at.calls().length], [0, '', '', 1])
-  writeFileSync(join(at.root, 'package-lock.json'), '{"second": 2}')
-  assert.equal(sh(at, 'cd "$ROOT/cli" && sh setup').code, 0)
-  assert.equal(at.calls().length, 2)
-  rmSync(join(at.root, 'node_modules'), { recursive: true })
-  assert.equal(sh(at, 'sh "$ROOT/cli/setup"').code, 0)
-  assert.equal(at.calls().length, 3)
-})
+setup(
+  'installs dependencies once from any directory, and again when the lock file changes',
+  (ctx) => {
+    const at = checkout(ctx)
+    const first = sh(at, 'sh "$ROOT/cli/setup"')
+    assert.equal([first.code, first.out], [0, ''])
+    assert.match(first.err, 'gridnode setup: done')
+    assert.equal(at.calls().length, 1)
+    assert.match(at.calls()[0] ?? '', `${at.root} ci --include=dev --include=optional`)
+    const second = sh(at, 'sh cli/setup', {}, at.root)
+    assert.equal([second.code, second.out, second.err, at.calls().length], [0, '', '', 1])
+    writeFileSync(join(at.root, 'package-lock.json'), '{"second": 2}')
+    assert.equal(sh(at, 'cd "$ROOT/cli" && sh setup').code, 0)
+    assert.equal(at.calls().length, 2)
+    rmSync(join(at.root, 'node_modules'), { recursive: true })
+    assert.equal(sh(at, 'sh "$ROOT/cli/setup"').code, 0)
+    assert.equal(at.calls().length, 3)
+  },
+)
 
 setup('installs nothing when the lock file lists the same packages', (ctx) => {
   const at = checkout(ctx)
@@ -116,7 +119,7 @@ setup('installs nothing when the lock file lists the same packages', (ctx) => {
   assert.equal(calls(lock('1.1.0', '3.0.1', '')), 2)
 })
 
-setup('runs npm once when two start at the same time', async (ctx) => {
+setup('runs npm only once when several setup scripts start at the same time', async (ctx) => {
   const at = checkout(ctx)
   const codes = await Promise.all(
     [1, 2, 3].map(
@@ -164,7 +167,7 @@ setup('reports a missing npm, or an installed Node.js that is unusable', (ctx) =
   assert.match(old.err, 'the pinned Node does not run on this machine')
 })
 
-const launcher = suite('cli/gridnode')
+const launcher = suite('the cli/gridnode launcher')
 
 launcher('passes its arguments unchanged, through symbolic links and from any directory', (ctx) => {
   const at = checkout(ctx)

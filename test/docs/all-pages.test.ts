@@ -6,7 +6,7 @@ import { dirname, join, normalize } from 'node:path'
 import { assert, suite } from '../harness.ts'
 import { documents, read, root } from './pages.ts'
 
-const t = suite('all documents')
+const t = suite('all documentation pages')
 
 /** Returns the anchor that common renderers generate for a heading. */
 function anchorOf(heading: string): string {

@@ -4,7 +4,7 @@ import { counterGroups } from '../../protocol/api/counter-table.ts'
 import { suite } from '../harness.ts'
 import { filesBelow, read, same } from './pages.ts'
 
-const t = suite('counters')
+const t = suite('documentation of daemon counters')
 
 /**
  * Matches a name at the start, or a later one that contains `_`. It captures the `$` of a name that

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
 import { read, root } from './pages.ts'
 
-const t = suite('docs/deploy')
+const t = suite('systemd files in docs/deploy')
 const folder = 'docs/deploy/systemd'
 
 t('systemd accepts the unit, alone and with each drop-in', (ctx) => {

@@ -11,7 +11,7 @@ import { read, section } from './pages.ts'
 
 const ledger = readFormats(section(read('docs/LEDGER.md'), (heading) => heading === '## Fields'))
 
-const t = suite('fields of statements')
+const t = suite('documented fields of ledger statements')
 
 const signer = { name: 'a.example/gridnode/s1', key: keyFor('a.example', 'statement') }
 const detailOf = (outcome: Outcome<unknown, unknown>): string | undefined =>
@@ -32,7 +32,7 @@ t("the documented fields and limits of each statement match its parser", () => {
   }
 })
 
-t('the independent verifiers embed the field table of LEDGER', () => {
+t('the independent verifiers embed the field table of the ledger specification', () => {
   const table = /<!-- formats: statements -->\n+```\n([^]*?)```/.exec(read('docs/LEDGER.md'))?.[1]
   const lines = table?.replaceAll(/\n +(?=\|)/g, '').replaceAll(/\n +/g, ' ')
   assert.ok(lines)

@@ -7,7 +7,7 @@ import { read, same, section } from './pages.ts'
 
 const ledger = read('docs/LEDGER.md')
 
-const t = suite('LEDGER')
+const t = suite('ledger specification')
 
 t("the examples match the code's output byte for byte", () => {
   const examples = read('test/vectors/ledger/examples.md')

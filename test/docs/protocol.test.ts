@@ -17,7 +17,7 @@ const pages = [
   ...filesBelow('node', 'README.md'),
 ]
 
-const t = suite('PROTOCOL')
+const t = suite('protocol specification')
 
 t('every rule id in the code is documented, and every documented one is used', () => {
   const used = new Set<string>()

@@ -6,10 +6,10 @@ import { assert, suite } from '../harness.ts'
 import { read, root } from './pages.ts'
 import { referencePages } from './reference/pages.ts'
 
-const t = suite('the reference')
+const t = suite('generated pages in docs/reference')
 
 for (const [name, make] of Object.entries(referencePages)) {
-  t(`${name} is current`, async () => {
+  t(`${name} is up to date with the code`, async () => {
     assert.ok(read(`docs/reference/${name}`) === await make(),
       `docs/reference/${name} is out of date: run npm run docs`)
   })

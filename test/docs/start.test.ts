@@ -8,7 +8,7 @@ import { program } from '../e2e/site.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 import { read } from './pages.ts'
 
-const t = suite('START')
+const t = suite('tutorial in docs/START.md')
 
 const blocks = [...read('docs/START.md').matchAll(/^```sh\n([^]*?)^```$/gm)]
   .map(([, commands = '']) => commands)

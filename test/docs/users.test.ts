@@ -8,7 +8,7 @@ import { configText } from '../../node/config/text.ts'
 import { assert, suite } from '../harness.ts'
 import { blocksOf, read } from './pages.ts'
 
-const t = suite('USERS')
+const t = suite('examples in docs/USERS.md')
 const machine = { cores: 4, memoryBytes: 2 ** 32 }
 
 t('the config examples take effect as written', () => {

@@ -38,7 +38,7 @@ for (const path of ['README.md', ...manual]) {
   })
 }
 
-t('`gridnode help directives` lists every option of a #GRID line', () => {
+t('gridnode help directives lists every option of a #GRID line', () => {
   const { text } = helpPages['directives']!
   for (const name of directiveNames) assert.match(text, new RegExp(`--${name}\\s`), name)
 })

@@ -10,7 +10,7 @@ import { assert, eventually, suite, type Context } from '../harness.ts'
 import { verifyLedgers, ended, openFederation, whyOf, type Federation } from './federation.ts'
 import { cancel, logOf, newUser, submit, type User } from './jobs.ts'
 
-const t = suite('accounts')
+const t = suite('mapping of users to Unix accounts')
 const names = ['ada', 'g1', 'g2'].map((name) => `gn${process.pid % 100_000}${name}`)
 const [ada = '', first = '', second = ''] = names
 
@@ -112,7 +112,7 @@ t('a pool account is assigned to one user at a time', async (ctx) => {
 })
 
 t(
-  'a user without an account at the host, or excluded by export rules, gets the reason',
+  'gridnode why reports that a user has no account at the host or is excluded by export rules',
   async (ctx) => {
     const home = at(ctx).site('a.example')
     for (const [user, detail] of [

@@ -21,7 +21,7 @@ import {
 import { logOf, newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('allocation')
+const t = suite('federation-wide allocations')
 let federation: Federation
 
 const names = ['a.example', 'b.example', 'c.example', 'd.example'] as const
@@ -46,39 +46,42 @@ const job = {
   script: '#!/bin/sh\nsleep 1\necho "ran at $GRIDNODE_SITE"\n',
 }
 
-t('only the founder sets the policy, and only an authority grants allocations', async () => {
-  const policy = { witnesses: [...names], quorum: 3, authorities: ['a.example'] }
-  await assert.rejects(
-    home().client.post('/v1/federation/policy', policy),
-    /only a\.example can set/,
-  )
-  const grant = {
-    grantee: 'b.example',
-    name: 'physics',
-    amount: '9000000000',
-    starts: Date.now() - 1_000,
-    until: Date.now() + 3_600_000,
-  }
-  await assert.rejects(
-    founder().client.post('/v1/federation/grants', grant),
-    /is not authorized to grant/,
-  )
-  await founder().client.post('/v1/federation/policy', policy)
-  await assert.rejects(
-    home().client.post('/v1/federation/grants', grant),
-    /is not authorized to grant/,
-  )
-  await founder().client.post('/v1/federation/grants', grant)
-  for (const name of names) {
-    await eventually(
-      async () => {
-        const { policy: known, grants } = await view(federation.site(name))
-        return known?.quorum === 3 && grants.length === 1
-      },
-      { what: `${name} has the policy and the allocation` },
+t(
+  'only the founding site sets the policy, and only sites that it authorizes grant allocations',
+  async () => {
+    const policy = { witnesses: [...names], quorum: 3, authorities: ['a.example'] }
+    await assert.rejects(
+      home().client.post('/v1/federation/policy', policy),
+      /only a\.example can set/,
     )
-  }
-})
+    const grant = {
+      grantee: 'b.example',
+      name: 'physics',
+      amount: '9000000000',
+      starts: Date.now() - 1_000,
+      until: Date.now() + 3_600_000,
+    }
+    await assert.rejects(
+      founder().client.post('/v1/federation/grants', grant),
+      /is not authorized to grant/,
+    )
+    await founder().client.post('/v1/federation/policy', policy)
+    await assert.rejects(
+      home().client.post('/v1/federation/grants', grant),
+      /is not authorized to grant/,
+    )
+    await founder().client.post('/v1/federation/grants', grant)
+    for (const name of names) {
+      await eventually(
+        async () => {
+          const { policy: known, grants } = await view(federation.site(name))
+          return known?.quorum === 3 && grants.length === 1
+        },
+        { what: `${name} has the policy and the allocation` },
+      )
+    }
+  },
+)
 
 /** Waits until no credit is held, so that the cost of the previous jobs is final. */
 async function nothingHeld(): Promise<void> {
@@ -135,33 +138,36 @@ t('spending continues with one of four witnesses down, and stops with two down',
   await first!.start()
 })
 
-t("users of two homes spend a third site's project, even while that site is down", async () => {
-  // Use the config from the manual.
-  const manual = section(read('docs/USERS.md'), (heading) => heading.includes('several sites'))
-  const [, ofAuthority = '', ofOthers = ''] = blocksOf(manual)
-  for (const { name, directory, client } of federation.sites) {
-    const lines = name === 'a.example' ? ofAuthority : ofOthers
-    appendFileSync(join(directory, 'gridnode.toml'), `\n${lines}`)
-    await client.post('/v1/reload', {})
-  }
-  const spend = async (site: string, user: string): Promise<void> => {
-    const at = federation.site(site)
-    const options = { project: 'climate', place: 'remote' } as const
-    const work = { ...job, user: newUser(user), options }
-    // Retry until the authority has published the project's members.
-    const id = await eventually(() => submit(at, work))
-    assert.equal((await ended(at, id)).state, 'done')
-  }
-  await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
-  const eves = { ...job, user: newUser('eve'), options: { project: 'climate' } }
-  await assert.rejects(submit(home(), eves), /eve is not a member of project climate/)
-  const { grants } = await view(home())
-  const slices = grants.filter(({ name }) => name === 'climate')
-  assert.equal(slices.map(({ grantee }) => grantee).toSorted(), ['b.example', 'c.example'])
-  const given = slices.reduce((sum, { amount }) => sum + BigInt(amount), 0n)
-  assert.ok(given <= 100_000_000_000n)
-  await founder().kill()
-  await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
-  await founder().start()
-  await verifyLedgers(federation)
-})
+t(
+  "users of two homes charge jobs to a third site's project, even while that site is down",
+  async () => {
+    // Use the config from the manual.
+    const manual = section(read('docs/USERS.md'), (heading) => heading.includes('several sites'))
+    const [, ofAuthority = '', ofOthers = ''] = blocksOf(manual)
+    for (const { name, directory, client } of federation.sites) {
+      const lines = name === 'a.example' ? ofAuthority : ofOthers
+      appendFileSync(join(directory, 'gridnode.toml'), `\n${lines}`)
+      await client.post('/v1/reload', {})
+    }
+    const spend = async (site: string, user: string): Promise<void> => {
+      const at = federation.site(site)
+      const options = { project: 'climate', place: 'remote' } as const
+      const work = { ...job, user: newUser(user), options }
+      // Retry until the authority has published the project's members.
+      const id = await eventually(() => submit(at, work))
+      assert.equal((await ended(at, id)).state, 'done')
+    }
+    await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
+    const eves = { ...job, user: newUser('eve'), options: { project: 'climate' } }
+    await assert.rejects(submit(home(), eves), /eve is not a member of project climate/)
+    const { grants } = await view(home())
+    const slices = grants.filter(({ name }) => name === 'climate')
+    assert.equal(slices.map(({ grantee }) => grantee).toSorted(), ['b.example', 'c.example'])
+    const given = slices.reduce((sum, { amount }) => sum + BigInt(amount), 0n)
+    assert.ok(given <= 100_000_000_000n)
+    await founder().kill()
+    await Promise.all([spend('b.example', 'ada'), spend('c.example', 'cat')])
+    await founder().start()
+    await verifyLedgers(federation)
+  },
+)

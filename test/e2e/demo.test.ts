@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { endProcess, program } from './site.ts'
 
-const t = suite('demo')
+const t = suite('gridnode demo')
 
 interface Demo {
   readonly child: ChildProcess

@@ -32,7 +32,7 @@ import {
 import { cancel, prepare, resultBytes, resultsOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('failures')
+const t = suite('failures among running sites')
 let federation: Federation
 let folder = ''
 
@@ -88,7 +88,7 @@ async function rowsOf(job: string, round = 1): Promise<Map<string, WhyRow>> {
 }
 
 t(
-  'concurrent submissions create one job for the same note, and two for different notes',
+  'concurrent submissions of one signed job create one job, and a different one creates another',
   async () => {
     const same = await prepare({ script: trivial })
     const other = await prepare({ script: trivial })
@@ -122,22 +122,26 @@ async function shortWindow(ctx: Context): Promise<void> {
   await waitForLinks(federation)
 }
 
-t('an unresponsive peer is reported as silent, then late, and reserves no slot', async (ctx) => {
-  await shortWindow(ctx)
-  const goOn = silence(ctx, site('c'))
-  const job = await submit(home(), { script: trivial, ...on('b', 'c') })
-  await untilJob(home(), job, ({ contracts }) => contracts.length > 0)
-  const silent = await rowsOf(job)
-  goOn()
-  assert.equal(silent.get('c')?.verdict, 'silent')
-  // After 20 s of silence the link is closed, and the peer's pending messages are lost.
-  await eventually(
-    async () =>
-      (await rowsOf(job)).get('c')?.verdict === 'late' || home().log().includes('the peer missed'),
-  )
-  const detail = await ended(home(), job)
-  assert.equal([detail.state, detail.sites], ['done', ['b.example']])
-})
+t(
+  'a peer that misses an auction is reported as silent, then late, and the job runs elsewhere',
+  async (ctx) => {
+    await shortWindow(ctx)
+    const goOn = silence(ctx, site('c'))
+    const job = await submit(home(), { script: trivial, ...on('b', 'c') })
+    await untilJob(home(), job, ({ contracts }) => contracts.length > 0)
+    const silent = await rowsOf(job)
+    goOn()
+    assert.equal(silent.get('c')?.verdict, 'silent')
+    // After 20 s of silence the link is closed, and the peer's pending messages are lost.
+    await eventually(
+      async () =>
+        (await rowsOf(job)).get('c')?.verdict === 'late' ||
+        home().log().includes('the peer missed'),
+    )
+    const detail = await ended(home(), job)
+    assert.equal([detail.state, detail.sites], ['done', ['b.example']])
+  },
+)
 
 t('a job runs at another site if a peer dies during the auction', async (ctx) => {
   await shortWindow(ctx)
@@ -192,24 +196,27 @@ t(
   },
 )
 
-t('a host whose spool is full refuses with that reason, and the job goes elsewhere', async () => {
-  // The home may still have the offer from when c was draining.
-  await eventually(async () => {
-    const offers = await home().client.get<OfferRow[]>('/v1/offers')
-    return offers.some((row) => row.site === 'c.example' && row.coresFree === 2)
-  })
-  const work = {
-    script: trivial,
-    inputs: [inputOf(3)],
-    options: { policy: 'cheapest', place: 'remote' } as const,
-  }
-  const job = await submit(home(), work)
-  const detail = await ended(home(), job)
-  assert.equal([detail.state, detail.sites], ['done', ['c.example']])
-  const row = (await rowsOf(job)).get('d')!
-  assert.equal([row.verdict, row.reason], ['refused', 'spool'])
-  assert.match(row.detail ?? '', /the inputs require 3/)
-})
+t(
+  'a host whose spool is full refuses with that reason, and the job runs at another site',
+  async () => {
+    // The home may still have the offer from when c was draining.
+    await eventually(async () => {
+      const offers = await home().client.get<OfferRow[]>('/v1/offers')
+      return offers.some((row) => row.site === 'c.example' && row.coresFree === 2)
+    })
+    const work = {
+      script: trivial,
+      inputs: [inputOf(3)],
+      options: { policy: 'cheapest', place: 'remote' } as const,
+    }
+    const job = await submit(home(), work)
+    const detail = await ended(home(), job)
+    assert.equal([detail.state, detail.sites], ['done', ['c.example']])
+    const row = (await rowsOf(job)).get('d')!
+    assert.equal([row.verdict, row.reason], ['refused', 'spool'])
+    assert.match(row.detail ?? '', /the inputs require 3/)
+  },
+)
 
 t.slow('a host that finds its spool full during staging returns the task', async (ctx) => {
   // Each job fits, but not both. The second is refused after its award, and then runs elsewhere.
@@ -257,20 +264,23 @@ t('a home whose spool is full rejects a job and stores none of its data', async 
   assert.equal(jobs, [])
 })
 
-t('results that exceed the free space of the home wait at the host, with a note', async () => {
-  const job = await submit(home(), {
-    script: '#!/bin/sh\nhead -c 20000000 /dev/urandom >big\n',
-    outputs: ['big'],
-    ...on('b'),
-  })
-  // The reason is the user's share if earlier tests have left results, and otherwise the spool.
-  await untilJob(home(), job, ({ note }) => note.includes('the results wait at b.example: '))
-  // The owner can only cancel the job. The host has done its work and is paid.
-  await cancel(home(), job)
-  const detail = await ended(home(), job)
-  assert.equal(detail.state, 'cancelled')
-  assert.equal(await resultsOf(home(), job), [])
-})
+t(
+  "results that exceed the home's free space wait at the host, and the job status reports it",
+  async () => {
+    const job = await submit(home(), {
+      script: '#!/bin/sh\nhead -c 20000000 /dev/urandom >big\n',
+      outputs: ['big'],
+      ...on('b'),
+    })
+    // The reason is the user's share if earlier tests have left results, and otherwise the spool.
+    await untilJob(home(), job, ({ note }) => note.includes('the results wait at b.example: '))
+    // The owner can only cancel the job. The host has done its work and is paid.
+    await cancel(home(), job)
+    const detail = await ended(home(), job)
+    assert.equal(detail.state, 'cancelled')
+    assert.equal(await resultsOf(home(), job), [])
+  },
+)
 
 /**
  * Shortens the lease, because the test waits for it. It must not expire before the daemon is
@@ -360,7 +370,7 @@ echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
   assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
 })
 
-t('a second start on the same directory is rejected and changes nothing', async () => {
+t('a second daemon on the same data directory exits, and the first keeps running', async () => {
   const second = home().launch()
   assert.equal(await second.ended, 1)
   assert.match(second.output(), /a daemon is already running on .*a\.example: process \d+/)
@@ -391,37 +401,40 @@ t('all ledgers verify at the end', async () => {
 })
 
 // This test is the last one, because its result exceeds the usual limit of the home's spool.
-t.slow('a result that would fill the disk of the database waits at the host', async (ctx) => {
-  const { directory } = home()
-  const copy = { recursive: true, preserveTimestamps: true }
-  const saved = join(ctx.tmp(), 'saved')
-  await home().stop()
-  cpSync(directory, saved, copy)
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=96m,mode=700', 'tmpfs', directory]).status) {
-    ctx.skip('needs root to mount a file system')
-  }
-  ctx.after(async () => {
+t.slow(
+  "a result that would fill the home's database disk waits at the host until space is free",
+  async (ctx) => {
+    const { directory } = home()
+    const copy = { recursive: true, preserveTimestamps: true }
+    const saved = join(ctx.tmp(), 'saved')
     await home().stop()
-    rmSync(saved, { recursive: true })
     cpSync(directory, saved, copy)
-    spawnSync('umount', ['--lazy', directory])
-    rmSync(directory, { recursive: true })
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=96m,mode=700', 'tmpfs', directory]).status) {
+      ctx.skip('needs root to mount a file system')
+    }
+    ctx.after(async () => {
+      await home().stop()
+      rmSync(saved, { recursive: true })
+      cpSync(directory, saved, copy)
+      spawnSync('umount', ['--lazy', directory])
+      rmSync(directory, { recursive: true })
+      cpSync(saved, directory, copy)
+    })
     cpSync(saved, directory, copy)
-  })
-  cpSync(saved, directory, copy)
-  home().configure(ctx, { 'staging.spool_max': '"1GiB"' })
-  await home().bringUp()
-  await waitForLinks(federation)
-  const script = '#!/bin/sh\nhead -c 100000000 /dev/urandom >big\n'
-  const job = await submit(home(), { script, outputs: ['big'], ...on('b') })
-  await untilJob(home(), job, ({ taskRows: [row] }) =>
-    /^the results wait at b.example: .* less a reserve of 64 MiB/.test(row?.detail ?? ''),
-  )
-  const small = await submit(home(), { script: trivial, ...on('b') })
-  assert.equal((await ended(home(), small)).state, 'done')
-  const { bavail, bsize } = statfsSync(directory)
-  assert.ok(bavail * bsize >= 64 * 2 ** 20)
-  assert.equal(spawnSync('mount', ['-o', 'remount,size=256m', directory]).status, 0)
-  const { state, contracts } = await ended(home(), job)
-  assert.equal([state, contracts.length], ['done', 1])
-})
+    home().configure(ctx, { 'staging.spool_max': '"1GiB"' })
+    await home().bringUp()
+    await waitForLinks(federation)
+    const script = '#!/bin/sh\nhead -c 100000000 /dev/urandom >big\n'
+    const job = await submit(home(), { script, outputs: ['big'], ...on('b') })
+    await untilJob(home(), job, ({ taskRows: [row] }) =>
+      /^the results wait at b.example: .* less a reserve of 64 MiB/.test(row?.detail ?? ''),
+    )
+    const small = await submit(home(), { script: trivial, ...on('b') })
+    assert.equal((await ended(home(), small)).state, 'done')
+    const { bavail, bsize } = statfsSync(directory)
+    assert.ok(bavail * bsize >= 64 * 2 ** 20)
+    assert.equal(spawnSync('mount', ['-o', 'remount,size=256m', directory]).status, 0)
+    const { state, contracts } = await ended(home(), job)
+    assert.equal([state, contracts.length], ['done', 1])
+  },
+)

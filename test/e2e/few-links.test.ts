@@ -11,7 +11,7 @@ import { verifyLedgers, ended, openFederation, whyOf, type Federation } from './
 import { logOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('few links')
+const t = suite('partially connected federation')
 const letters = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 let federation: Federation
 
@@ -60,7 +60,7 @@ t('[LINK-1] each site stays linked only to its neighbors', async () => {
   await areSeen('d', 'agh', 'idle')
 })
 
-t('[LINK-2] a job runs at a site to which there was no link', async () => {
+t('[LINK-2] a job runs at a site to which its home had no link', async () => {
   await areSeen('a', 'e', 'idle')
   const before = linksMade(site('a'), 'e')
   const job = await submit(site('a'), {

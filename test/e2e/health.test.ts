@@ -9,7 +9,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { gridnode } from './command.ts'
 import { openFederation } from './federation.ts'
 
-const t = suite('health of a running site')
+const t = suite('gridnode health at a running site')
 
 t('health checks the config, backup, drain state, mail and versions', async (ctx) => {
   const {

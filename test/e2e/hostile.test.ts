@@ -139,7 +139,7 @@ function nonsense(tranche: string, contract: string, note: string): string[] {
   ]
 }
 
-t('malformed and unauthorized frames change only counters', async (ctx) => {
+t('malformed and unauthorized frames are counted, and change no ledger or job', async (ctx) => {
   const gate = join(ctx.tmp(), 'gate')
   const job = await submit(home(), {
     script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done; echo ok\n`,

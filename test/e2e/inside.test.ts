@@ -11,7 +11,7 @@ import { gridnodeAs, type As, type Ran } from './command.ts'
 import { ended, openFederation, untilJob, type Federation } from './federation.ts'
 import type { Site } from './site.ts'
 
-const t = suite('inside')
+const t = suite('peek, exec and shell')
 const canSandbox = spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
 let federation: Federation
 let folder = ''
@@ -116,7 +116,7 @@ t('only the owner can enter a task, and other users get job not found', async ()
   assert.match(late.err, /is not running/)
 })
 
-t('a process started inside a task ends with the task', async () => {
+t('a process started with exec is terminated when its task ends', async () => {
   // The value is unique to this test run.
   const nap = `sleep 4${process.pid}`
   const job = await running(canSandbox ? 'c.example' : 'b.example')

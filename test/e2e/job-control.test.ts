@@ -153,7 +153,7 @@ async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
 }
 
 t.slow(
-  '[LATE-2] a job that cannot meet its deadline is rejected, or ends once that is known',
+  '[LATE-2] a job that cannot meet its deadline is rejected, or expires once the bids show that',
   async () => {
     const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
     await untilJob(home(), others, ({ tasks }) => tasks.running === 2)
@@ -275,7 +275,7 @@ t('a requeued task restarts, a moved task restarts elsewhere, and each run is pa
 })
 
 t.slow(
-  'a control command is applied or voided if its host is killed, and the job continues',
+  'if the host is killed during a suspend, the command is applied or voided, and the job continues',
   async () => {
     const go = join(folder, 'go')
     const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`

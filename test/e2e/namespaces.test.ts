@@ -30,7 +30,7 @@ import { openLoad, outcomesOf, paidForWhatRan, ranOnce, type Load, type Outcomes
 import { requireNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
-const t = suite('network faults in namespaces')
+const t = suite('network partitions and daemon crashes')
 const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 20)
 
 const names = ['a', 'b', 'c', 'd', 'e'].map((letter) => `${letter}.example`)
@@ -104,7 +104,7 @@ async function whileCut(
 }
 
 t(
-  'jobs continue while one line, and one direction of another, are cut for several leases',
+  'jobs continue while one site is cut off and one link drops packets one way, for several leases',
   async () => {
     await eventually(() => load.runs().length >= 10, { what: 'jobs run' })
     const before = load.runs().length
@@ -220,7 +220,7 @@ t('after recovery, every job has ended and no task ran twice under one contract'
   assert.ok((outcomes.states['done'] ?? 0) > outcomes.jobs / 2, JSON.stringify(outcomes))
 })
 
-t('all ledgers verify and agree, no hold is open, and no job files remain', async () => {
+t('all ledgers verify and agree, no credit stays reserved, and no job files remain', async () => {
   await settled(federation)
   await paidForWhatRan(load)
   const report = await untilExportsHold(

@@ -9,7 +9,7 @@ import { attempt, place, run } from './batch-place.ts'
 import { openFederation } from './federation.ts'
 import { program } from './site.ts'
 
-const t = suite('nested sites')
+const t = suite("gridnode as another site's scheduler")
 
 t(
   "a site that uses another site's batch commands offers its cores and runs an array",

@@ -16,7 +16,7 @@ import { follow, place, type Place } from './batch-place.ts'
 import { waitForLinks } from './federation.ts'
 import { program, siteAt, type Site } from './site.ts'
 
-const t = suite('new sites')
+const t = suite('large jobs with default settings')
 let usedInvitation = ''
 let home: Site
 let user: Place
@@ -73,7 +73,7 @@ t('[PEER-2] a revoked invitation is no longer listed and admits no site', async 
   assert.equal(rows[0]?.what, `invite revoke ${id}`)
 })
 
-t('24 cores for 15 hours are explained, quoted and run with one budget', async () => {
+t('explain, quote and submit show the same default budget for 24 cores for 15 hours', async () => {
   writeFileSync(joinPath(user.directory, 'job.sh'), '#!/bin/sh\ntrue\n')
   assert.match((await gridnode('explain', ...usual, 'job.sh')).out, /budget +720\.00 cr +default/)
   const quoted = JSON.parse(
@@ -105,12 +105,15 @@ t('sbatch runs 36 cores for 48 hours at the other site, and reports the budget',
   assert.equal(readFileSync(joinPath(user.directory, 'out'), 'utf8'), 'b.example\n')
 })
 
-t('a job above the limit is reported, and --budget overrides the rule', async () => {
-  const large = ['submit', '--dry-run', '--array', '1-10', ...usual]
-  const limited = await gridnode(...large, '--', 'true')
-  assert.match(limited.err, /up to 7,?200\.00 cr, but without --budget .* to 5,?000\.00 cr/)
-  assert.match(limited.out, /"budget": "5000000000"/)
-  const explicit = await gridnode(...large, '--budget', '7', '--', 'true')
-  assert.equal(explicit.err, '')
-  assert.match(explicit.out, /"budget": "7000000"/)
-})
+t(
+  'a job that may cost more than the default budget cap gets a warning, unless --budget is set',
+  async () => {
+    const large = ['submit', '--dry-run', '--array', '1-10', ...usual]
+    const limited = await gridnode(...large, '--', 'true')
+    assert.match(limited.err, /up to 7,?200\.00 cr, but without --budget .* to 5,?000\.00 cr/)
+    assert.match(limited.out, /"budget": "5000000000"/)
+    const explicit = await gridnode(...large, '--budget', '7', '--', 'true')
+    assert.equal(explicit.err, '')
+    assert.match(explicit.out, /"budget": "7000000"/)
+  },
+)

@@ -273,7 +273,7 @@ async function routesRevealing(door: Door, user: string, needle = secret): Promi
   return [...found]
 }
 
-t('every route is called with a valid request, or is known to select no job', () => {
+t('this suite has a valid request for every route that can select a job', () => {
   const untried = endpoints
     .filter((one) => one.access.socket !== 'admin')
     .filter((one) =>
@@ -297,7 +297,7 @@ t('every route is called with a valid request, or is known to select no job', ()
   )
 })
 
-t('[NAME-7] the owner and operators read the contents', async () => {
+t("[NAME-7] the owner and operators can read a job's contents", async () => {
   const own = await routesRevealing(signedBy('ada'), 'ada')
   for (const route of [
     '',
@@ -317,25 +317,28 @@ t('[NAME-7] the owner and operators read the contents', async () => {
   assert.ok(inBrowser.includes('POST /v1/ticket'))
 })
 
-t('[NAME-7] no route reveals them to another user, who still sees the queue', async () => {
-  const doors = {
-    anonymous,
-    eve: signedBy('eve'),
-    browser: await browserOf('eve'),
-    'an unknown key with the name ada': signedBy('new', 'ada'),
-    'an expired signature': signedBy('ada', 'ada', Date.now() - 600_000),
-    'a signature for another URL': {
-      ...anonymous,
-      headers: (call: Call) => signedBy('ada').headers({ ...call, url: '/v1/x' }),
-    },
-  }
-  for (const [name, door] of Object.entries(doors)) {
-    assert.equal([name, await routesRevealing(door, 'eve')], [name, []])
-  }
-  assert.ok((await routesRevealing(anonymous, 'eve', 'job.sh')).includes('GET /v1/batch'))
-})
+t(
+  "[NAME-7] no route reveals a job's contents to another user, who still sees the queue",
+  async () => {
+    const doors = {
+      anonymous,
+      eve: signedBy('eve'),
+      browser: await browserOf('eve'),
+      'an unknown key with the name ada': signedBy('new', 'ada'),
+      'an expired signature': signedBy('ada', 'ada', Date.now() - 600_000),
+      'a signature for another URL': {
+        ...anonymous,
+        headers: (call: Call) => signedBy('ada').headers({ ...call, url: '/v1/x' }),
+      },
+    }
+    for (const [name, door] of Object.entries(doors)) {
+      assert.equal([name, await routesRevealing(door, 'eve')], [name, []])
+    }
+    assert.ok((await routesRevealing(anonymous, 'eve', 'job.sh')).includes('GET /v1/batch'))
+  },
+)
 
-t('a user of another site gets no contents, only instructions to claim a key', (ctx) => {
+t("a user at another site cannot read a job's log, and is advised to claim the account", (ctx) => {
   const env = { ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(ctx.tmp(), 'key') }
   const errorOf = (verb: string, word: string): string =>
     spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })

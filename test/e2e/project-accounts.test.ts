@@ -54,65 +54,74 @@ t.before(async (ctx) => {
   await configure('b', '[project.climate]\nof = "a.example"')
 })
 
-t('a host refuses a project until it grants its authority credit, then invoices it', async () => {
-  const id = await submitWork()
-  await eventually(async () =>
-    JSON.stringify(await whyOf(site('b'), id)).includes(
-      'c.example accepts no allocations of a.example',
-    ),
-  )
-  await run('c', 'ledger credit a.example 5000')
-  assert.equal((await ended(site('b'), id)).state, 'done')
-  await eventually(
-    async () => {
-      const [grant] = (await site('a').client.get<FederationResponse>('/v1/federation')).grants
-      return grant?.held === '0' && grant.spent !== '0'
-    },
-    { what: 'the authority knows what was spent' },
-  )
-  const { spent } = await jobOf(site('b'), id)
-  const month = monthOf(Date.now())
-  const [{ spending }] = JSON.parse(await run('a', `project climate --month ${month} --json`))
-  assert.equal([spending.spent, spending.homes[1].users], [spent, [{ user: 'ada', spent }]])
-  assert.match(await run('a', 'project climate'), /^b\.example +4,?500\.00 +\d[^]*ada@b\.example/m)
-  const [{ allowance }] = JSON.parse(await run('b', 'project climate --json'))
-  assert.equal(allowance.spent, spent)
+t(
+  "a host refuses a project's job until it grants the project's site credit, then invoices that site",
+  async () => {
+    const id = await submitWork()
+    await eventually(async () =>
+      JSON.stringify(await whyOf(site('b'), id)).includes(
+        'c.example accepts no allocations of a.example',
+      ),
+    )
+    await run('c', 'ledger credit a.example 5000')
+    assert.equal((await ended(site('b'), id)).state, 'done')
+    await eventually(
+      async () => {
+        const [grant] = (await site('a').client.get<FederationResponse>('/v1/federation')).grants
+        return grant?.held === '0' && grant.spent !== '0'
+      },
+      { what: 'the authority knows what was spent' },
+    )
+    const { spent } = await jobOf(site('b'), id)
+    const month = monthOf(Date.now())
+    const [{ spending }] = JSON.parse(await run('a', `project climate --month ${month} --json`))
+    assert.equal([spending.spent, spending.homes[1].users], [spent, [{ user: 'ada', spent }]])
+    assert.match(
+      await run('a', 'project climate'),
+      /^b\.example +4,?500\.00 +\d[^]*ada@b\.example/m,
+    )
+    const [{ allowance }] = JSON.parse(await run('b', 'project climate --json'))
+    assert.equal(allowance.spent, spent)
 
-  const owed = async (): Promise<string | undefined> =>
-    JSON.parse(await run('c', 'balance --json')).allocations[0]?.net
-  await eventually(async () => (await owed()) === spent)
-  assert.match(await run('c', 'balance'), /ALLOCATIONS OF.*\na\.example /)
-  assert.match(
-    await run('c', `invoice a.example -p ${month} --allocations`),
-    /-A[^]*work run by c\.example for allocations of a\.example/,
-  )
-  const amount = decimalCredits(BigInt(spent))
-  await run('c', `ledger settle a.example ${amount} --allocations --reference bank-17`)
-  assert.equal(await owed(), '0')
-  const invoice = JSON.parse(await run('c', 'invoice a.example --allocations --json'))
-  assert.equal(
-    [invoice.owedToUs.amount, invoice.owedToUs.settled, invoice.closingBalance],
-    [spent, spent, '0'],
-  )
-  assert.equal(JSON.parse(await run('c', 'invoice a.example --json')).settlements, [])
-  await verifyLedgers(federation)
-})
+    const owed = async (): Promise<string | undefined> =>
+      JSON.parse(await run('c', 'balance --json')).allocations[0]?.net
+    await eventually(async () => (await owed()) === spent)
+    assert.match(await run('c', 'balance'), /ALLOCATIONS OF.*\na\.example /)
+    assert.match(
+      await run('c', `invoice a.example -p ${month} --allocations`),
+      /-A[^]*work run by c\.example for allocations of a\.example/,
+    )
+    const amount = decimalCredits(BigInt(spent))
+    await run('c', `ledger settle a.example ${amount} --allocations --reference bank-17`)
+    assert.equal(await owed(), '0')
+    const invoice = JSON.parse(await run('c', 'invoice a.example --allocations --json'))
+    assert.equal(
+      [invoice.owedToUs.amount, invoice.owedToUs.settled, invoice.closingBalance],
+      [spent, spent, '0'],
+    )
+    assert.equal(JSON.parse(await run('c', 'invoice a.example --json')).settlements, [])
+    await verifyLedgers(federation)
+  },
+)
 
-t('a block is listed until it is removed', async () => {
+t('a blocked guest user is listed until unblocked', async () => {
   await run('c', 'guests block eve@b.example --reason mining')
   assert.match(await run('c', 'guests blocked'), /^eve@b\.example .* mining$/m)
   await run('c', 'guests unblock eve@b.example')
   assert.equal(await run('c', 'guests blocked'), 'no sites or users are blocked\n')
 })
 
-t('[GRANT-3] a restored home spends a new slice although a member has left', async () => {
-  await site('d').stop()
-  await site('b').stop()
-  await run('b', 'ledger recover')
-  await site('b').start()
-  assert.equal((await ended(site('b'), await submitWork())).state, 'done')
-  assert.match(await run('b', 'peers --json'), /"epoch"/)
-  assert.match(await run('b', 'federation retire d.example'), /d\.example is retired/)
-  const peers = await run('b', 'peers --json')
-  assert.equal([peers.includes('"epoch"'), peers.includes('"retired"')], [false, true])
-})
+t(
+  '[GRANT-3] a home restored from backup can spend project credit although a member has left',
+  async () => {
+    await site('d').stop()
+    await site('b').stop()
+    await run('b', 'ledger recover')
+    await site('b').start()
+    assert.equal((await ended(site('b'), await submitWork())).state, 'done')
+    assert.match(await run('b', 'peers --json'), /"epoch"/)
+    assert.match(await run('b', 'federation retire d.example'), /d\.example is retired/)
+    const peers = await run('b', 'peers --json')
+    assert.equal([peers.includes('"epoch"'), peers.includes('"retired"')], [false, true])
+  },
+)

@@ -13,7 +13,7 @@ import { ended, jobOf, openFederation, untilJob, whyOf, type Federation } from '
 import { newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('queues')
+const t = suite('queues, config reloads and draining')
 let federation: Federation
 const home = (): Site => federation.site('a.example')
 
@@ -104,7 +104,7 @@ t('an invalid config is rejected with the line number, and nothing changes', asy
   assert.equal(await reload(home()), { live: [], restart: [] })
 })
 
-t('the settings that the daemon publishes follow a config reload', async () => {
+t('a config reload updates the settings that the daemon publishes', async () => {
   const path = configPath(home())
   const good = readFileSync(path, 'utf8')
   const tellsOwners = async (): Promise<boolean> =>

@@ -27,7 +27,7 @@ import {
 import { logOf, resultBytes, sha256, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
-const t = suite('recovery')
+const t = suite('recovery from daemon crashes')
 const rounds = Number(process.env['GRIDNODE_E2E_ROUNDS'] ?? 1)
 
 let federation: Federation

@@ -25,7 +25,7 @@ import {
 import { submit } from './jobs.ts'
 import { siteAt, type Site } from './site.ts'
 
-const t = suite('restored from a backup')
+const t = suite('restore of a site from backup')
 
 let federation: Federation
 let folder = ''
@@ -87,7 +87,7 @@ async function closes(site: Site): Promise<LedgerEntryRow[]> {
   )
 }
 
-t('owners are notified, and usage records are exported', async () => {
+t('owners are notified when their jobs end, and usage records are exported', async () => {
   const ran = await gridnode(
     'submit',
     '--notify',
@@ -129,7 +129,7 @@ t('owners are notified, and usage records are exported', async () => {
 })
 
 t(
-  'an older database is rejected until it is recovered, and the site is then paid again',
+  'a database from a backup is rejected until ledger recover runs, and the site is then paid again',
   async () => {
     await host().stop()
     const backup = join(folder, 'backup')
@@ -204,31 +204,37 @@ t.slow(
   },
 )
 
-t.slow('a copy of a running site starts in another location', async (ctx) => {
-  const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
-  const work = paidWork()
-  const copied = await gridnode('backup', copy, '--dir', host().directory)
-  assert.equal([copied.code, copied.err], [0, ''])
-  const again = await gridnode('backup', copy, '--dir', host().directory)
-  assert.match(again.err, /copy is not empty/)
-  await work
-  // The copy lacks at least this work.
-  await paidWork()
-  const owed = await balance(host())
-  await host().kill()
-  cpSync(copy, moved, { recursive: true })
-  const site = siteAt(ctx, 'b.example', moved)
-  const early = site.launch()
-  assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
-  assert.match(early.output(), /gridnode ledger recover/)
-  assert.ok(!existsSync(join(moved, 'keys', 'root.key')), 'the copy does not contain the root key')
-  cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
-  const recovered = await gridnode('ledger', 'recover', '--dir', moved)
-  assert.equal(recovered.code, 0, recovered.err)
-  assert.match(recovered.out, /retrieved\s+from\s+the\s+peers\s+\(a\.example\)\s+once/)
-  await site.start()
-  await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
-  await eventually(() =>
-    /requesting missing ledger entries from other sites.*a\.example/.test(site.log()),
-  )
-})
+t.slow(
+  'a backup of a running site starts in another directory after ledger recover',
+  async (ctx) => {
+    const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
+    const work = paidWork()
+    const copied = await gridnode('backup', copy, '--dir', host().directory)
+    assert.equal([copied.code, copied.err], [0, ''])
+    const again = await gridnode('backup', copy, '--dir', host().directory)
+    assert.match(again.err, /copy is not empty/)
+    await work
+    // The copy lacks at least this work.
+    await paidWork()
+    const owed = await balance(host())
+    await host().kill()
+    cpSync(copy, moved, { recursive: true })
+    const site = siteAt(ctx, 'b.example', moved)
+    const early = site.launch()
+    assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
+    assert.match(early.output(), /gridnode ledger recover/)
+    assert.ok(
+      !existsSync(join(moved, 'keys', 'root.key')),
+      'the copy does not contain the root key',
+    )
+    cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
+    const recovered = await gridnode('ledger', 'recover', '--dir', moved)
+    assert.equal(recovered.code, 0, recovered.err)
+    assert.match(recovered.out, /retrieved\s+from\s+the\s+peers\s+\(a\.example\)\s+once/)
+    await site.start()
+    await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
+    await eventually(() =>
+      /requesting missing ledger entries from other sites.*a\.example/.test(site.log()),
+    )
+  },
+)

@@ -18,7 +18,7 @@ import { gridnode } from './command.ts'
 import { openFederation } from './federation.ts'
 import type { Site } from './site.ts'
 
-const t = suite('the log of a running site')
+const t = suite('the ledger of a running site')
 
 /** Retries on status 503, as clients do. A site that has just started responds with it. */
 async function served(url: string): Promise<Response> {
@@ -47,7 +47,7 @@ function marked({ directory }: Site): number {
   return mark.size
 }
 
-t('HTTP, audit and export all return the same committed log', async (ctx) => {
+t('HTTP, audit and export all return the same committed ledger entries', async (ctx) => {
   const port = await freePort()
   const {
     sites: [a, b],

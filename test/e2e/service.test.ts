@@ -16,7 +16,7 @@ import { join } from 'node:path'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { endProcess, program } from './site.ts'
 
-const t = suite('service')
+const t = suite('the daemon as a system service')
 
 /** A stub that records the notifications that systemd-notify would send. */
 const notifier = `#!/bin/sh

@@ -21,7 +21,7 @@ import { withReadableCheckout } from '../readable-tree.ts'
 import { openFederation } from './federation.ts'
 import { program, type Site } from './site.ts'
 
-const t = suite('people')
+const t = suite('registration of user keys')
 const [ada = '', eve = ''] = ['ada', 'eve'].map((name) => `gp${process.pid % 100_000}${name}`)
 
 interface Account {
@@ -124,19 +124,22 @@ function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
 
 const script = '#!/bin/sh\necho mine\n'
 
-t("the first command registers a key by the login, and cannot claim another user's name", () => {
-  const [own, other] = accounts as [Account, Account]
-  for (const { home } of accounts) writeFileSync(join(home, 'job.sh'), script)
-  const first = as(own, ['submit', 'job.sh'])
-  assert.equal(first.code, 0, first.err)
-  assert.match(first.err, `your key is now registered at a.example for user ${ada}\n`)
-  const again = as(own, ['submit', 'job.sh'])
-  assert.equal([again.code, again.err.includes('is now registered at')], [0, false])
+t(
+  "a user's first command registers a key for the Unix account, and cannot claim another user's name",
+  () => {
+    const [own, other] = accounts as [Account, Account]
+    for (const { home } of accounts) writeFileSync(join(home, 'job.sh'), script)
+    const first = as(own, ['submit', 'job.sh'])
+    assert.equal(first.code, 0, first.err)
+    assert.match(first.err, `your key is now registered at a.example for user ${ada}\n`)
+    const again = as(own, ['submit', 'job.sh'])
+    assert.equal([again.code, again.err.includes('is now registered at')], [0, false])
 
-  const taken = as(other, ['submit', 'job.sh'], { GRIDNODE_USER: ada })
-  assert.equal(taken.code, 1)
-  assert.match(taken.err, `the user name is ${ada}, but this account is ${eve}; unset`)
-})
+    const taken = as(other, ['submit', 'job.sh'], { GRIDNODE_USER: ada })
+    assert.equal(taken.code, 1)
+    assert.match(taken.err, `the user name is ${ada}, but this account is ${eve}; unset`)
+  },
+)
 
 t('all keys of a user control the same jobs, and a revoked key controls none', () => {
   const [own, other] = accounts as [Account, Account]
@@ -186,37 +189,40 @@ t('a user sees the remaining allowance, and only members can use a project', () 
   assert.match(refused.err, `${eve} is not a member of project physics`)
 })
 
-t('a file that another account could have written is not accepted as proof', async () => {
-  const [own] = accounts as [Account]
-  const uid = Number(spawnSync('id', ['-u', own.name], { encoding: 'utf8' }).stdout)
-  const folder = join(site.directory, 'people')
-  const plain = join(own.home, 'plain')
-  const tries: Readonly<Record<string, (path: string) => void>> = {
-    'mode 666': (path) => {
-      writeFileSync(path, 'x')
-      chmodSync(path, 0o666)
-    },
-    'several hard links': (path) => {
-      writeFileSync(plain, 'x')
-      linkSync(plain, path)
-    },
-    'got a symbolic link': (path) => symlinkSync(plain, path),
-    'another file type': (path) => mkdirSync(path),
-    'invalid proof file': (path) => writeFileSync(path, 'x'),
-  }
-  for (const [why, write] of Object.entries(tries)) {
-    const { nonce } = await site.client.post<{ nonce: string }>('/v1/people/nonce', {})
-    const path = join(folder, nonce)
-    write(path)
-    if (why !== 'got a symbolic link') chownSync(path, uid, uid)
-    const refused = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
-    assert.match(refused, new RegExp(why))
-    const again = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
-    assert.match(again, 'the nonce is unknown or has expired')
-  }
-})
+t(
+  'a file that another account could have written is not accepted as proof of identity',
+  async () => {
+    const [own] = accounts as [Account]
+    const uid = Number(spawnSync('id', ['-u', own.name], { encoding: 'utf8' }).stdout)
+    const folder = join(site.directory, 'people')
+    const plain = join(own.home, 'plain')
+    const tries: Readonly<Record<string, (path: string) => void>> = {
+      'mode 666': (path) => {
+        writeFileSync(path, 'x')
+        chmodSync(path, 0o666)
+      },
+      'several hard links': (path) => {
+        writeFileSync(plain, 'x')
+        linkSync(plain, path)
+      },
+      'got a symbolic link': (path) => symlinkSync(plain, path),
+      'another file type': (path) => mkdirSync(path),
+      'invalid proof file': (path) => writeFileSync(path, 'x'),
+    }
+    for (const [why, write] of Object.entries(tries)) {
+      const { nonce } = await site.client.post<{ nonce: string }>('/v1/people/nonce', {})
+      const path = join(folder, nonce)
+      write(path)
+      if (why !== 'got a symbolic link') chownSync(path, uid, uid)
+      const refused = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
+      assert.match(refused, new RegExp(why))
+      const again = await site.client.post('/v1/people', { nonce }).then(() => 'taken', String)
+      assert.match(again, 'the nonce is unknown or has expired')
+    }
+  },
+)
 
-t('a registered SSH key vouches for a key from another machine', () => {
+t('a user registers a key from another machine by signing with a registered SSH key', () => {
   const [, own] = accounts as [Account, Account]
   const key = join(own.home, 'id')
   const words = ['-q', '-t', 'ed25519', '-N', '', '-C', 'eve@laptop', '-f', key]

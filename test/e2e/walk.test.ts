@@ -21,7 +21,7 @@ import {
 } from './federation.ts'
 import { cancel, logOf, newUser, resultBytes, resultsOf, sha256, submit } from './jobs.ts'
 
-const t = suite('walk')
+const t = suite('job life cycle across three sites')
 let federation: Federation
 let inputs = ''
 let big = Buffer.alloc(0)
@@ -95,7 +95,7 @@ sleep 1
   assert.equal(settled.held, '0')
 })
 
-t('why shows a bid or a refusal reason for every site', async () => {
+t('gridnode why shows a bid or a refusal reason for every site', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 2, memoryMib: 1_500 })
   await ended(a(), job)
   const [round] = (await whyOf(a(), job)).rounds
@@ -127,21 +127,24 @@ t('a job that is restricted to its home runs there and creates no debt', async (
   assert.equal(await askedEntriesOf(a()), before)
 })
 
-t('[ATTACH-2] small results arrive with their reports', async () => {
-  const attached = async (): Promise<number> =>
-    (await a().client.get<DaemonInfo>('/v1/info')).counters['attachedTreesUsed'] ?? 0
-  const before = await attached()
-  const job = await submit(a(), {
-    script: '#!/bin/sh\ncat text >copy; pwd\n',
-    inputs: [{ path: join(inputs, 'tree/deep/text'), name: 'text' }],
-    outputs: ['copy'],
-    tasks: '1-3',
-    options: { place: 'remote' },
-  })
-  assert.equal((await ended(a(), job)).state, 'done')
-  assert.equal(String(await resultBytes(a(), job, '3/copy')), 'one two\nthree\n')
-  assert.equal((await attached()) - before, 3)
-})
+t(
+  "[ATTACH-2] small results are sent with the host's task reports, without a separate fetch",
+  async () => {
+    const attached = async (): Promise<number> =>
+      (await a().client.get<DaemonInfo>('/v1/info')).counters['attachedTreesUsed'] ?? 0
+    const before = await attached()
+    const job = await submit(a(), {
+      script: '#!/bin/sh\ncat text >copy; pwd\n',
+      inputs: [{ path: join(inputs, 'tree/deep/text'), name: 'text' }],
+      outputs: ['copy'],
+      tasks: '1-3',
+      options: { place: 'remote' },
+    })
+    assert.equal((await ended(a(), job)).state, 'done')
+    assert.equal(String(await resultBytes(a(), job, '3/copy')), 'one two\nthree\n')
+    assert.equal((await attached()) - before, 3)
+  },
+)
 
 t('a job that no site can run reports why, waits, and can be cancelled', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
@@ -189,38 +192,41 @@ echo first; until [ -e ${gate} ]; do sleep 0.1; done; echo second; exit 3\n`,
   assert.equal(await logOf(a(), job), 'first\nsecond\n')
 })
 
-t('only the owner can cancel; the time used is paid, and the rest is released', async (ctx) => {
-  const beats = join(ctx.tmp(), 'beats')
-  const job = await submit(a(), {
-    tasks: '0-6',
-    script: `#!/bin/sh
+t(
+  'only the owner can cancel a job; the time used is paid, and the remaining credit is released',
+  async (ctx) => {
+    const beats = join(ctx.tmp(), 'beats')
+    const job = await submit(a(), {
+      tasks: '0-6',
+      script: `#!/bin/sh
 echo started
 while :; do echo "$GRIDNODE_TASK_ID" >>${beats}; sleep 0.2; done
 `,
-    walltimeSeconds: 1_000,
-    options: { sites: ['b.example'] } as never,
-  })
-  await untilJob(a(), job, ({ tasks }) => tasks.running === 3)
-  await assert.rejects(cancel(a(), job, newUser()), /belongs to tester/)
-  await assert.rejects(cancel(a(), job, newUser('other')), /belongs to tester/)
-  assert.equal((await jobOf(a(), job)).state, 'active')
-  // Let the three cores run for at least two seconds, so that there is a charge.
-  await eventually(async () =>
-    (await jobOf(a(), job)).taskRows.every(
-      ({ startedEpochMs }) => Date.now() - (startedEpochMs ?? Infinity) > 2_000,
-    ),
-  )
-  await cancel(a(), job)
-  const detail = await ended(a(), job)
-  assert.equal([detail.state, detail.tasks.cancelled], ['cancelled', 7])
-  const lines = () => sha256(Buffer.from(readFileSync(beats, 'utf8')))
-  const atEnd = lines()
-  const report = await verifyLedgers(federation)
-  assert.ok(report.pairs.length > 0)
-  assert.equal(lines(), atEnd, 'no task is still running')
-  const { spent, held } = await jobOf(a(), job)
-  assert.equal(held, '0')
-  // A core-second costs one credit. The charge exceeds two seconds on three cores, and is far below
-  // the caps.
-  assert.ok(BigInt(spent) >= 6_000_000n && BigInt(spent) < 1_500_000_000n, `spent ${spent}`)
-})
+      walltimeSeconds: 1_000,
+      options: { sites: ['b.example'] } as never,
+    })
+    await untilJob(a(), job, ({ tasks }) => tasks.running === 3)
+    await assert.rejects(cancel(a(), job, newUser()), /belongs to tester/)
+    await assert.rejects(cancel(a(), job, newUser('other')), /belongs to tester/)
+    assert.equal((await jobOf(a(), job)).state, 'active')
+    // Let the three cores run for at least two seconds, so that there is a charge.
+    await eventually(async () =>
+      (await jobOf(a(), job)).taskRows.every(
+        ({ startedEpochMs }) => Date.now() - (startedEpochMs ?? Infinity) > 2_000,
+      ),
+    )
+    await cancel(a(), job)
+    const detail = await ended(a(), job)
+    assert.equal([detail.state, detail.tasks.cancelled], ['cancelled', 7])
+    const lines = () => sha256(Buffer.from(readFileSync(beats, 'utf8')))
+    const atEnd = lines()
+    const report = await verifyLedgers(federation)
+    assert.ok(report.pairs.length > 0)
+    assert.equal(lines(), atEnd, 'no task is still running')
+    const { spent, held } = await jobOf(a(), job)
+    assert.equal(held, '0')
+    // A core-second costs one credit. The charge exceeds two seconds on three cores, and is far below
+    // the caps.
+    assert.ok(BigInt(spent) >= 6_000_000n && BigInt(spent) < 1_500_000_000n, `spent ${spent}`)
+  },
+)

@@ -18,7 +18,7 @@ import { assert, suite } from '../harness.ts'
 import { identityOf } from '../sim/site/identity.ts'
 import { bytesKept } from './memory.ts'
 
-const t = suite('fuzzing regressions')
+const t = suite('regressions found by fuzzing')
 
 t('rejects a token with a byte order mark or invalid UTF-8', () => {
   const token = formatJoinToken({
@@ -88,14 +88,14 @@ t("never derives an invalid count from Slurm's output", () => {
   assert.ok(parseExit('3:11111111111111111') <= 255)
 })
 
-t("a supervisor's record yields only exit codes and times that are valid in a report", () => {
+t("out-of-range exit codes and times in a task supervisor's record never reach a report", () => {
   assert.equal(parseEnd('end exited 256 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd('end exited -7 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd(`end exited 0 ${'9'.repeat(15)}\n\n\ndone\n`, 7), undefined)
   assert.ok(Number.isSafeInteger(parseTimes(`${'9'.repeat(20)}m1s`)))
 })
 
-t('the local API rejects JSON values that a statement cannot encode', () => {
+t('the local API rejects JSON values that a signed ledger statement cannot encode', () => {
   const words = [
     '{"verb":"dispute","hold":"abcd","contested":"1","reason":"\\ud800","doc":""}',
     '{"verb":"settle","site":"a","amount":"5","payer":"us","reference":"\\udc00"}',
@@ -123,7 +123,7 @@ t('an error that quotes an invalid value can itself be encoded', () => {
   }
 })
 
-t('a cached signer name does not retain the note that contained it', () => {
+t('a cached signer name does not keep the whole signed message in memory', () => {
   const before = bytesKept()
   for (let at = 0; at < 40; at++) {
     const note = `${'x'.repeat(1_000_000)}\n\n— a-name-of-many-${at}.example/gridnode/s1 AAAAAAAA\n`

@@ -28,7 +28,7 @@ const seeds = [
   `${frame(0x8a)}\x82\xfe\x01\0\0\0\0\0${'x'.repeat(256)}${frame(0x88)}`,
 ]
 
-t(`closes the stream after each of ${cases} inputs`, async (ctx) => {
+t(`the stream closes without a crash after each of ${cases} mutated inputs`, async (ctx) => {
   const path = join(ctx.tmp(), 'tunnel.sock')
   const server = createServer().on('upgrade', (request, socket, head) =>
     acceptWebSocket(request, socket, head, (stream) => server.emit('stream', stream)),

@@ -16,7 +16,7 @@ import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import { openSite, plant, tranche, wireTo } from './staging/sites.ts'
 
-const t = suite('attachments')
+const t = suite('files attached to site messages')
 const [sender, receiver] = ['a.example' as SiteName, 'b.example' as SiteName]
 const owner = 'result-job'
 
@@ -66,42 +66,51 @@ async function openPair(ctx: Context, { accepts = true, spoolBytes = 2 ** 30 } =
   return { to, inbox, outbox, counters, frames, hostTranche, document, treeOf, report, take }
 }
 
-t('[ATTACH-2] one attachment precedes the report of many tasks, and is sent once', async (ctx) => {
-  const { to, frames, treeOf, report, take } = await openPair(ctx)
-  const trees = await Promise.all(['a', 'b', 'a', 'c'].map(treeOf))
-  await report(1, trees)
-  await report(2, trees)
-  assert.equal(frames, ['attachment', 'message', 'message'])
-  assert.equal(await Promise.all(trees.map(take)), [0, 0, 0, 0])
-  assert.equal(String(await to.store.read(sha256Hex('b'))), 'b')
-  assert.equal([to.store.usage().chunks, await to.store.owners()], [9, [owner]])
-})
+t(
+  '[ATTACH-2] the results of many tasks are sent once, in one attachment before their report',
+  async (ctx) => {
+    const { to, frames, treeOf, report, take } = await openPair(ctx)
+    const trees = await Promise.all(['a', 'b', 'a', 'c'].map(treeOf))
+    await report(1, trees)
+    await report(2, trees)
+    assert.equal(frames, ['attachment', 'message', 'message'])
+    assert.equal(await Promise.all(trees.map(take)), [0, 0, 0, 0])
+    assert.equal(String(await to.store.read(sha256Hex('b'))), 'b')
+    assert.equal([to.store.usage().chunks, await to.store.owners()], [9, [owner]])
+  },
+)
 
-t('[ATTACH-2] inputs follow the documents, but only the manifest of a large tree', async (ctx) => {
-  const { outbox, frames, document, treeOf, take } = await openPair(ctx)
-  const tree = (document.inputs = await treeOf(randomBytes(64 * 1024)))
-  outbox.send(receiver, {
-    kind: 'documents',
-    contract: '0123456789abcdef' as ContractId,
-    tranche,
-    job: 'note',
-    document: { salt: '0'.repeat(32), tasks: '0' },
-  })
-  await eventually(() => frames.length === 2)
-  assert.equal(frames, ['message', 'attachment'])
-  assert.equal(await take(tree), 1)
-})
+t(
+  '[ATTACH-2] large inputs are not attached to an award: only their manifest is sent after the job',
+  async (ctx) => {
+    const { outbox, frames, document, treeOf, take } = await openPair(ctx)
+    const tree = (document.inputs = await treeOf(randomBytes(64 * 1024)))
+    outbox.send(receiver, {
+      kind: 'documents',
+      contract: '0123456789abcdef' as ContractId,
+      tranche,
+      job: 'note',
+      document: { salt: '0'.repeat(32), tasks: '0' },
+    })
+    await eventually(() => frames.length === 2)
+    assert.equal(frames, ['message', 'attachment'])
+    assert.equal(await take(tree), 1)
+  },
+)
 
-t('[ATTACH-2] unacknowledged data is bounded, and the rest is fetched', async (ctx) => {
-  const { counters, hostTranche, treeOf, report, take } = await openPair(ctx)
-  const trees = await Promise.all([1, 2, 3, 4].map(() => treeOf(randomBytes(50_000))))
-  await report(1, trees.slice(0, 2))
-  await report(2, trees.slice(2, 3))
-  hostTranche.ackedRevision = 2
-  await report(3, trees.slice(3))
-  assert.equal(await Promise.all(trees.map(take)), [0, 0, 3, 0])
-  assert.equal(counters.all()['attachmentsDeferred'], 1)
-})
+t(
+  '[ATTACH-2] results beyond the limit on unacknowledged attachments are fetched instead',
+  async (ctx) => {
+    const { counters, hostTranche, treeOf, report, take } = await openPair(ctx)
+    const trees = await Promise.all([1, 2, 3, 4].map(() => treeOf(randomBytes(50_000))))
+    await report(1, trees.slice(0, 2))
+    await report(2, trees.slice(2, 3))
+    hostTranche.ackedRevision = 2
+    await report(3, trees.slice(3))
+    assert.equal(await Promise.all(trees.map(take)), [0, 0, 3, 0])
+    assert.equal(counters.all()['attachmentsDeferred'], 1)
+  },
+)
 
 t('[ATTACH-1] a site that does not accept attachments gets none', async (ctx) => {
   const { frames, treeOf, report } = await openPair(ctx, { accepts: false })
@@ -109,24 +118,27 @@ t('[ATTACH-1] a site that does not accept attachments gets none', async (ctx) =>
   assert.equal(frames, ['message'])
 })
 
-t('[ATTACH-3] only the requested tree of the same peer is stored, within limits', async (ctx) => {
-  const { to, inbox, counters, treeOf, report } = await openPair(ctx, { spoolBytes: 1_000 })
-  const [small, large] = [await treeOf('abc'), await treeOf(randomBytes(2_000))]
-  await report(1, [small, large])
-  const oversize = encodeAttachment([new Uint8Array(attachmentBytesMax)])
-  const malformed = [[0], [0, 0, 0, 0], [0, 0, 0, 2, 1], oversize]
-  for (const body of malformed) inbox.receive(sender, Uint8Array.from(body))
-  assert.equal(counters.all()['attachmentsMalformed'], malformed.length)
-  assert.equal(await inbox.store('c.example', { treeHash: small, owner }), false)
-  assert.equal(await inbox.store(sender, { treeHash: small, owner, bytesMax: 2 }), false)
-  assert.equal(await inbox.store(sender, { treeHash: sha256Hex('abc'), owner }), false)
-  assert.equal(to.store.usage().chunks, 0)
-  assert.equal(await inbox.store(sender, { treeHash: small, owner }), true)
-  assert.equal(to.store.usage().chunks, 3)
-  await assert.rejects(inbox.store(sender, { treeHash: large, owner }), /spool/)
-})
+t(
+  '[ATTACH-3] attached files are stored only if requested from that peer and within the size limits',
+  async (ctx) => {
+    const { to, inbox, counters, treeOf, report } = await openPair(ctx, { spoolBytes: 1_000 })
+    const [small, large] = [await treeOf('abc'), await treeOf(randomBytes(2_000))]
+    await report(1, [small, large])
+    const oversize = encodeAttachment([new Uint8Array(attachmentBytesMax)])
+    const malformed = [[0], [0, 0, 0, 0], [0, 0, 0, 2, 1], oversize]
+    for (const body of malformed) inbox.receive(sender, Uint8Array.from(body))
+    assert.equal(counters.all()['attachmentsMalformed'], malformed.length)
+    assert.equal(await inbox.store('c.example', { treeHash: small, owner }), false)
+    assert.equal(await inbox.store(sender, { treeHash: small, owner, bytesMax: 2 }), false)
+    assert.equal(await inbox.store(sender, { treeHash: sha256Hex('abc'), owner }), false)
+    assert.equal(to.store.usage().chunks, 0)
+    assert.equal(await inbox.store(sender, { treeHash: small, owner }), true)
+    assert.equal(to.store.usage().chunks, 3)
+    await assert.rejects(inbox.store(sender, { treeHash: large, owner }), /spool/)
+  },
+)
 
-t('[ATTACH-3] the buffer is bounded per peer and in total', async (ctx) => {
+t('[ATTACH-3] the buffer of received attachments is bounded per peer and in total', async (ctx) => {
   const inbox = openInbox((await openSite(ctx)).store, openCounters())
   const fill = (peer: string): Hash[] =>
     Array.from({ length: 12 }, (_, index) => {

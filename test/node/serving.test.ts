@@ -9,11 +9,11 @@ import {
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert, suite } from '../harness.ts'
 
-const t = suite('serving')
+const t = suite('routing of requests from peers')
 const peer = 'bonn' as SiteName
 const parts = { loop: { tables: new Map() } } as ServingParts
 
-t('a request goes to the newest handler that matches it', async () => {
+t('a request is passed to the most recently registered handler that matches it', async () => {
   const serving = openServing(parts)
   serving.register({ matches: isJobRequest, handle: async () => '' })
   assert.equal(await serving.request(peer, `${jobRequestPrefix}{}`), '')
@@ -22,7 +22,7 @@ t('a request goes to the newest handler that matches it', async () => {
   assert.equal(await serving.request(peer, `${jobRequestPrefix}{}`), `bonn ${jobRequestPrefix}{}`)
 })
 
-t('a request that matches no handler is parsed as a peek', async () => {
+t("a request that matches no handler is parsed as a request for a task's live output", async () => {
   const serving = openServing(parts)
   serving.register({ matches: isJobRequest, handle: async () => '' })
   const kindOf = async (text: string): Promise<string> =>

@@ -157,7 +157,7 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
   })
 
   t(
-    'the driver recovers if the daemon is killed between a submission and its record',
+    'no job is submitted twice if the daemon is killed before it records a submission',
     async (ctx) => {
       const drill = open(ctx)
       const { bench, submitProgram } = drill
@@ -193,25 +193,28 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     },
   )
 
-  t('a job that ends unobserved and leaves no record is reported as ended', async (ctx) => {
-    const drill = open(ctx)
-    const first = drill.driver()
-    await first.start()
-    const submission = waitingOf(drill, 'exit 8')
-    assert.accepted(await first.submit(submission, never))
-    await all(first, submission.tag, 'running')
-    await first.stop()
-    letGo(submission)
-    const other = await started(ctx, drill.driver())
-    const record = join(submission.tasks[0]?.directory ?? '', '.gridnode', submission.tag)
-    await eventually(async () => {
-      const { code } = await run(['test', '-e', `${record}.end`], { timeoutMs: 300_000 })
-      return code === 0
-    })
-    rmSync(`${record}.end`)
-    const [ended] = await allEnded(other, submission.tag)
-    assert.equal([ended?.how, ended?.exitCode], ['exited', 8])
-  })
+  t(
+    'a job that ends without leaving an exit status file is reported with its exit code',
+    async (ctx) => {
+      const drill = open(ctx)
+      const first = drill.driver()
+      await first.start()
+      const submission = waitingOf(drill, 'exit 8')
+      assert.accepted(await first.submit(submission, never))
+      await all(first, submission.tag, 'running')
+      await first.stop()
+      letGo(submission)
+      const other = await started(ctx, drill.driver())
+      const record = join(submission.tasks[0]?.directory ?? '', '.gridnode', submission.tag)
+      await eventually(async () => {
+        const { code } = await run(['test', '-e', `${record}.end`], { timeoutMs: 300_000 })
+        return code === 0
+      })
+      rmSync(`${record}.end`)
+      const [ended] = await allEnded(other, submission.tag)
+      assert.equal([ended?.how, ended?.exitCode], ['exited', 8])
+    },
+  )
 
   t.slow('many concurrent jobs need only one query per poll', async (ctx) => {
     const drill = open(ctx)

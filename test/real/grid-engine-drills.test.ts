@@ -23,7 +23,7 @@ import {
   type GridEngineCluster,
 } from './grid-engine-cluster.ts'
 
-const t = suite('drills: grid engine')
+const t = suite('Grid Engine failure drills')
 let shared: GridEngineCluster | undefined
 
 t.before(async (ctx) => {
@@ -66,7 +66,7 @@ t('jobs are tracked correctly when job ids wrap around', async (ctx) => {
 drillTests(t, open)
 
 t(
-  "a stopped task that cannot enforce its walltime is killed at the scheduler's limit",
+  "a suspended task that cannot enforce its own walltime is killed at the scheduler's limit",
   async (ctx) => {
     const drill = open(ctx)
     const driver = await started(ctx, drill.driver())

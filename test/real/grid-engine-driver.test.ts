@@ -265,36 +265,39 @@ t('runs, queries and cancels a task under another account', async (ctx) => {
   assert.equal([killed.how, killed.exitCode], ['exited', 137])
 })
 
-t("mounts a task's directory at the submission path, also for an attached command", async (ctx) => {
-  if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) {
-    ctx.skip('needs bwrap: apt install bubblewrap')
-  }
-  const rig = await prepare(ctx, own)
-  const driver = await open(ctx, rig, { bubblewrap: true })
-  const seenAt = '/not/on this/node'
-  const script = "trap 'exit 5' USR1; pwd; echo mine >file; while :; do sleep 0.1; done"
-  const command = ['bash', '-c', script]
-  const submission = { ...submissionOf(rig, '00000000000009aa', ''), command, seenAt }
-  assert.accepted(await driver.submit(submission, never))
-  await until(driver, 'running')
-  await eventually(() => readOutput(submission, 0).stdout === `${seenAt}\n`)
-  const into = assert.accepted(await driver.enter!(submission.tag, 0, never))
-  const visit = [
-    ...into.prefix,
-    ...into.innerPrefix!,
-    'sh',
-    '-c',
-    `pwd; cat '${seenAt}/file'; echo "$JOB_ID" >id`,
-  ]
-  const inside = await run(visit, { env: into.environment, cwd: into.cwd, timeoutMs: 600_000 })
-  assert.equal([inside.code, inside.stdout], [0, `${seenAt}\nmine\n`], inside.stderr)
-  assert.match(readFileSync(join(submission.tasks[0]!.directory, 'id'), 'utf8'), /^\d+\n$/)
-  const hint = { kind: 'signal', name: 'USR1' } as const
-  assert.accepted(await driver.control(submission.tag, 'all', hint, never))
-  const ended = await until(driver, 'ended')
-  assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 5])
-  assert.ok(!existsSync('/not'), 'no directory is created on the node')
-})
+t(
+  "mounts a task's directory at the submission path, also for a command run inside the task",
+  async (ctx) => {
+    if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) {
+      ctx.skip('needs bwrap: apt install bubblewrap')
+    }
+    const rig = await prepare(ctx, own)
+    const driver = await open(ctx, rig, { bubblewrap: true })
+    const seenAt = '/not/on this/node'
+    const script = "trap 'exit 5' USR1; pwd; echo mine >file; while :; do sleep 0.1; done"
+    const command = ['bash', '-c', script]
+    const submission = { ...submissionOf(rig, '00000000000009aa', ''), command, seenAt }
+    assert.accepted(await driver.submit(submission, never))
+    await until(driver, 'running')
+    await eventually(() => readOutput(submission, 0).stdout === `${seenAt}\n`)
+    const into = assert.accepted(await driver.enter!(submission.tag, 0, never))
+    const visit = [
+      ...into.prefix,
+      ...into.innerPrefix!,
+      'sh',
+      '-c',
+      `pwd; cat '${seenAt}/file'; echo "$JOB_ID" >id`,
+    ]
+    const inside = await run(visit, { env: into.environment, cwd: into.cwd, timeoutMs: 600_000 })
+    assert.equal([inside.code, inside.stdout], [0, `${seenAt}\nmine\n`], inside.stderr)
+    assert.match(readFileSync(join(submission.tasks[0]!.directory, 'id'), 'utf8'), /^\d+\n$/)
+    const hint = { kind: 'signal', name: 'USR1' } as const
+    assert.accepted(await driver.control(submission.tag, 'all', hint, never))
+    const ended = await until(driver, 'ended')
+    assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 5])
+    assert.ok(!existsSync('/not'), 'no directory is created on the node')
+  },
+)
 
 t('detects the local Grid Engine and generates a working config', async (ctx) => {
   const { cluster } = await prepare(ctx, own)
@@ -314,7 +317,7 @@ t('detects the local Grid Engine and generates a working config', async (ctx) =>
   })
 })
 
-t('requests complexes per slot or per job', async (ctx) => {
+t('requests GPU and license complexes per slot or per job, as configured', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig, {
     gpuComplex: 'gpu',
@@ -358,18 +361,15 @@ t('terminates a task that exceeds its requested memory, and reports the reason',
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['memory', 137])
 })
 
-t(
-  'requests memory through a load value, which Grid Engine cannot verify in advance',
-  async (ctx) => {
-    const rig = await prepare(ctx, own)
-    const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
-    const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
-      ...submissionOf(rig, tag, 'exit 0'),
-      resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
-    })
-    assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
-    assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
-    const ended = await until(driver, 'ended')
-    assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
-  },
-)
+t('requests memory as the load value mem_free, and refuses an impossible amount', async (ctx) => {
+  const rig = await prepare(ctx, own)
+  const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
+  const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
+    ...submissionOf(rig, tag, 'exit 0'),
+    resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
+  })
+  assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
+  assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
+  const ended = await until(driver, 'ended')
+  assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
+})

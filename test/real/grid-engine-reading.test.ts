@@ -15,7 +15,7 @@ import {
   type GridEngineCluster,
 } from './grid-engine-cluster.ts'
 
-const t = suite('scripts as a real qsub reads them')
+const t = suite('script parsing compared with real qsub')
 let cluster: GridEngineCluster | undefined
 let directory = ''
 

@@ -27,7 +27,7 @@ function drillOn(
 }
 
 asOrdinaryUser(import.meta.filename, () => {
-  const t = suite('drills: htcondor, real')
+  const t = suite('failure drills on a real HTCondor')
   let shared: HtcondorCluster | undefined
   t.before(async (ctx) => {
     shared = await openCluster(ctx, { cores: 32 })

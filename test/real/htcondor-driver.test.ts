@@ -58,7 +58,7 @@ function ownTests(): void {
   }
 
   t(
-    'a job that an administrator removes is stopped, and one held while running is lost',
+    'a task is reported as stopped after condor_rm, and as lost after condor_hold and release',
     async (ctx) => {
       const { rig, driver } = await open(ctx)
       for (const [program, how, words] of [
@@ -100,15 +100,18 @@ function ownTests(): void {
     assert.equal(readOutput(submission, 0).stdout, 'begun\n')
   })
 
-  t('a machine holds a job that exceeds its requested memory', async (ctx) => {
-    const { rig, driver } = await open(ctx, { memoryEnforced: true })
-    const hungry = submissionOf(rig, "x=$(head -c 299000000 /dev/zero | tr '\\0' a); sleep 8000")
-    const resources = { ...hungry.resources, memoryBytesPerTask: 32 * 2 ** 20 }
-    assert.accepted(await driver.submit({ ...hungry, resources }, never))
-    const [ended] = await allEnded(driver, hungry.tag)
-    assert.equal([ended?.how, ended?.exitCode], ['memory', 137])
-    assert.match(ended?.words ?? '', /: memory usage exceeded request_memory$/)
-  })
+  t(
+    'a job that HTCondor holds for exceeding its memory is reported as out of memory',
+    async (ctx) => {
+      const { rig, driver } = await open(ctx, { memoryEnforced: true })
+      const hungry = submissionOf(rig, "x=$(head -c 299000000 /dev/zero | tr '\\0' a); sleep 8000")
+      const resources = { ...hungry.resources, memoryBytesPerTask: 32 * 2 ** 20 }
+      assert.accepted(await driver.submit({ ...hungry, resources }, never))
+      const [ended] = await allEnded(driver, hungry.tag)
+      assert.equal([ended?.how, ended?.exitCode], ['memory', 137])
+      assert.match(ended?.words ?? '', /: memory usage exceeded request_memory$/)
+    },
+  )
 
   t('the time for which the site suspends a task is not charged', async (ctx) => {
     const { rig, driver } = await open(ctx, { extraLines: ['+Visited = true'] })
@@ -154,17 +157,20 @@ function ownTests(): void {
     assert.equal([ended?.how, ended?.exitCode], ['exited', 4])
   })
 
-  t('the negotiator enforces license counts', async (ctx) => {
-    const { driver } = await open(ctx, { licences: ['nosuch', 'solver'] })
-    const { licences, reasons } = await driver.capacity(never)
-    assert.equal(licences, [
-      { name: 'nosuch', count: 0 },
-      { name: 'solver', count: 3 },
-    ])
-    assert.equal(reasons, [
-      'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
-    ])
-  })
+  t(
+    "license counts come from the negotiator's limits, and an undefined limit counts as 0",
+    async (ctx) => {
+      const { driver } = await open(ctx, { licences: ['nosuch', 'solver'] })
+      const { licences, reasons } = await driver.capacity(never)
+      assert.equal(licences, [
+        { name: 'nosuch', count: 0 },
+        { name: 'solver', count: 3 },
+      ])
+      assert.equal(reasons, [
+        'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
+      ])
+    },
+  )
 
   t('detects the local HTCondor and generates a working config', async (ctx) => {
     const { rig } = await open(ctx)

@@ -10,7 +10,7 @@ import { openFederation } from '../e2e/federation.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 import { freePort } from './free-ports.ts'
 
-const t = suite('Prometheus')
+const t = suite('Prometheus alerts and metrics')
 const deploy = join(import.meta.dirname, '../../docs/deploy')
 const rules = join(deploy, 'prometheus/gridnode.rules.yml')
 

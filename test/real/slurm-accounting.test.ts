@@ -108,7 +108,7 @@ function letGo({ tasks }: Submission): void {
 const told = ({ how, exitCode }: EndedTask): unknown => [how, exitCode]
 
 t(
-  'reports the outcome of tasks that left no record and that squeue no longer lists',
+  'uses sacct for tasks that left no exit status file and that squeue no longer lists',
   async (ctx) => {
     const site = siteOf(ctx)
     const { cluster, bench } = site

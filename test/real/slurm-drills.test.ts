@@ -47,14 +47,14 @@ function drillOn(
   }
 }
 
-const t = suite('drills: slurm')
+const t = suite('Slurm failure drills')
 let shared: SlurmCluster | undefined
 t.before(async (ctx) => {
   shared = await openCluster(ctx, { nodes: [{ name: 'n1', cpus: 32 }] })
 })
 drillTests(t, (ctx) => drillOn(ctx, shared))
 
-const own = suite('drills: slurm, dedicated cluster')
+const own = suite('failure drills on dedicated Slurm clusters')
 
 own('jobs are tracked correctly when job ids wrap around', async (ctx) => {
   const cluster = await openCluster(ctx, {

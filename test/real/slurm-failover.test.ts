@@ -69,7 +69,7 @@ t.before(async (ctx) => {
   await startLeader()
 })
 
-t('a Slurm job keeps its id over a takeover during an array', async () => {
+t('running array tasks keep their Slurm job ids across a daemon failover', async () => {
   const array = gatedArray('killed')
   const job = await submit(site, { tasks: '0-5', script: array.script })
   await untilJob(site, job, ({ tasks }) => tasks.running === 4)
@@ -85,37 +85,40 @@ t('a Slurm job keeps its id over a takeover during an array', async () => {
   assertRanOnce(await ended(site, job), array.runs(), 6)
 })
 
-t('no task runs twice or is lost if a former leader wakes up before its sbatch', async () => {
-  await eventually(async () => (await queued()).length === 0)
-  const former = leader
-  const array = gatedArray('frozen')
-  writeFileSync(join(folder, 'freeze'), String(former.child.pid))
-  const job = await submit(site, { tasks: '0-2', script: array.script })
-  await eventually(() => /\) T /.test(readFileSync(`/proc/${former.child.pid}/stat`, 'utf8')))
-  await startLeader()
+t(
+  "no task runs twice or is lost if a frozen former leader's sbatch completes after failover",
+  async () => {
+    await eventually(async () => (await queued()).length === 0)
+    const former = leader
+    const array = gatedArray('frozen')
+    writeFileSync(join(folder, 'freeze'), String(former.child.pid))
+    const job = await submit(site, { tasks: '0-2', script: array.script })
+    await eventually(() => /\) T /.test(readFileSync(`/proc/${former.child.pid}/stat`, 'utf8')))
+    await startLeader()
 
-  // The new leader's job starts one task, and the late job of the former leader the others. The
-  // fourth CPU runs the jobs that find their task already started.
-  const [first = '', ...others] = await eventually(async () => {
-    const pending = await queued('pending')
-    return pending.length === 3 ? pending : undefined
-  })
-  await startNow([first])
-  await eventually(() => array.runs().length === 1)
-  writeFileSync(join(folder, 'wake'), '')
-  await eventually(() => array.runs().length > 1)
-  former.child.kill('SIGCONT')
-  assert.equal(await former.ended, 1)
-  await startNow(others)
-  await eventually(async () => array.runs().length >= 3 && (await queued('pending')).length === 0)
-  const arrays = new Set(array.runs().map(({ slurmJob }) => slurmJob.split('_')[0]))
-  assert.ok(arrays.size > 1, 'the jobs of both leaders have started tasks')
+    // The new leader's job starts one task, and the late job of the former leader the others. The
+    // fourth CPU runs the jobs that find their task already started.
+    const [first = '', ...others] = await eventually(async () => {
+      const pending = await queued('pending')
+      return pending.length === 3 ? pending : undefined
+    })
+    await startNow([first])
+    await eventually(() => array.runs().length === 1)
+    writeFileSync(join(folder, 'wake'), '')
+    await eventually(() => array.runs().length > 1)
+    former.child.kill('SIGCONT')
+    assert.equal(await former.ended, 1)
+    await startNow(others)
+    await eventually(async () => array.runs().length >= 3 && (await queued('pending')).length === 0)
+    const arrays = new Set(array.runs().map(({ slurmJob }) => slurmJob.split('_')[0]))
+    assert.ok(arrays.size > 1, 'the jobs of both leaders have started tasks')
 
-  array.open()
-  const detail = await ended(site, job)
-  await eventually(async () => (await queued()).length === 0)
-  assertRanOnce(detail, array.runs(), 3)
-})
+    array.open()
+    const detail = await ended(site, job)
+    await eventually(async () => (await queued()).length === 0)
+    assertRanOnce(detail, array.runs(), 3)
+  },
+)
 
 /** Starts a daemon and waits until it leads, which takes `failover.after` if the token is held. */
 async function startLeader(): Promise<void> {

@@ -10,7 +10,7 @@ import { busyboxImage, checkImageTask, nobody, submitScript, usesProgram } from 
 import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { openCluster } from './slurm-rig.ts'
 
-const t = suite('images on Slurm')
+const t = suite('container images on Slurm')
 let cluster: SlurmCluster | undefined
 t.before(async (ctx) => {
   cluster = await openCluster(ctx)
@@ -40,18 +40,25 @@ t('a task runs in an image with bubblewrap', async (ctx) => {
   )
 })
 
-t('a task runs with bubblewrap under a job account and at the submission path', async (ctx) => {
-  const more = { image: busyboxImage(ctx, 'bubblewrap'), account: nobody, seenAt: '/home/ada/run' }
-  await checkImageTask(ctx, await openDriver(ctx), more, scancel)
-})
+t(
+  'a task runs in an image with bubblewrap, under a job account and at the submission path',
+  async (ctx) => {
+    const more = {
+      image: busyboxImage(ctx, 'bubblewrap'),
+      account: nobody,
+      seenAt: '/home/ada/run',
+    }
+    await checkImageTask(ctx, await openDriver(ctx), more, scancel)
+  },
+)
 
-t('a task runs with Apptainer under a job account', async (ctx) => {
+t('a task runs in an image with Apptainer, under a job account', async (ctx) => {
   usesProgram(ctx, 'apptainer')
   const more = { image: busyboxImage(ctx, 'apptainer'), account: nobody }
   await checkImageTask(ctx, await openDriver(ctx), more, scancel)
 })
 
-t('the view shows linked inputs read-only', async (ctx) => {
+t('linked input files are read-only for a task that runs at the submission path', async (ctx) => {
   const script = 'cat input; (: >>input) 2>/dev/null || echo protected'
   const task = await submitScript(ctx, await openDriver(ctx), script, { seenAt: '/home/ada/run' })
   await task.ended()

@@ -14,7 +14,7 @@ import { readOutput } from './batch-rig.ts'
 import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, until, type Rig } from './slurm-rig.ts'
 
-const t = suite('scripts that start processes at a site with Slurm')
+const t = suite('srun and mpirun at Slurm sites')
 let cluster: SlurmCluster | undefined
 t.before(async (ctx) => {
   cluster = await openCluster(ctx, {
@@ -134,20 +134,23 @@ for (const [at, [options, says]] of (
     ],
   ] as const
 ).entries()) {
-  t(`mpirun, ${options.join(' ')}`, async (ctx) => {
-    if (!existsSync('/usr/bin/mpirun')) ctx.skip('Open MPI (openmpi-bin) is not installed')
-    const rig = await prepare(ctx, cluster)
-    const driver = await open(ctx, rig)
-    const submission = submissionOf(rig, `000000000000300${at}`, options, [
-      // All nodes of this cluster are this machine.
-      'export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1',
-      'export OMPI_MCA_oob_tcp_if_include=lo OMPI_MCA_btl=self,vader',
-      'mpirun sh -c \'echo "$OMPI_COMM_WORLD_RANK of $OMPI_COMM_WORLD_SIZE at $SLURMD_NODENAME"\'',
-    ])
-    assert.accepted(await driver.submit(submission, never))
-    const ended = await until(driver, 'ended')
-    const { stdout, stderr } = readOutput(submission, 0)
-    assert.equal([stdout.trim().split('\n').toSorted(), stderr], [says, ''])
-    assert.equal(ended.kind === 'ended' && ended.exitCode, 0)
-  })
+  t(
+    `mpirun starts the requested ranks on the expected nodes with ${options.join(' ')}`,
+    async (ctx) => {
+      if (!existsSync('/usr/bin/mpirun')) ctx.skip('Open MPI (openmpi-bin) is not installed')
+      const rig = await prepare(ctx, cluster)
+      const driver = await open(ctx, rig)
+      const submission = submissionOf(rig, `000000000000300${at}`, options, [
+        // All nodes of this cluster are this machine.
+        'export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1',
+        'export OMPI_MCA_oob_tcp_if_include=lo OMPI_MCA_btl=self,vader',
+        'mpirun sh -c \'echo "$OMPI_COMM_WORLD_RANK of $OMPI_COMM_WORLD_SIZE at $SLURMD_NODENAME"\'',
+      ])
+      assert.accepted(await driver.submit(submission, never))
+      const ended = await until(driver, 'ended')
+      const { stdout, stderr } = readOutput(submission, 0)
+      assert.equal([stdout.trim().split('\n').toSorted(), stderr], [says, ''])
+      assert.equal(ended.kind === 'ended' && ended.exitCode, 0)
+    },
+  )
 }

@@ -13,7 +13,7 @@ import { tasksVariable } from '../../protocol/scripts/slurm/layout.ts'
 import { assert, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
 
-const t = suite('scripts as a real sbatch reads them')
+const t = suite('script parsing compared with real sbatch')
 let cluster: SlurmCluster | undefined
 let directory = ''
 

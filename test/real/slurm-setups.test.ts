@@ -98,35 +98,38 @@ t('a preempted task is reported as lost, so that it is rescheduled', async (ctx)
   assert.equal(isEnded(ended) && ended.how, 'lost')
 })
 
-t('[SPARE-5] preempted interruptible tasks are stopped, even if they exit with 0', async (ctx) => {
-  const rig = await rigOf(ctx, { partition: 'guests' })
-  await control('update', 'partition=guests', 'gracetime=300')
-  ctx.after(() => control('update', 'partition=guests', 'gracetime=0'))
-  const driver = await open(ctx, rig)
-  const script = "trap 'echo saved; exit 0' TERM; echo begun; sleep 8000 & wait"
-  const submission: Submission = {
-    ...submissionOf(rig, '00000000000011ab', ''),
-    command: ['bash', '-c', script],
-    tasks: [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() })),
-    noticeSeconds: 200,
-  }
-  const outputs = (): string[] => [0, 1].map((task) => readOutput(submission, task).stdout)
-  assert.accepted(await driver.submit(submission, never))
-  await eventually(() => outputs().every((text) => text === 'begun\n'))
-  await hostsOwnJob()
-  const ends = await eventually(async () => {
-    const statuses = (await driver.query(never)).map(({ status }) => status)
-    return statuses.every(isEnded) ? statuses : undefined
-  })
-  assert.equal(
-    ends.map(({ how }) => how),
-    ['stopped', 'stopped'],
-  )
-  assert.equal(outputs(), ['begun\nsaved\n', 'begun\nsaved\n'])
-})
+t(
+  '[SPARE-5] preempted interruptible tasks are reported as stopped, even if they exit with 0',
+  async (ctx) => {
+    const rig = await rigOf(ctx, { partition: 'guests' })
+    await control('update', 'partition=guests', 'gracetime=300')
+    ctx.after(() => control('update', 'partition=guests', 'gracetime=0'))
+    const driver = await open(ctx, rig)
+    const script = "trap 'echo saved; exit 0' TERM; echo begun; sleep 8000 & wait"
+    const submission: Submission = {
+      ...submissionOf(rig, '00000000000011ab', ''),
+      command: ['bash', '-c', script],
+      tasks: [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() })),
+      noticeSeconds: 200,
+    }
+    const outputs = (): string[] => [0, 1].map((task) => readOutput(submission, task).stdout)
+    assert.accepted(await driver.submit(submission, never))
+    await eventually(() => outputs().every((text) => text === 'begun\n'))
+    await hostsOwnJob()
+    const ends = await eventually(async () => {
+      const statuses = (await driver.query(never)).map(({ status }) => status)
+      return statuses.every(isEnded) ? statuses : undefined
+    })
+    assert.equal(
+      ends.map(({ how }) => how),
+      ['stopped', 'stopped'],
+    )
+    assert.equal(outputs(), ['begun\nsaved\n', 'begun\nsaved\n'])
+  },
+)
 
 t(
-  'a task that its node cannot start is lost, but one that its owner cancels is not',
+  'a task whose prolog fails is reported as lost, and one that its owner cancels as cancelled',
   async (ctx) => {
     const rig = await rigOf(ctx)
     const driver = await open(ctx, rig)
@@ -155,7 +158,7 @@ t(
   },
 )
 
-t('a job that an operator requeues with a job hold is reported as held', async (ctx) => {
+t('a job that an operator requeues with scontrol requeuehold is reported as held', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   const submission = submissionOf(rig, '00000000000013aa', 'echo begun; sleep 8000')

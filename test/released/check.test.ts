@@ -14,7 +14,7 @@ import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { checkout, predates, programOf, released } from './versions.ts'
 
-const t = suite('released')
+const t = suite('compatibility with released gridnode versions')
 const releasedData = process.env['GRIDNODE_TEST_RELEASED_DATA']
 
 if (releasedData) {
@@ -34,7 +34,7 @@ if (releasedData) {
 
 let current: Promise<string[]> | undefined
 for (const version of releasedData ? [] : released) {
-  t(`has each command and option of version ${version.name}`, async (ctx) => {
+  t(`the current version has every command and option of version ${version.name}`, async (ctx) => {
     // Since version 3, plain `help` lists only the common commands.
     const listAll = predates(version, '3') ? ['help'] : ['help', '--all']
     const before = await optionsOf(programOf(ctx, version), listAll)

@@ -45,7 +45,7 @@ suite('released versions')('are whole commits, each named once', () => {
 })
 
 for (const version of released) {
-  const t = suite(`with version ${version.name}`)
+  const t = suite(`federation with gridnode version ${version.name}`)
   let earlier = ''
   let folder = ''
   const sites: Site[] = []
@@ -168,7 +168,7 @@ mkdir out; sleep 1
   })
 
   t(
-    '[PLACE-1] a second job and a child job run at the released host that has their data',
+    '[PLACE-1] later and dependent jobs run at the released-version host that has their data',
     async () => {
       const size = 17 * 2 ** 20
       writeFileSync(join(folder, 'reference'), randomBytes(size))
@@ -190,78 +190,90 @@ mkdir out; sleep 1
   )
 
   if (predates(version, '3')) {
-    t('[STREAM-1] exec polls a released host or daemon, and forward names it', async () => {
-      const job = await submit(
-        today(),
-        'until [ -e go ]; do sleep 0.1; done',
-        '--sites',
-        late().name,
-      )
-      await untilJob(today(), job, ({ tasks }) => tasks.running === 1)
-      const user = { user: 'ada', folder }
-      // The current commands at the current home, and at a released daemon.
-      for (const [at, old] of [
-        [today(), late()],
-        [{ ...founder(), program }, founder()],
-      ] as const) {
-        assert.equal(await as(at, 'exec', job, '--', 'echo', 'polled'), 'polled\n')
-        const { code, err } = await gridnodeAs(at, ['forward', job, '8888'], user)
-        assert.equal(code, 1)
-        assert.match(err, `${old.name} runs a version that cannot forward ports`)
-      }
-      await gridnodeAs(today(), ['exec', job, '--', 'touch', 'go'], user)
-      await ended(today(), job)
-    })
-
-    t('[DATA-3] a job with per-task inputs is not offered to a released host', async () => {
-      writeFileSync(join(folder, 'sample.fq'), 'read')
-      const latest = sites.at(-1)!
-      const options = ['--each', '*.fq', '--sites', `${founder().name},${latest.name}`]
-      const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
-      const last = await ended(today(), job)
-      assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
-      assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
-      await settled({ sites })
-    })
-  } else {
-    t('[STREAM-1] exec and forward work with a released command, home or host', async (ctx) => {
-      const env = { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada') }
-      for (const [home, host] of [
-        [today(), late()],
-        [founder(), today()],
-      ] as const) {
-        const port = String(await freePort())
-        const job = await submit(home, `set -- ${port}\n${serverScript}`, '--sites', host.name)
-        await untilJob(home, job, ({ tasks }) => tasks.running === 1)
-        let local = 0
-        for (const own of [earlier, program]) {
-          const at = { ...home, program: own }
-          assert.equal(await as(at, 'exec', job, '--', 'echo', 'inside'), 'inside\n')
-          local = await startForward(ctx, own, ['--dir', home.directory, job, port], env).port()
-          assert.equal(String(await receive(await openService(local, 's'))), host.name)
+    t(
+      '[STREAM-1] with a released-version daemon, exec polls, and forward fails and names the site',
+      async () => {
+        const job = await submit(
+          today(),
+          'until [ -e go ]; do sleep 0.1; done',
+          '--sites',
+          late().name,
+        )
+        await untilJob(today(), job, ({ tasks }) => tasks.running === 1)
+        const user = { user: 'ada', folder }
+        // The current commands at the current home, and at a released daemon.
+        for (const [at, old] of [
+          [today(), late()],
+          [{ ...founder(), program }, founder()],
+        ] as const) {
+          assert.equal(await as(at, 'exec', job, '--', 'echo', 'polled'), 'polled\n')
+          const { code, err } = await gridnodeAs(at, ['forward', job, '8888'], user)
+          assert.equal(code, 1)
+          assert.match(err, `${old.name} runs a version that cannot forward ports`)
         }
-        await receive(await openService(local, 'q'))
-        assert.equal((await ended(home, job)).state, 'done')
-      }
-    })
+        await gridnodeAs(today(), ['exec', job, '--', 'touch', 'go'], user)
+        await ended(today(), job)
+      },
+    )
 
-    t('[DATA-3] a job with per-task inputs runs with a released home or host', async () => {
-      writeFileSync(join(folder, 'sample.fq'), 'read\n')
-      for (const [home, host] of [
-        [today(), founder()],
-        [late(), today()],
-      ] as const) {
-        const options = ['--each', '*.fq', '--sites', host.name]
-        const job = await submit(home, 'cat "$GRIDNODE_INPUT"', ...options)
-        const last = await ended(home, job)
-        assert.equal([last.state, last.sites], ['done', [host.name]], last.note)
-        assert.equal(await as(home, 'logs', job), 'read\n')
-      }
-      await settled({ sites })
-    })
+    t(
+      '[DATA-3] a job with per-task inputs is not offered to a host of the released version',
+      async () => {
+        writeFileSync(join(folder, 'sample.fq'), 'read')
+        const latest = sites.at(-1)!
+        const options = ['--each', '*.fq', '--sites', `${founder().name},${latest.name}`]
+        const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
+        const last = await ended(today(), job)
+        assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
+        assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
+        await settled({ sites })
+      },
+    )
+  } else {
+    t(
+      '[STREAM-1] exec and forward work with the released version as client, home or host',
+      async (ctx) => {
+        const env = { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada') }
+        for (const [home, host] of [
+          [today(), late()],
+          [founder(), today()],
+        ] as const) {
+          const port = String(await freePort())
+          const job = await submit(home, `set -- ${port}\n${serverScript}`, '--sites', host.name)
+          await untilJob(home, job, ({ tasks }) => tasks.running === 1)
+          let local = 0
+          for (const own of [earlier, program]) {
+            const at = { ...home, program: own }
+            assert.equal(await as(at, 'exec', job, '--', 'echo', 'inside'), 'inside\n')
+            local = await startForward(ctx, own, ['--dir', home.directory, job, port], env).port()
+            assert.equal(String(await receive(await openService(local, 's'))), host.name)
+          }
+          await receive(await openService(local, 'q'))
+          assert.equal((await ended(home, job)).state, 'done')
+        }
+      },
+    )
+
+    t(
+      '[DATA-3] a job with per-task inputs runs with the released version as home or host',
+      async () => {
+        writeFileSync(join(folder, 'sample.fq'), 'read\n')
+        for (const [home, host] of [
+          [today(), founder()],
+          [late(), today()],
+        ] as const) {
+          const options = ['--each', '*.fq', '--sites', host.name]
+          const job = await submit(home, 'cat "$GRIDNODE_INPUT"', ...options)
+          const last = await ended(home, job)
+          assert.equal([last.state, last.sites], ['done', [host.name]], last.note)
+          assert.equal(await as(home, 'logs', job), 'read\n')
+        }
+        await settled({ sites })
+      },
+    )
   }
 
-  t('the released version takes part in quotes, and runs a selected plan', async () => {
+  t('hosts of the released version bid on a quote, and run the selected plan', async () => {
     const names = [founder().name, late().name]
     const wish = ['--array', '1-4', '--sites', names.join(',')]
     const path = join(folder, 'job.sh')
@@ -314,7 +326,7 @@ load_factor_max = 1
   }
 
   t(
-    'an array from the released version pays two prices if the list changes while it runs',
+    'an array from a released-version home pays the old, then the new price after a price change',
     async () => {
       await charge(1_800)
       // Short tasks would all be committed before the change, and would keep their price.
@@ -340,36 +352,39 @@ load_factor_max = 1
     },
   )
 
-  t('an allocation is spent at a host of the other version, with witnesses of both', async () => {
-    const witnesses = sites.flatMap(({ name }) => ['--witness', name])
-    await as(founder(), 'federation', 'policy', ...witnesses, '--authority', 'founder.example')
-    await as(founder(), 'federation', 'grant', 'today.example', 'physics', '1000')
-    await as(founder(), 'federation', 'grant', 'late.example', 'biology', '1000')
-    for (const site of sites) {
-      await eventually(
-        async () => {
-          const { policy, grants } = await site.client.get<FederationResponse>('/v1/federation')
-          return policy && grants.length === 2
-        },
-        { what: `${site.name} has the policy and the allocations` },
+  t(
+    'an allocation is spent at a host of the other version, with witnesses of both versions',
+    async () => {
+      const witnesses = sites.flatMap(({ name }) => ['--witness', name])
+      await as(founder(), 'federation', 'policy', ...witnesses, '--authority', 'founder.example')
+      await as(founder(), 'federation', 'grant', 'today.example', 'physics', '1000')
+      await as(founder(), 'federation', 'grant', 'late.example', 'biology', '1000')
+      for (const site of sites) {
+        await eventually(
+          async () => {
+            const { policy, grants } = await site.client.get<FederationResponse>('/v1/federation')
+            return policy && grants.length === 2
+          },
+          { what: `${site.name} has the policy and the allocations` },
+        )
+      }
+      // A host of version 1 accepts only as many of these tasks as it has free cores.
+      await work(today(), founder(), 2, '--allocation', 'physics')
+      await work(late(), today(), 4, '--allocation', 'biology')
+      // The receipt is also in the log of the released version.
+      await as(
+        today(),
+        'ledger',
+        'settle',
+        founder().name,
+        '0.5',
+        '--allocations',
+        '--reference',
+        'bank 17',
       )
-    }
-    // A host of version 1 accepts only as many of these tasks as it has free cores.
-    await work(today(), founder(), 2, '--allocation', 'physics')
-    await work(late(), today(), 4, '--allocation', 'biology')
-    // The receipt is also in the log of the released version.
-    await as(
-      today(),
-      'ledger',
-      'settle',
-      founder().name,
-      '0.5',
-      '--allocations',
-      '--reference',
-      'bank 17',
-    )
-    await verifyLedgers()
-  })
+      await verifyLedgers()
+    },
+  )
 
   /**
    * Returns what a site reports about its jobs, ledger and allocations. Later versions may report

@@ -24,109 +24,115 @@ import { startFileServer } from '../real/data/file-server.ts'
 import { bothVerify, openPair } from './pair.ts'
 import { predates, released } from './versions.ts'
 
-const t = suite('files and released versions')
+const t = suite('file transfers with released gridnode versions')
 
 for (const version of released) {
-  t(`[STAGE-9] [RUN-13] version ${version.name} as home and as host`, async (ctx) => {
-    const embedded = ['--scheduler', 'embedded', '--cores', '1']
-    const pair = await openPair(ctx, version, {
-      earlier: embedded,
-      today: [...embedded, '--set', 'staging.spool_max=200MiB'],
-    })
-    const { folder, earlier, today } = pair
-    const data = join(folder, 'data')
-    mkdirSync(data)
-    writeFileSync(join(data, 'in'), '1\n')
-    const submit = async (home: Site, host: Site, line: string, options: readonly string[]) => {
-      const script = join(folder, 'job.sh')
-      writeFileSync(script, `#!/bin/sh\n#SBATCH -t 1 -o stdout -e stderr\n${line}\n`)
-      const as = { user: 'ada', folder }
-      const { out } = await gridnodeAs(
-        home,
-        ['submit', '--json', '--in', `${data}=.`, '--sites', host.name, ...options, script],
-        as,
-      )
-      const { job } = JSON.parse(out) as { job: string }
-      const detail = await ended(home, job)
-      const results = join(folder, job)
-      await gridnodeAs(home, ['fetch', job, results], as)
-      return { detail, results, names: readdirSync(results).toSorted() }
-    }
-
-    const atEarlier = await submit(today, earlier, 'cp in out', [])
-    assert.equal([atEarlier.detail.state, atEarlier.names], ['done', ['out', 'stderr', 'stdout']])
-    const atToday = await submit(earlier, today, 'cp in out; ln -s /etc out2', ['--out', '**'])
-    assert.equal([atToday.detail.state, atToday.names], ['done', ['in', 'out', 'stderr', 'stdout']])
-
-    if (!predates(version, '3')) {
-      symlinkSync('in', join(data, 'link'))
-      for (const [home, host] of [
-        [today, earlier],
-        [earlier, today],
-      ] as const) {
-        const { results } = await submit(home, host, 'readlink link >out; ln -s out back', [])
-        // `fetch` replaces a link with a copy.
-        assert.equal(readFileSync(join(results, 'back'), 'utf8'), 'in\n')
-      }
-    }
-
-    const large = await submit(earlier, today, 'echo hi; truncate -s 1G big', ['--out', 'big'])
-    assert.match(large.detail.note, "results of 1 GiB exceed the host's limit of 100 MiB")
-    assert.equal(readFileSync(join(large.results, 'stdout'), 'utf8'), 'hi\n')
-
-    // [RUN-14] The earlier host starts from a checkpoint of the current host, even if it ignores
-    // the patterns. Since version 3, it also keeps the earlier output.
-    const as = { user: 'ada', folder }
-    const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
-    const options = [
-      '-q',
-      '--checkpoint',
-      'state',
-      '--sites',
-      today.name,
-      '-t',
-      '2m',
-      '--mem',
-      '64M',
-    ]
-    const job = (
-      await gridnodeAs(today, ['submit', ...options, '--', 'sh', '-c', script], as)
-    ).out.trim()
-    await eventually(async () => (await logOf(today, job)) === 'saved\n', {
-      what: 'the task saves its state',
-    })
-    await gridnodeAs(today, ['move', job, '--to', earlier.name], as)
-    const output = predates(version, '3') ? '7\n' : 'saved\n7\n'
-    assert.equal([(await ended(today, job)).state, await logOf(today, job)], ['done', output])
-
-    // The earlier host returns no modes and does not join the streams.
-    const work = join(folder, 'work')
-    mkdirSync(work)
-    writeFileSync(join(work, 'notes'), 'a\n', { mode: 0o600 })
-    const env = {
-      GRIDNODE_USER: 'ada',
-      GRIDNODE_USER_KEY: join(folder, 'ada'),
-      GRIDNODE_BATCH_OPTIONS: `--sites=${earlier.name}`,
-      GRIDNODE_BATCH_HELPER: 'off',
-      XDG_STATE_HOME: join(folder, 'state'),
-    }
-    const wrapped = 'echo 1; echo 2 >&2; echo b >>notes; exec sleep 600'
-    const batch = (name: string, ...args: string[]) =>
-      run(program, ['compat', '--dir', today.directory, '--as', `slurm/${name}`, '--', ...args], {
-        env,
-        cwd: work,
+  t(
+    `[STAGE-9] [RUN-13] inputs and results transfer with version ${version.name} as home and as host`,
+    async (ctx) => {
+      const embedded = ['--scheduler', 'embedded', '--cores', '1']
+      const pair = await openPair(ctx, version, {
+        earlier: embedded,
+        today: [...embedded, '--set', 'staging.spool_max=200MiB'],
       })
-    const waiting = batch('sbatch', '-W', '-t', '2', '-J', 'live', '-o', 'out', '--wrap', wrapped)
-    const read = (name: string) =>
-      existsSync(join(work, name)) && readFileSync(join(work, name), 'utf8')
-    await eventually(() => read('out') === '1\n2\n', { what: 'the output file grows' })
-    await batch('scancel', '-n', 'live')
-    await waiting
-    assert.equal([read('out'), read('notes')], ['1\n2\n', 'a\nb\n'])
-    assert.equal(statSync(join(work, 'notes')).mode & 0o777, 0o600)
-    await settled({ sites: [earlier, today] })
-    await bothVerify(pair)
-  })
+      const { folder, earlier, today } = pair
+      const data = join(folder, 'data')
+      mkdirSync(data)
+      writeFileSync(join(data, 'in'), '1\n')
+      const submit = async (home: Site, host: Site, line: string, options: readonly string[]) => {
+        const script = join(folder, 'job.sh')
+        writeFileSync(script, `#!/bin/sh\n#SBATCH -t 1 -o stdout -e stderr\n${line}\n`)
+        const as = { user: 'ada', folder }
+        const { out } = await gridnodeAs(
+          home,
+          ['submit', '--json', '--in', `${data}=.`, '--sites', host.name, ...options, script],
+          as,
+        )
+        const { job } = JSON.parse(out) as { job: string }
+        const detail = await ended(home, job)
+        const results = join(folder, job)
+        await gridnodeAs(home, ['fetch', job, results], as)
+        return { detail, results, names: readdirSync(results).toSorted() }
+      }
+
+      const atEarlier = await submit(today, earlier, 'cp in out', [])
+      assert.equal([atEarlier.detail.state, atEarlier.names], ['done', ['out', 'stderr', 'stdout']])
+      const atToday = await submit(earlier, today, 'cp in out; ln -s /etc out2', ['--out', '**'])
+      assert.equal(
+        [atToday.detail.state, atToday.names],
+        ['done', ['in', 'out', 'stderr', 'stdout']],
+      )
+
+      if (!predates(version, '3')) {
+        symlinkSync('in', join(data, 'link'))
+        for (const [home, host] of [
+          [today, earlier],
+          [earlier, today],
+        ] as const) {
+          const { results } = await submit(home, host, 'readlink link >out; ln -s out back', [])
+          // `fetch` replaces a link with a copy.
+          assert.equal(readFileSync(join(results, 'back'), 'utf8'), 'in\n')
+        }
+      }
+
+      const large = await submit(earlier, today, 'echo hi; truncate -s 1G big', ['--out', 'big'])
+      assert.match(large.detail.note, "results of 1 GiB exceed the host's limit of 100 MiB")
+      assert.equal(readFileSync(join(large.results, 'stdout'), 'utf8'), 'hi\n')
+
+      // [RUN-14] The earlier host starts from a checkpoint of the current host, even if it ignores
+      // the patterns. Since version 3, it also keeps the earlier output.
+      const as = { user: 'ada', folder }
+      const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
+      const options = [
+        '-q',
+        '--checkpoint',
+        'state',
+        '--sites',
+        today.name,
+        '-t',
+        '2m',
+        '--mem',
+        '64M',
+      ]
+      const job = (
+        await gridnodeAs(today, ['submit', ...options, '--', 'sh', '-c', script], as)
+      ).out.trim()
+      await eventually(async () => (await logOf(today, job)) === 'saved\n', {
+        what: 'the task saves its state',
+      })
+      await gridnodeAs(today, ['move', job, '--to', earlier.name], as)
+      const output = predates(version, '3') ? '7\n' : 'saved\n7\n'
+      assert.equal([(await ended(today, job)).state, await logOf(today, job)], ['done', output])
+
+      // The earlier host returns no modes and does not join the streams.
+      const work = join(folder, 'work')
+      mkdirSync(work)
+      writeFileSync(join(work, 'notes'), 'a\n', { mode: 0o600 })
+      const env = {
+        GRIDNODE_USER: 'ada',
+        GRIDNODE_USER_KEY: join(folder, 'ada'),
+        GRIDNODE_BATCH_OPTIONS: `--sites=${earlier.name}`,
+        GRIDNODE_BATCH_HELPER: 'off',
+        XDG_STATE_HOME: join(folder, 'state'),
+      }
+      const wrapped = 'echo 1; echo 2 >&2; echo b >>notes; exec sleep 600'
+      const batch = (name: string, ...args: string[]) =>
+        run(program, ['compat', '--dir', today.directory, '--as', `slurm/${name}`, '--', ...args], {
+          env,
+          cwd: work,
+        })
+      const waiting = batch('sbatch', '-W', '-t', '2', '-J', 'live', '-o', 'out', '--wrap', wrapped)
+      const read = (name: string) =>
+        existsSync(join(work, name)) && readFileSync(join(work, name), 'utf8')
+      await eventually(() => read('out') === '1\n2\n', { what: 'the output file grows' })
+      await batch('scancel', '-n', 'live')
+      await waiting
+      assert.equal([read('out'), read('notes')], ['1\n2\n', 'a\nb\n'])
+      assert.equal(statSync(join(work, 'notes')).mode & 0o777, 0o600)
+      await settled({ sites: [earlier, today] })
+      await bothVerify(pair)
+    },
+  )
 }
 
 t(

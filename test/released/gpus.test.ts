@@ -12,10 +12,10 @@ import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { bothVerify, openPair } from './pair.ts'
 import { released } from './versions.ts'
 
-const t = suite('GPUs and released versions')
+const t = suite('GPU prices with released gridnode versions')
 
 for (const version of released) {
-  t(`[PRICE-1] version ${version.name} buys them at the listed price`, async (ctx) => {
+  t(`[PRICE-1] a home of version ${version.name} pays the listed price for GPUs`, async (ctx) => {
     const missing = slurmMissing()
     if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)
     const cluster = await startSlurmCluster(ctx.tmp(), {

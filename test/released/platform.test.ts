@@ -12,25 +12,31 @@ import { assert, suite } from '../harness.ts'
 import { openPair } from './pair.ts'
 import { released } from './versions.ts'
 
-const t = suite('platforms and released versions')
+const t = suite('module requirements with released gridnode versions')
 
-t('[PLATFORM-1] [PLATFORM-5] a released site runs and accepts jobs with modules', async (ctx) => {
-  const site = ['--scheduler', 'embedded', '--cores', '1']
-  const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
-  const { folder, earlier, today } = await openPair(ctx, version, {
-    earlier: [...site, '--set', 'attributes.software_gcc="9.3"'],
-    today: site,
-  })
-  const run = async (home: Site, module: string, ...options: readonly string[]) => {
-    writeFileSync(join(folder, 'job.sh'), `#!/bin/sh\nmodule load ${module}\necho $GRIDNODE_SITE\n`)
-    const words = ['submit', '-q', '-t', '1m', '--mem', '64M', ...options, 'job.sh']
-    const client = { ...home, program: today.program }
-    const { out, err } = await gridnodeAs(client, words, { user: 'ada', folder })
-    await ended(home, out.trim())
-    return `${err}ran at ${await logOf(home, out.trim())}`
-  }
-  assert.match(await run(today, 'gcc/9', '--place', 'remote'), 'ran at earlier')
-  assert.match(await run(today, 'gcc/13'), /does not publish the module gcc\/13.*ran at today/s)
-  assert.match(await run(today, 'gcc/13', '--sites', earlier.name), 'ran at earlier')
-  assert.match(await run(earlier, 'gcc/13', '--place', 'remote'), 'ran at today')
-})
+t(
+  '[PLATFORM-1] [PLATFORM-5] jobs that load modules run with version 3 as home or host',
+  async (ctx) => {
+    const site = ['--scheduler', 'embedded', '--cores', '1']
+    const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
+    const { folder, earlier, today } = await openPair(ctx, version, {
+      earlier: [...site, '--set', 'attributes.software_gcc="9.3"'],
+      today: site,
+    })
+    const run = async (home: Site, module: string, ...options: readonly string[]) => {
+      writeFileSync(
+        join(folder, 'job.sh'),
+        `#!/bin/sh\nmodule load ${module}\necho $GRIDNODE_SITE\n`,
+      )
+      const words = ['submit', '-q', '-t', '1m', '--mem', '64M', ...options, 'job.sh']
+      const client = { ...home, program: today.program }
+      const { out, err } = await gridnodeAs(client, words, { user: 'ada', folder })
+      await ended(home, out.trim())
+      return `${err}ran at ${await logOf(home, out.trim())}`
+    }
+    assert.match(await run(today, 'gcc/9', '--place', 'remote'), 'ran at earlier')
+    assert.match(await run(today, 'gcc/13'), /does not publish the module gcc\/13.*ran at today/s)
+    assert.match(await run(today, 'gcc/13', '--sites', earlier.name), 'ran at earlier')
+    assert.match(await run(earlier, 'gcc/13', '--place', 'remote'), 'ran at today')
+  },
+)

@@ -14,12 +14,12 @@ import { freePort } from '../real/free-ports.ts'
 import { addSite, openPair } from './pair.ts'
 import { available, lastBefore, latest, programOf } from './versions.ts'
 
-const t = suite('relays')
+const t = suite('relays with released gridnode versions')
 const small = ['--scheduler', 'embedded', '--cores', '1']
 const current = [...small, '--set', 'accounts.shared=true']
 
 for (const version of available(lastBefore('3'))) {
-  t(`version ${version.name} trades through a relay in both directions`, async (ctx) => {
+  t(`version ${version.name} sends and receives jobs through a relay`, async (ctx) => {
     const pair = await openPair(ctx, version, {
       earlier: small,
       today: [...current, '--set', 'network.relay=true'],
@@ -49,18 +49,21 @@ for (const version of available(lastBefore('3'))) {
 
 for (const version of available(latest)) {
   for (const relay of ['released', 'current']) {
-    t(`version ${version.name} trades without a port through a ${relay} relay`, async (ctx) => {
-      const [folder, old] = [ctx.tmp(), programOf(ctx, version)]
-      const hub = await addSite(ctx, folder, {
-        name: 'hub',
-        program: relay === 'released' ? old : program,
-        options: [...current, '--set', 'network.relay=true'],
-      })
-      const closed = { options: current, sponsor: hub, listen: 'none' } as const
-      const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
-      const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
-      await tradeThrough(hub, [today, earlier], folder)
-    })
+    t(
+      `version ${version.name} without a listening port exchanges jobs through a ${relay}-version relay`,
+      async (ctx) => {
+        const [folder, old] = [ctx.tmp(), programOf(ctx, version)]
+        const hub = await addSite(ctx, folder, {
+          name: 'hub',
+          program: relay === 'released' ? old : program,
+          options: [...current, '--set', 'network.relay=true'],
+        })
+        const closed = { options: current, sponsor: hub, listen: 'none' } as const
+        const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
+        const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
+        await tradeThrough(hub, [today, earlier], folder)
+      },
+    )
   }
 }
 

@@ -15,7 +15,7 @@ import { freePort } from '../real/free-ports.ts'
 import { openPair, type Pair } from './pair.ts'
 import { available, lastBefore, latest, programOf, type Released } from './versions.ts'
 
-const t = suite('tokens and released versions')
+const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 /** Adds a token, and returns a function that runs commands with its key or the user's. */
@@ -45,18 +45,21 @@ async function oneSite(ctx: Context, version: Released): Promise<Pair> {
 }
 
 for (const version of available(lastBefore('3'))) {
-  t(`[LOGIN-4] a host of version ${version.name} admits only the job's key`, async (ctx) => {
-    const { folder, earlier, today } = await openPair(ctx, version, {
-      earlier: embedded,
-      today: embedded,
-    })
-    const as = await withToken(folder, today)
-    const options = ['-q', '-t', '5m', '--sites', earlier.name]
-    const job = (await as('token', today, 'submit', ...options, '--', 'sleep', '300')).out.trim()
-    await untilJob(today, job, ({ taskRows }) => taskRows[0]?.state === 'running')
-    assert.equal((await as('token', today, 'exec', job, '--', 'echo', 'inside')).out, 'inside\n')
-    assert.match((await as('own', today, 'exec', job, '--', 'true')).err, 'older version')
-  })
+  t(
+    `[LOGIN-4] a host of version ${version.name} allows exec only with the key that submitted the job`,
+    async (ctx) => {
+      const { folder, earlier, today } = await openPair(ctx, version, {
+        earlier: embedded,
+        today: embedded,
+      })
+      const as = await withToken(folder, today)
+      const options = ['-q', '-t', '5m', '--sites', earlier.name]
+      const job = (await as('token', today, 'submit', ...options, '--', 'sleep', '300')).out.trim()
+      await untilJob(today, job, ({ taskRows }) => taskRows[0]?.state === 'running')
+      assert.equal((await as('token', today, 'exec', job, '--', 'echo', 'inside')).out, 'inside\n')
+      assert.match((await as('own', today, 'exec', job, '--', 'true')).err, 'older version')
+    },
+  )
 
   t(`[TOKEN-4] after a downgrade, version ${version.name} refuses a token's key`, async (ctx) => {
     const { folder, earlier, today } = await oneSite(ctx, version)
@@ -76,7 +79,7 @@ for (const version of available(lastBefore('3'))) {
 
 for (const version of available(latest)) {
   t(
-    `[LOGIN-4] a token's owner enters its job, with version ${version.name} as home or host`,
+    `[LOGIN-4] a token's owner can exec in the token's job, with version ${version.name} as home or host`,
     async (ctx) => {
       const { earlier, today } = await openPair(ctx, version, {
         earlier: embedded,

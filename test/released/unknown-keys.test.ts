@@ -20,7 +20,7 @@ import { sampleFrames } from '../fuzz/session-targets.ts'
 import { assert, suite } from '../harness.ts'
 import { fed, goodOffer, host, nowMs, verifierFor } from '../protocol/rules/market/notes.ts'
 
-const t = suite('unknown keys from a later version')
+const t = suite('unknown fields from later gridnode versions')
 
 const free = microcredits(0n)
 /** These are signed or hashed as a whole, so ignoring a key would change the hash. */
@@ -123,7 +123,7 @@ t('are ignored in every record of an offer', () => {
   assert.equal([...tried].toSorted(), [...new Set(placesOf(offerShape, 'offer'))].toSorted())
 })
 
-t('are ignored in every frame of a session', () => {
+t('are ignored in every control frame of an interactive session', () => {
   for (const frame of sampleFrames.filter(({ kind }) => kind !== 'data')) {
     const later = { ...frame, zz_later: 1 }
     assert.equal(assert.accepted(parseFrame(encodeFrame(later))), frame)

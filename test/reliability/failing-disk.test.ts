@@ -14,7 +14,7 @@ import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { attach, requireStrace, filesUnder } from './strace.ts'
 
-const t = suite('failing disk')
+const t = suite('disk failure under a running daemon')
 
 let federation: Federation
 t.before(async (ctx) => {
@@ -59,43 +59,46 @@ const faults = [
 ] as const
 
 for (const { call, error, told } of faults) {
-  t(`${call} fails with ${error}`, async (ctx) => {
-    const [a, b] = federation.sites as [Site, Site]
-    for (let limit = 1; limit <= 5; limit++) await a.client.post('/v1/credit', grant(limit))
-    await waitForLinks(federation)
-    const before = await saidBy(a.name, b)
-    assert.equal(lastLimit(before), '5')
+  t(
+    `the daemon stops if ${call} fails with ${error}, and restarts with a consistent ledger`,
+    async (ctx) => {
+      const [a, b] = federation.sites as [Site, Site]
+      for (let limit = 1; limit <= 5; limit++) await a.client.post('/v1/credit', grant(limit))
+      await waitForLinks(federation)
+      const before = await saidBy(a.name, b)
+      assert.equal(lastLimit(before), '5')
 
-    await failFromNow(ctx, a, call, error)
-    const answers = await Promise.allSettled(
-      [6, 7, 8].map((limit) => a.client.post('/v1/credit', grant(limit))),
-    )
-    assert.equal(
-      answers.map(({ status }) => status),
-      ['rejected', 'rejected', 'rejected'],
-    )
-    await eventually(() => !a.running(), { what: 'the node has stopped' })
-    assert.match(a.log(), /the daemon cannot continue; fix the error and restart it/)
-    assert.match(a.log(), told)
-    assert.equal(await saidBy(a.name, b), before, 'the other site received no new statement')
+      await failFromNow(ctx, a, call, error)
+      const answers = await Promise.allSettled(
+        [6, 7, 8].map((limit) => a.client.post('/v1/credit', grant(limit))),
+      )
+      assert.equal(
+        answers.map(({ status }) => status),
+        ['rejected', 'rejected', 'rejected'],
+      )
+      await eventually(() => !a.running(), { what: 'the node has stopped' })
+      assert.match(a.log(), /the daemon cannot continue; fix the error and restart it/)
+      assert.match(a.log(), told)
+      assert.equal(await saidBy(a.name, b), before, 'the other site received no new statement')
 
-    await a.start()
-    await waitForLinks(federation)
-    await a.client.post('/v1/credit', grant(100))
-    await waitForLinks(federation)
-    const after = await saidBy(a.name, b)
-    assert.equal(after.slice(0, before.length), before)
-    assert.equal(
-      after.map(({ number }) => number),
-      after.map((_, at) => at + 1),
-    )
-    assert.equal(lastLimit(after), '100')
-    const own = (await entriesOf(a)).filter(({ from, to }) => from === a.name && to === b.name)
-    assert.equal(
-      own.slice(0, after.length).map(({ sid }) => sid),
-      after.map(({ sid }) => sid),
-      'both sites have the same statements',
-    )
-    await verifyLedgers(federation)
-  })
+      await a.start()
+      await waitForLinks(federation)
+      await a.client.post('/v1/credit', grant(100))
+      await waitForLinks(federation)
+      const after = await saidBy(a.name, b)
+      assert.equal(after.slice(0, before.length), before)
+      assert.equal(
+        after.map(({ number }) => number),
+        after.map((_, at) => at + 1),
+      )
+      assert.equal(lastLimit(after), '100')
+      const own = (await entriesOf(a)).filter(({ from, to }) => from === a.name && to === b.name)
+      assert.equal(
+        own.slice(0, after.length).map(({ sid }) => sid),
+        after.map(({ sid }) => sid),
+        'both sites have the same statements',
+      )
+      await verifyLedgers(federation)
+    },
+  )
 }

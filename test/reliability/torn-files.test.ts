@@ -28,7 +28,7 @@ import { goesOn } from './histories.ts'
 import type { Attempt, Outcome } from './programs/try-damage.ts'
 import { openWriter, type Told } from './writer.ts'
 
-const t = suite('torn files')
+const t = suite('damaged database files')
 const flipsPerFile = 20
 /** Plain `npm test` runs only every nth case. */
 const quickStep = 5
@@ -216,7 +216,7 @@ function requireClear(what: string, { code, message }: Said): void {
 }
 
 t(
-  'an older copy of the database is detected by the mark or the count, and is not opened',
+  'a stale database copy is detected by ledger.mark or db.commits, and is not opened',
   async (ctx) => {
     const scratch = ctx.tmp()
     const { source, older, told } = await history(scratch)
@@ -237,7 +237,7 @@ t(
   },
 )
 
-t('a refused open leaves every file unchanged', async (ctx) => {
+t('refusing to open a damaged database leaves its files unchanged', async (ctx) => {
   const scratch = ctx.tmp()
   const { source, told } = await history(scratch)
   const log = readdirSync(join(source, 'db')).find((name) => name.endsWith('.log')) as string
@@ -262,7 +262,7 @@ t('a missing database causes a quarantine instead of a new ledger', async (ctx) 
   assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
 })
 
-t('an interrupted open is resumed', async (ctx) => {
+t('a database opens intact after the previous attempt to open it was killed', async (ctx) => {
   const scratch = ctx.tmp()
   const { source, told } = await history(scratch)
   const database = join(source, 'db')

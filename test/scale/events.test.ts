@@ -9,7 +9,7 @@ import * as pair from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { grown, readsOf } from './count-reads.ts'
 
-const t = suite('cost of events')
+const t = suite('scalability of event handling')
 const few = 30
 const added = 9 * few
 
@@ -78,36 +78,39 @@ function scene() {
   return { world, home, host, submit, finish, measure }
 }
 
-t('finished jobs occupy no memory, and no event reads them', async () => {
-  const { world, home, host, submit, finish, measure } = scene()
-  const [sizes, reads] = [[], []] as Map<string, number>[][] as [
-    Map<string, number>[],
-    Map<string, number>[],
-  ]
-  for (const jobs of [few, added]) {
-    for (let left = jobs; left > 0; left--) {
-      submit()
-      finish()
+t(
+  'memory use and records read per event do not grow with the number of finished jobs',
+  async () => {
+    const { world, home, host, submit, finish, measure } = scene()
+    const [sizes, reads] = [[], []] as Map<string, number>[][] as [
+      Map<string, number>[],
+      Map<string, number>[],
+    ]
+    for (const jobs of [few, added]) {
+      for (let left = jobs; left > 0; left--) {
+        submit()
+        finish()
+      }
+      world.nowMs += 3_600_000
+      pair.pass(world, 120_000)
+      for (const site of [home, host]) {
+        pair.dispatch(world, site, { kind: 'capacityObserved', capacity: pair.capacity() })
+      }
+      reads.push(await measure())
+      const tables = [home, host].flatMap((site) =>
+        Array.from(site.tables, ([name, { size }]) => [`${site.name} ${name}`, size] as const),
+      )
+      // This rig has no disk for the archive, and `answeredCalls` has a fixed limit above 10 N.
+      sizes.push(new Map(tables.filter(([name]) => !/ (archive|answeredCalls)$/.test(name))))
     }
-    world.nowMs += 3_600_000
-    pair.pass(world, 120_000)
-    for (const site of [home, host]) {
-      pair.dispatch(world, site, { kind: 'capacityObserved', capacity: pair.capacity() })
-    }
-    reads.push(await measure())
-    const tables = [home, host].flatMap((site) =>
-      Array.from(site.tables, ([name, { size }]) => [`${site.name} ${name}`, size] as const),
-    )
-    // This rig has no disk for the archive, and `answeredCalls` has a fixed limit above 10 N.
-    sizes.push(new Map(tables.filter(([name]) => !/ (archive|answeredCalls)$/.test(name))))
-  }
-  const owners = [...pair.view(home).entries('archivedOwners')]
-  assert.ok(owners[0]![1].done >= few + added - 4, 'the jobs have run')
-  assert.equal(grown(sizes, added), [])
-  assert.equal(grown(reads, added), [])
-})
+    const owners = [...pair.view(home).entries('archivedOwners')]
+    assert.ok(owners[0]![1].done >= few + added - 4, 'the jobs have run')
+    assert.equal(grown(sizes, added), [])
+    assert.equal(grown(reads, added), [])
+  },
+)
 
-t('no event reads unrelated open jobs', async () => {
+t('records read per event do not grow with the number of unrelated unfinished jobs', async () => {
   const { submit, measure } = scene()
   const reads: Map<string, number>[] = []
   for (const jobs of [4 * few, 4 * added]) {

@@ -14,7 +14,7 @@ import { call, newIdentity, openSite, send, type Client } from '../node/api/revo
 import { countDatabaseReads, grown, readsOf } from './count-reads.ts'
 import { addJob, servicesOf } from './fill-site.ts'
 
-const t = suite('cost of routes')
+const t = suite('scalability of API routes')
 const few = 100
 const added = 9 * few
 const resident = 10
@@ -105,7 +105,7 @@ for (const state of ['finished', 'open']) {
   })
 }
 
-t('[ARCHIVE-1] lists and lookups find archived jobs like resident ones', async (ctx) => {
+t('[ARCHIVE-1] lists and lookups find archived jobs as they find jobs in memory', async (ctx) => {
   const { site, ada, bob, browser, token, add } = await scene(ctx)
   const script = { script: '#!/bin/sh\ntrue\n', nonce: 'once' }
   const first = await call<{ job: string }>(token.via, 'POST /v1/jobs', script)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { tablesByJob } from '../../protocol/machine/home/archive/job-records.ts'
 import { assert, suite } from '../harness.ts'
 
-const t = suite('scans of open jobs')
+const t = suite('full scans of unfinished jobs')
 const machine = join(import.meta.dirname, '../../protocol/machine')
 const tables = [...tablesByJob, 'auctionKeys', 'homeContracts', 'homeTranches', 'trancheOrders']
 const scan = new RegExp(`entries\\(\\s*'(${[...tables, 'timers'].join('|')})'`, 'g')
@@ -30,7 +30,7 @@ const allowed = {
   ],
 }
 
-t('only startup, recovery and administration scan the records of all open jobs', () => {
+t('only startup, recovery and administration scan the records of all unfinished jobs', () => {
   const found = readdirSync(machine, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
     .flatMap((path) => {

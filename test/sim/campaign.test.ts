@@ -6,9 +6,9 @@ import { campaign, summed } from './campaign.ts'
 import { commandFor, leavable, profileOf } from './profile.ts'
 import { lawOf, shrink } from './shrink.ts'
 
-const t = suite('campaigns')
+const t = suite('simulator runs over many seeds')
 
-t('a campaign reports each seed and the totals', () => {
+t('a run over a range of seeds reports each seed and the totals', () => {
   const lines: string[] = []
   const wanted = {
     first: 1,
@@ -27,12 +27,12 @@ t('a campaign reports each seed and the totals', () => {
   assert.match(summed(counts, wanted).join('\n'), /2 seeds: 2 jobs.*\n0 failed/)
 })
 
-t('a campaign starts no further seed after its time limit', () => {
+t('no further seed is started after the time limit', () => {
   const counts = campaign({ first: 1, last: 9, secondsMax: 0, overrides: {} }, () => undefined)
   assert.equal(counts.seeds, 0)
 })
 
-t('the replay command includes the overrides of the profile', () => {
+t('the replay command includes the options that override the simulation profile', () => {
   const overrides = { kind: 'lossy', sites: 2, length: 1, without: ['loss', 'skew'] }
   const command = 'npm run sim -- --seed 7 --kind lossy --sites 2 --length 1 --without loss,skew'
   assert.equal(commandFor(7, overrides), command)
@@ -42,14 +42,14 @@ t('the replay command includes the overrides of the profile', () => {
   assert.ok(profile.sites.every(({ skewMs }) => skewMs === 0))
 })
 
-t('omitting faults changes nothing else in a profile', () => {
+t('omitting faults changes nothing else in a simulation profile', () => {
   const { command: _, ...whole } = profileOf(9, { kind: 'all' })
   const without = ['loss', 'garbageEveryMs']
   const { command: __, ...less } = profileOf(9, { kind: 'all', without })
   assert.equal(less, { ...whole, faults: { ...whole.faults, loss: 0, garbageEveryMs: 0 } })
 })
 
-t('a failing run is shrunk as long as it violates the same invariant', () => {
+t('a failing run is minimized as long as it violates the same invariant', () => {
   const said: string[] = []
   const shrunk = shrink(
     3,
@@ -72,12 +72,12 @@ t('a failing run is shrunk as long as it violates the same invariant', () => {
   assert.ok(said.length > 3)
 })
 
-t('a passing run is not shrunk', () => {
+t('a passing run is not minimized', () => {
   const options = { secondsMax: 1, say: () => undefined, attempt: () => undefined }
   assert.equal(shrink(1, {}, options), undefined)
 })
 
-t('the violated invariant is parsed from the error', () => {
+t('the name of the violated invariant is parsed from the error message', () => {
   const of = (text: string) => lawOf(new Error('seed 1 failed', { cause: new Error(text) }))
   assert.equal(of('laws 1 and 5: still open'), 'laws 1 and 5')
   assert.equal(of('law 2: site-a started x 2 times'), 'law 2')

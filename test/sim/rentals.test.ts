@@ -133,17 +133,20 @@ function crashingAt(at: number, { downMs = 2_000, cancels = false }): [string, n
 /** The commit points repeat with short periods, so the stride is a prime. */
 const stride = 13
 
-t('[RENT-9] after a crash at any point, both machines run or neither does', () => {
-  const [whole, points] = crashingAt(-1, {})
-  assert.equal(whole, 'done, 2 started')
-  for (let at = 0; at < points; at += stride) {
-    assert.match(crashingAt(at, {})[0], /^(done, 2|expired, 0) started$/, `crash ${at}`)
-    assert.match(
-      crashingAt(at, { downMs: 3_000 * leaseSeconds })[0],
-      /^(done|failed|expired|rejected), /,
-    )
-  }
-})
+t(
+  '[RENT-9] after a crash at any point, a two-site rental starts at both sites or at neither',
+  () => {
+    const [whole, points] = crashingAt(-1, {})
+    assert.equal(whole, 'done, 2 started')
+    for (let at = 0; at < points; at += stride) {
+      assert.match(crashingAt(at, {})[0], /^(done, 2|expired, 0) started$/, `crash ${at}`)
+      assert.match(
+        crashingAt(at, { downMs: 3_000 * leaseSeconds })[0],
+        /^(done|failed|expired|rejected), /,
+      )
+    }
+  },
+)
 
 t('[RENT-12] after a crash at any point, a cancelled rental does not start', () => {
   const [whole, points] = crashingAt(-1, { cancels: true })
@@ -153,7 +156,7 @@ t('[RENT-12] after a crash at any point, a cancelled rental does not start', () 
   }
 })
 
-t('[RENT-8] a confirmed rental survives a partition that is longer than the lease', () => {
+t('[RENT-8] a confirmed rental survives a network partition that outlasts the lease', () => {
   const pair = openPair()
   const { world, home, pass } = pair
   const id = book(pair, 200_000)
@@ -166,21 +169,24 @@ t('[RENT-8] a confirmed rental survives a partition that is longer than the leas
 })
 
 for (const role of ['home', 'host'] as const) {
-  t(`[RECOVER-4] no reservation remains after the ${role} is restored to before the rental`, () => {
-    const pair = openPair()
-    const { world, pass, [role]: restored } = pair
-    const backup = restored.disk.copy()
-    book(pair, 3_000_000)
-    pass(10_000)
-    const reserved = () => world.machines.map(({ scheduler }) => scheduler.reservations!.size)
-    assert.equal(reserved(), [1, 1])
-    world.downMs = () => 1_000
-    crash(restored, 'its disk is restored')
-    restored.disk.putBack(backup)
-    Object.assign(restored, { restored: 'known', restores: 1 })
-    pass(leaseSeconds * 1_000)
-    assert.equal(reserved(), [0, 0])
-  })
+  t(
+    `[RECOVER-4] no reservation remains after the ${role} is restored from a pre-rental backup`,
+    () => {
+      const pair = openPair()
+      const { world, pass, [role]: restored } = pair
+      const backup = restored.disk.copy()
+      book(pair, 3_000_000)
+      pass(10_000)
+      const reserved = () => world.machines.map(({ scheduler }) => scheduler.reservations!.size)
+      assert.equal(reserved(), [1, 1])
+      world.downMs = () => 1_000
+      crash(restored, 'its disk is restored')
+      restored.disk.putBack(backup)
+      Object.assign(restored, { restored: 'known', restores: 1 })
+      pass(leaseSeconds * 1_000)
+      assert.equal(reserved(), [0, 0])
+    },
+  )
 }
 
 t('[SPARE-2] a home ignores a bid that would let the host preempt an ordinary job', () => {

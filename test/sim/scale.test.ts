@@ -12,10 +12,10 @@ import { tableOf } from './scale/table.ts'
 import { runWideArray } from './scale/wide-array.ts'
 import { genesisOf, identityOf, join } from './site/identity.ts'
 
-const t = suite('scale')
+const t = suite('simulation of large federations')
 const at = 1_750_000_000_000
 
-t('a layered map behaves like a Map', () => {
+t('the copy-on-write map that simulated sites share behaves like a Map', () => {
   const shared = new Map([
     ['a', 1],
     ['b', 2],
@@ -69,7 +69,7 @@ t('members created in bulk have the same records as members that join', () => {
   assert.equal([...records.keys()].toSorted(), [...joined.keys()].toSorted())
 })
 
-t.slow('an auction costs the same among 100 sites as among 10', () => {
+t.slow('an auction needs about the same traffic among 100 sites as among 10', () => {
   const options = { seed: 1, jobs: 12, busyMs: 0 }
   const [ten, hundred] = [measureScale(10, options), measureScale(100, options)]
   for (const group of ['auction', 'award', 'run', 'receipts'] as const) {
@@ -90,10 +90,13 @@ t.slow('an auction costs the same among 100 sites as among 10', () => {
   assert.equal(tableOf([ten, hundred]).length, 20)
 })
 
-t.slow('[ANNOUNCE-20] [QUEUE-12] an array uses all of 70 sites and ends after three waves', () => {
-  const run = runWideArray(70, { seed: 1, tasks: 420, taskMs: 10_000 })
-  assert.equal([run.sitesUsed, run.rounds, run.calls], [70, 2, 69])
-  // In virtual time, of which the simulated transfers take up to 3 s at each end.
-  assert.ok(run.allInUseMs < 5_000, `all sites are in use after ${run.allInUseMs} ms`)
-  assert.ok(run.makespanMs <= 1.25 * run.optimumMs, `the makespan is ${run.makespanMs} ms`)
-})
+t.slow(
+  '[ANNOUNCE-20] [QUEUE-12] an array uses all 70 sites, and ends within 25% of the optimal time',
+  () => {
+    const run = runWideArray(70, { seed: 1, tasks: 420, taskMs: 10_000 })
+    assert.equal([run.sitesUsed, run.rounds, run.calls], [70, 2, 69])
+    // In virtual time, of which the simulated transfers take up to 3 s at each end.
+    assert.ok(run.allInUseMs < 5_000, `all sites are in use after ${run.allInUseMs} ms`)
+    assert.ok(run.makespanMs <= 1.25 * run.optimumMs, `the makespan is ${run.makespanMs} ms`)
+  },
+)

@@ -233,7 +233,7 @@ const scenes: { readonly [name: string]: Scene } = {
   },
 }
 
-const t = suite('scenarios')
+const t = suite('simulated three-site scenarios')
 
 for (const [name, scene] of Object.entries(scenes)) {
   t(`${name} matches its stored transcript`, () => {

@@ -63,13 +63,16 @@ function runAll(profiles: readonly Profile[]): void {
 
 const t = suite('the simulator')
 
-t('the runs that detect injected bugs pass without them', () => {
+t('the runs that detect injected bugs pass when no bug is injected', () => {
   runAll(sampled([...readFinds().values()], 3).map(profileOfFind))
 })
 
-t('[ACCOUNT-3] [ACCOUNT-5] a pool account has one user, and no cleanup ends a task', () => {
-  for (const seed of sampled(numbers(1, 6), 3)) run({ ...profileOf(seed), poolAccounts: 2 })
-})
+t(
+  '[ACCOUNT-3] [ACCOUNT-5] a pool account has one user at a time, and its cleanup kills no task',
+  () => {
+    for (const seed of sampled(numbers(1, 6), 3)) run({ ...profileOf(seed), poolAccounts: 2 })
+  },
+)
 
 // More seeds detect no more injected bugs. `npm run soak` tries new seeds.
 t('seeds 1 to 16 maintain the invariants', () => {
@@ -81,9 +84,12 @@ t('seeds that once found a bug maintain the invariants', () => {
   run(profileOf(4, { kind: 'liars', liar: 'overcharges', sites: 3, jobs: 6 }))
 })
 
-t('[AWARD-6] [LATE-1] [LATE-2] tasks meet their deadline, or end once that is impossible', () => {
-  runAll(sampled([23, 6, 13, 22], 4).map((seed) => profileOf(seed, { kind: 'deadlines' })))
-})
+t(
+  '[AWARD-6] [LATE-1] [LATE-2] tasks meet their deadline, or are ended once they cannot meet it',
+  () => {
+    runAll(sampled([23, 6, 13, 22], 4).map((seed) => profileOf(seed, { kind: 'deadlines' })))
+  },
+)
 
 t("[ALLOW-2] [ALLOW-3] users' spending stays within allowances and matches the ledger", () => {
   runAll(sampled([19, 6, 31, 498], 4).map((seed) => profileOf(seed, { kind: 'allowances' })))
@@ -93,40 +99,49 @@ t('[TOKEN-3] the jobs of a token stay within its budget', () => {
   runAll(sampled([1, 269, 19, 24], 4).map((seed) => profileOf(seed, { kind: 'tokens' })))
 })
 
-t('[PLATFORM-3] [PLATFORM-5] a job leaves its home only for a site that has its modules', () => {
+t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules', () => {
   // With the first seed, a site bids before a restarted home has its offer.
   runAll(sampled([221_817_409, 1, 2], 1).map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 
-t('[DATA-4] [DATA-6] a task fails for a source only if that source cannot be fetched', () => {
+t('[DATA-4] [DATA-6] a task fails on a remote input only if that input cannot be fetched', () => {
   runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
 })
 
-t('[FAILOVER-10] takeovers maintain the invariants', () => {
+t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', () => {
   const { world } = run(profileOf(9, { kind: 'takeovers' }), { keep: true })
   assert.ok(world.lines.some((line) => line.includes('a standby took over')))
 })
 
-t('[QUEUE-8] [AWARD-4] no job overtakes an array that fills a host, or by a late fallback', () => {
-  for (const seed of [98_869_838, 98_879_839]) run(profileOf(seed, { kind: 'queues' }))
-})
+t(
+  '[QUEUE-8] [AWARD-4] queue order holds when an array fills a host or an award falls back late',
+  () => {
+    for (const seed of [98_869_838, 98_879_839]) run(profileOf(seed, { kind: 'queues' }))
+  },
+)
 
-t('[LAW-9] full sites serve three users in order, and tasks leave a site in maintenance', () => {
-  const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
-    run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
-      ...(process?.loop.tables.get('counters')?.keys() ?? []),
-    ]),
-  )
-  assert.ok(counters.some((name) => name.startsWith('recalls_')))
-})
+t(
+  '[LAW-9] full sites serve three users in order, and tasks are recalled from a site in maintenance',
+  () => {
+    const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
+      run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
+        ...(process?.loop.tables.get('counters')?.keys() ?? []),
+      ]),
+    )
+    assert.ok(counters.some((name) => name.startsWith('recalls_')))
+  },
+)
 
-t('[LAW-8] outages that outlast the lease destroy no task that nothing has replaced', () => {
-  const { world } = run(profileOf(1, { kind: 'silences' }))
-  const counters = world.machines.map(({ process }) => process!.loop.tables.get('counters'))
-  assert.ok(counters.some((one) => one?.has('tasks_adopted')))
-})
+t(
+  '[LAW-8] an outage that outlasts the lease kills no task unless the task has been replaced',
+  () => {
+    const { world } = run(profileOf(1, { kind: 'silences' }))
+    const counters = world.machines.map(({ process }) => process!.loop.tables.get('counters'))
+    assert.ok(counters.some((one) => one?.has('tasks_adopted')))
+  },
+)
 
-t('after any disk restore, no statement number is reused and every pair converges', () => {
+t('after any disk restore, no statement number is reused and all ledgers converge', () => {
   runAll(sampled(restored, 14))
 })
 
@@ -224,7 +239,7 @@ const clockwork: ReadonlySet<string> = new Set<keyof CoreTables>([
   'answeredCalls',
 ])
 
-t('[LAW-5] hosts abandon the work of a home that never returns', () => {
+t('[LAW-5] hosts eventually delete the tasks and results of a home that stays down', () => {
   const world = calmWorld({ keepResultsSeconds: 1_800 })
   const [home, ...hosts] = world.machines
   world.submit(home!, jobWith({ tasks: '1-8', array: 1, place: 'remote' }))

@@ -8,7 +8,7 @@ import { assert, suite } from '../harness.ts'
 import { allCampaigns, ofTests, type Campaign } from './campaigns.ts'
 import { commandsOf, soak, type Failure } from './soak.ts'
 
-const t = suite('soak')
+const t = suite('soak test runner')
 const root = join(import.meta.dirname, '../..')
 
 async function soaked(
@@ -47,7 +47,7 @@ t('a property that fails for one of many seeds is reported with that seed', asyn
   )
 })
 
-t("a failure is reproduced by the command that it prints, or else by the run's command", () => {
+t("a failure's replay command is taken from its output, or else is the command of the run", () => {
   const run = { args: ['test/x.test.ts', 'two words'], env: { GRIDNODE_SEED: '7' } }
   const own = "GRIDNODE_SEED=7 node_modules/.bin/node test/x.test.ts 'two words'"
   assert.equal(commandsOf(run, `seed 7; again with:\n  ${own}\nout of luck\n`), [own])
@@ -57,21 +57,24 @@ t("a failure is reproduced by the command that it prints, or else by the run's c
   assert.equal(commandsOf(run, `FAIL notes\nreplay it with:\n${replay}\n`), [replay])
 })
 
-t('a campaign that needs more than its share is skipped, and the next gets its time', async () => {
-  const args = ['--eval', '0']
-  const run = () => ({ args, env: {} })
-  const quick = { what: '', weight: 1, leastSeconds: 0, oneCore: false, run }
-  const { failures, lines } = await soaked(
-    [
-      { ...quick, name: 'long', leastSeconds: 60 },
-      { ...quick, name: 'short' },
-    ],
-    0.1,
-  )
-  assert.equal(failures, [])
-  assert.match(lines[0]!, /^long: left out, .*npm run soak -- --only long$/)
-  assert.match(lines.at(-1)!, /^short: \d+ runs?, .*0 failed/)
-})
+t(
+  'a campaign that needs more than its share of time is skipped, and the next one runs',
+  async () => {
+    const args = ['--eval', '0']
+    const run = () => ({ args, env: {} })
+    const quick = { what: '', weight: 1, leastSeconds: 0, oneCore: false, run }
+    const { failures, lines } = await soaked(
+      [
+        { ...quick, name: 'long', leastSeconds: 60 },
+        { ...quick, name: 'short' },
+      ],
+      0.1,
+    )
+    assert.equal(failures, [])
+    assert.match(lines[0]!, /^long: left out, .*npm run soak -- --only long$/)
+    assert.match(lines.at(-1)!, /^short: \d+ runs?, .*0 failed/)
+  },
+)
 
 t('every campaign refers to an existing file and existing test names', () => {
   for (const campaign of allCampaigns(root)) {

@@ -35,7 +35,7 @@ export function verifierSuite(
   })
 
   for (const name of readdirSync(vectors).filter((each) => each.endsWith('.json'))) {
-    t(`agrees with every case of ${name}`, async () => {
+    t(`gives the expected result for every test vector in ${name}`, async () => {
       const path = join(vectors, name)
       const { check, cases } = JSON.parse(readFileSync(path, 'utf8')) as VectorFile
       const { code, lines } = await verify(['vectors', path])
@@ -63,7 +63,7 @@ export function verifierSuite(
   })
 
   t(
-    'verifies exports with all kinds of statements, a second epoch and several tiles',
+    'verifies ledger exports with all kinds of statements, a second epoch and several tiles',
     async (ctx) => {
       const { home, directory } = await longExport(ctx)
       const told = ledgerStory().sites

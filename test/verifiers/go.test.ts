@@ -11,7 +11,7 @@ import type { TestSite } from '../protocol/rules/ledger/sites.ts'
 import { verifierSuite } from './exports.ts'
 import { buildGoVerifier, goMissing, run, timeGoVerifier } from './go-verifier.ts'
 
-const t = suite('verified by Go')
+const t = suite('ledger verifier in Go')
 let program = ''
 
 verifierSuite(t, async (ctx) => {
@@ -21,12 +21,15 @@ verifierSuite(t, async (ctx) => {
   return (args) => run(program, args)
 })
 
-t('reports the verification time for a valid log, and fails for an invalid one', async (ctx) => {
-  const home = ledgerStory().sites[0] as TestSite
-  const directory = join(ctx.tmp(), 'log')
-  await exportLedger(readingStore(home), home.log, directory)
-  const { entries, seconds } = await timeGoVerifier(program, directory)
-  assert.equal(entries, home.tables.get('ledgerEntries')?.size)
-  assert.ok(seconds >= 0)
-  await assert.rejects(timeGoVerifier(program, ctx.tmp()), /ended with 2/)
-})
+t(
+  'the benchmark reports the time to verify a valid ledger, and fails without a ledger',
+  async (ctx) => {
+    const home = ledgerStory().sites[0] as TestSite
+    const directory = join(ctx.tmp(), 'log')
+    await exportLedger(readingStore(home), home.log, directory)
+    const { entries, seconds } = await timeGoVerifier(program, directory)
+    assert.equal(entries, home.tables.get('ledgerEntries')?.size)
+    assert.ok(seconds >= 0)
+    await assert.rejects(timeGoVerifier(program, ctx.tmp()), /ended with 2/)
+  },
+)

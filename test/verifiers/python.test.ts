@@ -9,7 +9,7 @@ import { assert, suite } from '../harness.ts'
 import { verifierSuite } from './exports.ts'
 import { pythonMissing, runPython } from './python-verifier.ts'
 
-const t = suite('verified by Python')
+const t = suite('ledger verifier in Python')
 
 verifierSuite(t, async (ctx) => {
   const missing = pythonMissing()
@@ -17,7 +17,7 @@ verifierSuite(t, async (ctx) => {
   return runPython
 })
 
-t('the Python and Go verifiers use the same table of fields', () => {
+t('the Python and Go verifiers use the same table of statement fields', () => {
   const read = (path: string): string => readFileSync(join(import.meta.dirname, path), 'utf8')
   const table = /^@place [^`']*/m
   const [go, python] = ['go/statement.go', 'python/verify.py'].map(

@@ -38,7 +38,7 @@ const kinds: Readonly<Record<StatementKind, true>> = {
   reconcile: true,
 }
 
-const t = suite('ledger vectors')
+const t = suite('ledger test vectors')
 
 t("match the generator's output", () => {
   const names = readdirSync(folder).filter((name) => name.endsWith('.json'))

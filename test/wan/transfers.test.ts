@@ -10,11 +10,11 @@ import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import { openLine, receivedBytes } from './line.ts'
 
-const t = suite('wan: transfers')
+const t = suite('transfers over an emulated WAN')
 const mebibyte = 1024 * 1024
 
 t.slow(
-  '[BULK-1] a transfer survives packet loss, a cut and a restart of its source',
+  '[BULK-1] a transfer survives packet loss, a link outage and a restart of the sending daemon',
   async (ctx) => {
     const line = await openLine(ctx, { roundTripMs: 40, megabitsPerSecond: 200, loss: 0.001 })
     const [home, host] = (await openSites(ctx, program, [

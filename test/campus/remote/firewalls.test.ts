@@ -9,7 +9,7 @@ import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus, type CampusSite, type SiteId } from '../campus.ts'
 import { proxyPassword, proxyUrl, tunnelUrl } from './perimeter.ts'
 
-const t = suite('firewalls')
+const t = suite('campus: sites behind firewalls')
 
 let campus: Campus
 
@@ -56,7 +56,7 @@ t('the firewalls block inbound connections, and outbound ones that bypass the pr
   )
 })
 
-t('two firewalled sites trade in both directions, with logs -f and exec', async () => {
+t("two firewalled sites run each other's jobs, with logs -f and exec", async () => {
   await Promise.all([trade('firewalled', 'proxied'), trade('proxied', 'firewalled')])
   const peers = await campus.site('firewalled').user('gridnode').run('gridnode peers')
   assert.match(peers, /proxied\.example +up via hub\.example/)
@@ -65,31 +65,52 @@ t('two firewalled sites trade in both directions, with logs -f and exec', async 
   assert.match(campus.site('hub').log(), `/ip4/${proxy}/tcp/0/ws`)
 })
 
-t('the site behind the proxy trades with a version that has no relays', async () => {
-  await Promise.all([trade('proxied', 'released'), trade('released', 'proxied')])
-})
+t(
+  'a site behind a proxy exchanges jobs with a gridnode version without relay support',
+  async () => {
+    await Promise.all([trade('proxied', 'released'), trade('released', 'proxied')])
+  },
+)
 
-t('join explains why it cannot use a tunnel', async () => {
-  const admin = campus.site('proxied').user('gridnode')
-  const input = await campus.site('hub').user('gridnode').run('gridnode invite')
-  await admin.run(
-    `gridnode init --dir new --scheduler none --set network.proxy=${proxyUrl} c.example`,
-  )
-  const cases = [
-    ['', 'https://hub.example/plain', 'no_tunnel', /with 400: .* must pass on the Upgrade header/],
-    ['', 'https://hub.example:7700/', 'proxy', /proxy:3128 refused hub\.example:7700 with 403/],
-    ['NODE_EXTRA_CA_CERTS=', tunnelUrl, 'no_tunnel', /certificate of hub\.example:443 is invalid/],
-    [`sed -i s/${proxyPassword}/wrong/ new/gridnode.toml;`, tunnelUrl, 'proxy', /name or password/],
-  ] as const
-  for (const [prefix, url, code, message] of cases) {
-    const join = `${prefix} gridnode join --dir new --json --via ${url} -`
-    const { out, err } = await admin.attempt(join, { input })
-    assert.match(out + err, message)
-    assert.match(out + err, new RegExp(`"code": ?"${code}"`))
-  }
-})
+t(
+  'join reports why a tunnel fails: no Upgrade header, proxy refusal or invalid certificate',
+  async () => {
+    const admin = campus.site('proxied').user('gridnode')
+    const input = await campus.site('hub').user('gridnode').run('gridnode invite')
+    await admin.run(
+      `gridnode init --dir new --scheduler none --set network.proxy=${proxyUrl} c.example`,
+    )
+    const cases = [
+      [
+        '',
+        'https://hub.example/plain',
+        'no_tunnel',
+        /with 400: .* must pass on the Upgrade header/,
+      ],
+      ['', 'https://hub.example:7700/', 'proxy', /proxy:3128 refused hub\.example:7700 with 403/],
+      [
+        'NODE_EXTRA_CA_CERTS=',
+        tunnelUrl,
+        'no_tunnel',
+        /certificate of hub\.example:443 is invalid/,
+      ],
+      [
+        `sed -i s/${proxyPassword}/wrong/ new/gridnode.toml;`,
+        tunnelUrl,
+        'proxy',
+        /name or password/,
+      ],
+    ] as const
+    for (const [prefix, url, code, message] of cases) {
+      const join = `${prefix} gridnode join --dir new --json --via ${url} -`
+      const { out, err } = await admin.attempt(join, { input })
+      assert.match(out + err, message)
+      assert.match(out + err, new RegExp(`"code": ?"${code}"`))
+    }
+  },
+)
 
-t('a user submits from the login node without logging in', async () => {
+t('a user submits from a separate login node without logging in to gridnode', async () => {
   const site = campus.site('firewalled')
   const bob = site.onLoginNode('bob')
   assert.equal(await bob.run('hostname; ls -A /srv'), 'firewalled-login\n')

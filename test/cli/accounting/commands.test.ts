@@ -156,44 +156,47 @@ t("invoice prints text from either party's ledger", async (ctx) => {
   assert.match(back.out, /closing balance +0\.35 cr\n/)
 })
 
-t('invoice selects a period, and its JSON cites the statements', async (ctx) => {
-  const { a, b, deal } = threeSites()
-  paid(deal, 70_000, 20 * dayMs)
-  const directory = await nodeOf(ctx, a)
-  interface Doc {
-    readonly openingBalance: string
-    readonly closingBalance: string
-    readonly lines: readonly {
-      readonly usage: { readonly index: number; readonly sid: string }
-      readonly amount: string
-    }[]
-    readonly period: { readonly name: string }
-  }
-  const july = parsed<Doc>(
-    await run(ctx, ['invoice', b.name, '-p', '2025-07', '--json', '--dir', directory]),
-  )
-  assert.equal(
-    [july.openingBalance, july.closingBalance, july.lines.length, july.period.name],
-    ['-350000', '-420000', 1, '2025-07'],
-  )
-  const { index, sid } = july.lines[0]!.usage
-  const note = view(a).get('ledgerEntries', entryKey(index)) ?? ''
-  assert.match(note, /^gridnode\/v1\/usage\n.*"amount":"70000"/)
-  assert.match(sid, /^[0-9a-f]{64}$/)
-  const may = parsed<Doc>(
-    await run(ctx, [
-      'invoice',
-      b.name,
-      '-p',
-      '2025-05-01..2025-05-31',
-      '-f',
-      'json',
-      '--dir',
-      directory,
-    ]),
-  )
-  assert.equal([may.openingBalance, may.closingBalance, may.lines], ['0', '0', []])
-})
+t(
+  'invoice --period covers only that period, and its JSON cites the ledger statements',
+  async (ctx) => {
+    const { a, b, deal } = threeSites()
+    paid(deal, 70_000, 20 * dayMs)
+    const directory = await nodeOf(ctx, a)
+    interface Doc {
+      readonly openingBalance: string
+      readonly closingBalance: string
+      readonly lines: readonly {
+        readonly usage: { readonly index: number; readonly sid: string }
+        readonly amount: string
+      }[]
+      readonly period: { readonly name: string }
+    }
+    const july = parsed<Doc>(
+      await run(ctx, ['invoice', b.name, '-p', '2025-07', '--json', '--dir', directory]),
+    )
+    assert.equal(
+      [july.openingBalance, july.closingBalance, july.lines.length, july.period.name],
+      ['-350000', '-420000', 1, '2025-07'],
+    )
+    const { index, sid } = july.lines[0]!.usage
+    const note = view(a).get('ledgerEntries', entryKey(index)) ?? ''
+    assert.match(note, /^gridnode\/v1\/usage\n.*"amount":"70000"/)
+    assert.match(sid, /^[0-9a-f]{64}$/)
+    const may = parsed<Doc>(
+      await run(ctx, [
+        'invoice',
+        b.name,
+        '-p',
+        '2025-05-01..2025-05-31',
+        '-f',
+        'json',
+        '--dir',
+        directory,
+      ]),
+    )
+    assert.equal([may.openingBalance, may.closingBalance, may.lines], ['0', '0', []])
+  },
+)
 
 t('invoice escapes its HTML, which has no scripts or external resources', async (ctx) => {
   const folder = await ledgers(ctx)
@@ -252,7 +255,7 @@ t('balance shows the age, due date and value of a debt', async (ctx) => {
   assert.match(out, /\na\.example +b\.example +\d+ days +2025-07-14 +0\.35 +0\.09\n/)
 })
 
-t('invoice writes a usage record for each final claim', async (ctx) => {
+t('invoice --format ur writes a usage record for each final payment claim', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
   // Four core-hours on one core each, within an hour.
@@ -317,54 +320,60 @@ t(
   },
 )
 
-t('reputation from the daemon reflects an unpaid claim and evidence', async (ctx) => {
-  const { a, b, deal } = threeSites()
-  ran(deal, 100_000, dayMs)
-  const args = ['reputation', a.name, '--at', '2025-06-15', '--json', '--dir']
-  interface Doc {
-    readonly scorePermille: number
-    readonly total: { readonly kept: string; readonly failed: string }
-    readonly entries: readonly { readonly how: string; readonly index: number }[]
-    readonly evidence: readonly { readonly index: number }[]
-  }
-  const ask = async (): Promise<Doc | undefined> =>
-    parsed<readonly Doc[]>(await run(ctx, [...args, await nodeOf(ctx, b)]))[0]
-  assert.equal((await ask())?.total, { kept: '500000', failed: '0' })
-  tell(a, b, later({ kind: 'credit', to: b.name, at: start, limit: credits(1) }, 9 * dayMs))
-  const late = await ask()
-  assert.equal(
-    [late?.total, late?.entries.map(({ how }) => how)],
-    [{ kept: '500000', failed: '100000' }, ['unpaid', 'paid']],
-  )
-  tell(
-    b,
-    a,
-    later(
-      {
-        kind: 'evidence',
-        to: '*',
-        at: start,
-        accused: a.name,
-        epoch: 1,
-        proof: 'double_number',
-        doc: '0'.repeat(64),
-      } as never,
-      10 * dayMs,
-    ),
-  )
-  const proven = await ask()
-  assert.equal([proven?.scorePermille, proven?.evidence.length], [0, 1])
-})
+t(
+  'reputation from the daemon reflects an unpaid claim and evidence of misbehavior',
+  async (ctx) => {
+    const { a, b, deal } = threeSites()
+    ran(deal, 100_000, dayMs)
+    const args = ['reputation', a.name, '--at', '2025-06-15', '--json', '--dir']
+    interface Doc {
+      readonly scorePermille: number
+      readonly total: { readonly kept: string; readonly failed: string }
+      readonly entries: readonly { readonly how: string; readonly index: number }[]
+      readonly evidence: readonly { readonly index: number }[]
+    }
+    const ask = async (): Promise<Doc | undefined> =>
+      parsed<readonly Doc[]>(await run(ctx, [...args, await nodeOf(ctx, b)]))[0]
+    assert.equal((await ask())?.total, { kept: '500000', failed: '0' })
+    tell(a, b, later({ kind: 'credit', to: b.name, at: start, limit: credits(1) }, 9 * dayMs))
+    const late = await ask()
+    assert.equal(
+      [late?.total, late?.entries.map(({ how }) => how)],
+      [{ kept: '500000', failed: '100000' }, ['unpaid', 'paid']],
+    )
+    tell(
+      b,
+      a,
+      later(
+        {
+          kind: 'evidence',
+          to: '*',
+          at: start,
+          accused: a.name,
+          epoch: 1,
+          proof: 'double_number',
+          doc: '0'.repeat(64),
+        } as never,
+        10 * dayMs,
+      ),
+    )
+    const proven = await ask()
+    assert.equal([proven?.scorePermille, proven?.evidence.length], [0, 1])
+  },
+)
 
-t('an open challenge halves the reputation that the daemon reports', async (ctx) => {
-  const { a, b } = threeSites()
-  const args = ['reputation', a.name, '--at', '2025-06-15', '--dir']
-  const before = await run(ctx, [...args, await nodeOf(ctx, b)])
-  const { out } = await run(ctx, [...args, await nodeOf(ctx, b, a.name)])
-  assert.match(before.out, /score {3}512 of/)
-  assert.match(out, /score {3}256 of/)
-  assert.match(out, 'halved: it has not proven that a head shown to others')
-})
+t(
+  "a site's reputation is halved while it fails to prove that its log is consistent",
+  async (ctx) => {
+    const { a, b } = threeSites()
+    const args = ['reputation', a.name, '--at', '2025-06-15', '--dir']
+    const before = await run(ctx, [...args, await nodeOf(ctx, b)])
+    const { out } = await run(ctx, [...args, await nodeOf(ctx, b, a.name)])
+    assert.match(before.out, /score {3}512 of/)
+    assert.match(out, /score {3}256 of/)
+    assert.match(out, 'halved: it has not proven that a head shown to others')
+  },
+)
 
 t('rejects invalid arguments with a message that states what was expected', async (ctx) => {
   const folder = await ledgers(ctx)

@@ -9,7 +9,7 @@ import { credits, say, start } from '../../protocol/rules/ledger/sites.ts'
 import { run } from '../fixture-node.ts'
 import { dayMs, exported, later, threeSites } from './three-sites.ts'
 
-const t = suite('opening ledgers')
+const t = suite('reading exported ledgers')
 
 /** Returns the minimal command object that reading requires. */
 function reader(): Command {

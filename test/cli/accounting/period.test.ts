@@ -3,7 +3,7 @@
 import { allTime, parseDay, parsePeriod, periodText } from '../../../cli/accounting/period.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('period')
+const t = suite('parsing of accounting periods')
 
 t('parses months and days, and includes the last day', () => {
   const day = 86_400_000
@@ -19,7 +19,7 @@ t('parses months and days, and includes the last day', () => {
   assert.equal(parseDay('1970-01-01'), 0)
 })
 
-t('rejects an invalid period with the expected format', () => {
+t('rejects an invalid period, and states the expected format', () => {
   for (const text of [
     '',
     '2026',

@@ -10,7 +10,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, refused, run } from '../fixture-node.ts'
 import { activeJob } from '../fixtures.ts'
 
-const usage = suite('usage errors')
+const usage = suite('command-line usage errors')
 
 usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
   const cases: readonly (readonly [args: readonly string[], words: string])[] = [
@@ -94,7 +94,7 @@ usage('are wrapped to the terminal width without splitting commands', async (ctx
   }
 })
 
-const help = suite('help')
+const help = suite('gridnode help')
 
 help('has a page for each command and topic, within 80 columns', async (ctx) => {
   const overview = await run(ctx, ['help', '--all'])
@@ -118,7 +118,7 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
   }
 })
 
-help('lists ten commands on one screen, and all with --all', async (ctx) => {
+help('lists ten main commands on one screen, and every command with --all', async (ctx) => {
   const { out } = await run(ctx, ['help'], { columns: 80 })
   assert.equal(
     out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
@@ -143,37 +143,40 @@ help('shows subcommands, option headings and aliases', async (ctx) => {
   assert.match(submit, /^ {6}--at-most +same as --max-price$/m)
 })
 
-const aliases = suite('aliases')
+const aliases = suite('command aliases')
 
-aliases('aliases and grouped commands send the same request as the released form', async (ctx) => {
-  const pairs = [
-    ['sites', 'offers'],
-    ['sites list', 'offers'],
-    ['sites peers', 'peers'],
-    ['billing ledger entries', 'ledger entries'],
-    ['audit site b.example', 'audit b.example'],
-    ['audit receipt 4', 'ledger receipt 4'],
-    ['audit admin-log', 'acts'],
-    ['users', 'people'],
-    ['users remove eve', 'people forget eve'], // verbatim
-    ['jobs --unfinished', 'status --open'],
-    ['guests cancel 7 --reason x', 'guests end 7 --reason x'],
-    ['kill 3f2a', 'cancel 3f2a'],
-    ['download 3f2a', 'fetch 3f2a'],
-    ['invite --expires-in 2d', 'invite --valid 2d'],
-  ]
-  const { directory, asked } = await fixtureNode(ctx, {})
-  const requestsOf = async (line: string): Promise<unknown> => {
-    const [name = '', ...rest] = line.split(' ')
-    const before = asked.length
-    const { err } = await run(ctx, [name, '--dir', directory, ...rest])
-    assert.ok(asked.length > before, `${line}: ${err}`)
-    return asked.slice(before)
-  }
-  for (const [alias = '', released = ''] of pairs) {
-    assert.equal(await requestsOf(alias), await requestsOf(released), alias)
-  }
-})
+aliases(
+  'an alias or grouped command sends the same request as the original command name',
+  async (ctx) => {
+    const pairs = [
+      ['sites', 'offers'],
+      ['sites list', 'offers'],
+      ['sites peers', 'peers'],
+      ['billing ledger entries', 'ledger entries'],
+      ['audit site b.example', 'audit b.example'],
+      ['audit receipt 4', 'ledger receipt 4'],
+      ['audit admin-log', 'acts'],
+      ['users', 'people'],
+      ['users remove eve', 'people forget eve'], // verbatim
+      ['jobs --unfinished', 'status --open'],
+      ['guests cancel 7 --reason x', 'guests end 7 --reason x'],
+      ['kill 3f2a', 'cancel 3f2a'],
+      ['download 3f2a', 'fetch 3f2a'],
+      ['invite --expires-in 2d', 'invite --valid 2d'],
+    ]
+    const { directory, asked } = await fixtureNode(ctx, {})
+    const requestsOf = async (line: string): Promise<unknown> => {
+      const [name = '', ...rest] = line.split(' ')
+      const before = asked.length
+      const { err } = await run(ctx, [name, '--dir', directory, ...rest])
+      assert.ok(asked.length > before, `${line}: ${err}`)
+      return asked.slice(before)
+    }
+    for (const [alias = '', released = ''] of pairs) {
+      assert.equal(await requestsOf(alias), await requestsOf(released), alias)
+    }
+  },
+)
 
 aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ctx) => {
   const cwd = ctx.tmp()
@@ -198,13 +201,21 @@ aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ct
 
 const node = suite('access to the daemon')
 
-node('a failed start suggests a command for the selected site', async (ctx) => {
-  const directory = join(ctx.tmp(), 'b')
-  assert.equal((await run(ctx, ['init', '--dir', directory, '--cores', '1', 'b.example'])).code, 0)
-  const ran = await run(ctx, ['start', '--dir', directory], { env: { GRIDNODE_DIR: '/elsewhere' } })
-  assert.equal(ran.code, 1)
-  assert.match(ran.err, `'gridnode join --dir ${directory} TOKEN'`)
-})
+node(
+  'start on a site that has not joined suggests a join command with the same --dir',
+  async (ctx) => {
+    const directory = join(ctx.tmp(), 'b')
+    assert.equal(
+      (await run(ctx, ['init', '--dir', directory, '--cores', '1', 'b.example'])).code,
+      0,
+    )
+    const ran = await run(ctx, ['start', '--dir', directory], {
+      env: { GRIDNODE_DIR: '/elsewhere' },
+    })
+    assert.equal(ran.code, 1)
+    assert.match(ran.err, `'gridnode join --dir ${directory} TOKEN'`)
+  },
+)
 
 node('a stopped daemon causes exit code 3 and a hint on how to start it', async (ctx) => {
   const directory = ctx.tmp()
@@ -256,7 +267,7 @@ node(
   },
 )
 
-const processes = suite('as a process')
+const processes = suite('the CLI as a process')
 
 const main = join(import.meta.dirname, '../../../cli/main.ts')
 
@@ -305,7 +316,7 @@ processes('exits quietly when the reader closes the pipe', async (ctx) => {
   assert.equal([ran.code, ran.err], [0, ''])
 })
 
-processes('waits for a token that arrives late on a pipe', (ctx) => {
+processes('join waits for an invitation token that arrives late on standard input', (ctx) => {
   const env = { HOME: ctx.tmp(), NODE: process.execPath, MAIN: main, PATH: process.env['PATH'] }
   const line = '(sleep 1; echo no-token) | "$NODE" "$MAIN" join --dir nowhere -'
   const ran = spawnSync('/bin/sh', ['-c', line], {
@@ -318,7 +329,7 @@ processes('waits for a token that arrives late on a pipe', (ctx) => {
   assert.match(ran.stderr, 'gridnode: ')
 })
 
-processes('loads no package and no other command to run status', async (ctx) => {
+processes('status loads no npm package and no code of other commands', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [activeJob] } })
   const list = join(ctx.tmp(), 'list.mjs')
   writeFileSync(

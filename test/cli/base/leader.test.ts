@@ -12,7 +12,7 @@ import { machineLabel } from '../../../node/site/failover/token-name.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { rawClient } from '../../raw-client.ts'
 
-const t = suite('commands find the leader')
+const t = suite('commands during daemon failover')
 
 interface Situation {
   readonly holder: string
@@ -60,13 +60,16 @@ const [here, there] = [`${machineLabel(hostname())}-7-ab`, 'other-head-7-ab']
 const waiting = 'a.example changes its leader; waiting\n'
 const notRunning = '3: the daemon of DIR is not running.'
 
-t('a command reports a leader on another machine', async (ctx) => {
-  const expected = '3: a.example is led by other-head. Run this there'
-  assert.equal(await outcome(ctx, { holder: there, isAlive: true }), expected)
-  assert.equal(await outcome(ctx, { holder: there, retries: false }), expected)
-})
+t(
+  "a command fails and names the leader's machine if the leading daemon runs elsewhere",
+  async (ctx) => {
+    const expected = '3: a.example is led by other-head. Run this there'
+    assert.equal(await outcome(ctx, { holder: there, isAlive: true }), expected)
+    assert.equal(await outcome(ctx, { holder: there, retries: false }), expected)
+  },
+)
 
-t('a command waits for a takeover on its own machine', async (ctx) => {
+t('a command waits while a daemon on the local machine is taking over as leader', async (ctx) => {
   const opensAfterMs = 20_000
   assert.equal(await outcome(ctx, { holder: here, isAlive: true, opensAfterMs }), `${waiting}ok`)
   assert.equal(

@@ -9,7 +9,7 @@ import { unreachable } from '../../../cli/base/failure.ts'
 import { processTerminal } from '../../../cli/base/terminal.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
-const t = suite('reconnection')
+const t = suite('reconnection of commands to the daemon')
 const limitMs = 30 * 60_000
 
 /** The daemon is down until `serve` is called. Time is simulated. */
@@ -42,15 +42,18 @@ function openSite(ctx: Context, onSleep: () => unknown = () => {}) {
   return { directory, seen, serve, client: siteClient({ directory, terminal, isLocal: true }) }
 }
 
-t('only a command that waits for a job waits for a local daemon, for 30 minutes', async (ctx) => {
-  const { client, seen } = openSite(ctx)
-  await assert.rejects(client.call('GET /v1/info'), /no site found/)
-  assert.equal(seen, { nowMs: 0, printed: '' })
-  client.awaitJob()
-  await assert.rejects(client.call('GET /v1/info'), /The job is not affected/)
-  assert.ok(seen.nowMs >= limitMs && seen.nowMs <= limitMs + 2_000)
-  assert.match(seen.printed, /^waiting up to 30 minutes for the daemon \(.*\)\n$/)
-})
+t(
+  'a command waits 30 minutes for a stopped local daemon, but only while it awaits a job',
+  async (ctx) => {
+    const { client, seen } = openSite(ctx)
+    await assert.rejects(client.call('GET /v1/info'), /no site found/)
+    assert.equal(seen, { nowMs: 0, printed: '' })
+    client.awaitJob()
+    await assert.rejects(client.call('GET /v1/info'), /The job is not affected/)
+    assert.ok(seen.nowMs >= limitMs && seen.nowMs <= limitMs + 2_000)
+    assert.match(seen.printed, /^waiting up to 30 minutes for the daemon \(.*\)\n$/)
+  },
+)
 
 t('temporary failures are retried, unless the request may have taken effect', async (ctx) => {
   const { client, seen, serve } = openSite(ctx)
@@ -65,25 +68,31 @@ t('temporary failures are retried, unless the request may have taken effect', as
   )
 })
 
-t('an interrupt or the deletion of the site ends the wait', async (ctx) => {
-  const stop = new AbortController()
-  const interrupted = openSite(ctx, () => stop.abort())
-  const deleted = openSite(ctx, () => rmSync(deleted.directory, { recursive: true }))
-  interrupted.client.awaitJob(stop.signal)
-  deleted.client.awaitJob()
-  for (const { client, seen } of [interrupted, deleted]) {
-    await assert.rejects(client.call('GET /v1/info'), /no site found/)
-    assert.equal(seen.nowMs, 250)
-  }
-})
+t(
+  'an interrupt or the deletion of the site directory stops the wait for the daemon',
+  async (ctx) => {
+    const stop = new AbortController()
+    const interrupted = openSite(ctx, () => stop.abort())
+    const deleted = openSite(ctx, () => rmSync(deleted.directory, { recursive: true }))
+    interrupted.client.awaitJob(stop.signal)
+    deleted.client.awaitJob()
+    for (const { client, seen } of [interrupted, deleted]) {
+      await assert.rejects(client.call('GET /v1/info'), /no site found/)
+      assert.equal(seen.nowMs, 250)
+    }
+  },
+)
 
-t('a polling caller has the same time limit, which each response resets', async (ctx) => {
-  const { client, seen, serve } = openSite(ctx)
-  const down = unreachable('down')
-  assert.equal([await client.tolerates(down), await client.tolerates(new Error())], [true, false])
-  seen.nowMs += limitMs
-  assert.equal(await client.tolerates(down), false)
-  await serve('not_found')
-  await assert.rejects(client.call('GET /v1/jobs/:id', { id: '1' }), /not_found/)
-  assert.equal(await client.tolerates(down), true)
-})
+t(
+  "a polling command tolerates an outage for 30 minutes since the daemon's last response",
+  async (ctx) => {
+    const { client, seen, serve } = openSite(ctx)
+    const down = unreachable('down')
+    assert.equal([await client.tolerates(down), await client.tolerates(new Error())], [true, false])
+    seen.nowMs += limitMs
+    assert.equal(await client.tolerates(down), false)
+    await serve('not_found')
+    await assert.rejects(client.call('GET /v1/jobs/:id', { id: '1' }), /not_found/)
+    assert.equal(await client.tolerates(down), true)
+  },
+)

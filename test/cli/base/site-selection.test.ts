@@ -20,45 +20,51 @@ import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts
 import { assert, eventually, suite } from '../../harness.ts'
 import { run } from '../fixture-node.ts'
 
-const t = suite('site selection')
+const t = suite('site selection by commands')
 
 const real = processTerminal()
 const remote = { key: 'ab'.repeat(32), addresses: ['127.0.0.1:1'], user: 'ada' }
 const tokenOf = (site: string): string =>
   encodeToken({ ...remote, site: site as SiteName, seed: new Uint8Array(32) })
 
-t('each source of the default site overrides the later ones', async (ctx) => {
-  const home = ctx.tmp()
-  const env: Record<string, string> = { HOME: home }
-  const selected = async (chosen?: string): Promise<string> => {
-    const site = await selectSite(chosen, { ...real, env })
-    return site.remote?.site ?? site.directory
-  }
-  const own = join(home, '.gridnode')
-  assert.equal(await selected(), own)
-  for (const [site, seconds] of [
-    ['a.example', 1],
-    ['b.example', 3],
-    ['c.example', 2],
-  ] as const) {
-    const directory = join(home, '.config/gridnode/sites', site)
-    mkdirSync(directory, { recursive: true })
-    writeFileSync(join(directory, 'door.toml'), formatRemoteSite({ ...remote, site }))
-    utimesSync(join(directory, 'door.toml'), seconds, seconds)
-  }
-  mkdirSync(own)
-  assert.equal(await selected(), 'b.example')
-  assert.equal(localSite(undefined, { ...real, env }, 'init').directory, own)
-  writeFileSync(join(own, 'gridnode.toml'), '')
-  assert.equal(await selected(), own)
-  env['GRIDNODE_DIR'] = join(home, 'variable')
-  assert.equal(await selected(), env['GRIDNODE_DIR'])
-  writeFileSync((env['GRIDNODE_TOKEN_FILE'] = join(home, 'token')), `${tokenOf('file.example')}\n`)
-  assert.equal(await selected(), 'file.example')
-  env['GRIDNODE_TOKEN'] = tokenOf('token.example')
-  assert.equal(await selected(), 'token.example')
-  assert.equal(await selected(own), own)
-})
+t(
+  'the site comes from --dir, a token, GRIDNODE_DIR, ~/.gridnode or a saved site, in that order',
+  async (ctx) => {
+    const home = ctx.tmp()
+    const env: Record<string, string> = { HOME: home }
+    const selected = async (chosen?: string): Promise<string> => {
+      const site = await selectSite(chosen, { ...real, env })
+      return site.remote?.site ?? site.directory
+    }
+    const own = join(home, '.gridnode')
+    assert.equal(await selected(), own)
+    for (const [site, seconds] of [
+      ['a.example', 1],
+      ['b.example', 3],
+      ['c.example', 2],
+    ] as const) {
+      const directory = join(home, '.config/gridnode/sites', site)
+      mkdirSync(directory, { recursive: true })
+      writeFileSync(join(directory, 'door.toml'), formatRemoteSite({ ...remote, site }))
+      utimesSync(join(directory, 'door.toml'), seconds, seconds)
+    }
+    mkdirSync(own)
+    assert.equal(await selected(), 'b.example')
+    assert.equal(localSite(undefined, { ...real, env }, 'init').directory, own)
+    writeFileSync(join(own, 'gridnode.toml'), '')
+    assert.equal(await selected(), own)
+    env['GRIDNODE_DIR'] = join(home, 'variable')
+    assert.equal(await selected(), env['GRIDNODE_DIR'])
+    writeFileSync(
+      (env['GRIDNODE_TOKEN_FILE'] = join(home, 'token')),
+      `${tokenOf('file.example')}\n`,
+    )
+    assert.equal(await selected(), 'file.example')
+    env['GRIDNODE_TOKEN'] = tokenOf('token.example')
+    assert.equal(await selected(), 'token.example')
+    assert.equal(await selected(own), own)
+  },
+)
 
 t('a token is never quoted in an error, nor inherited by a job', async (ctx) => {
   const token = tokenOf('a.example')
@@ -73,7 +79,7 @@ t('a token is never quoted in an error, nor inherited by a job', async (ctx) => 
   assert.equal([...sent.keys()], ['COLOR'])
 })
 
-t('`door.toml` allows comments, line breaks and unknown keys', () => {
+t('the remote site file door.toml allows comments, line breaks and unknown keys', () => {
   const text = `site = "a.example" # ours\nkey = "${remote.key}"\nnew = 1\naddresses = [\n  "a:1", # first\n  "ssh://a",\n]\n`
   const value = { site: 'a.example', key: remote.key, addresses: ['a:1', 'ssh://a'] }
   assert.equal(parseRemoteSite(text), { ok: true, value })
@@ -82,7 +88,7 @@ t('`door.toml` allows comments, line breaks and unknown keys', () => {
   }
 })
 
-t('lsof identifies the end of a loopback connection', async (ctx) => {
+t('lsof tells whether a loopback connection belongs to the current user', async (ctx) => {
   if (!['/usr/bin/lsof', '/usr/sbin/lsof'].some(existsSync)) ctx.skip('needs the program lsof')
   const server = createServer((socket) => socket.resume())
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { writeArchive } from '../../../cli/build/archive.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('archive')
+const t = suite('release archive')
 const root = join(import.meta.dirname, '../../..')
 
 t('contains everything that the program needs, including Node.js', async (ctx) => {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, run, type Ran } from '../fixture-node.ts'
 
-const explain = suite('explain')
+const explain = suite('gridnode explain')
 
 async function explained(ctx: Context, lines: string, ...args: readonly string[]): Promise<Ran> {
   const cwd = ctx.tmp()

@@ -10,7 +10,7 @@ import { offerRow, offerRows, peerRows } from '../fixtures.ts'
 
 const wide = { columns: 80 }
 
-const offers = suite('offers')
+const offers = suite('gridnode offers')
 
 offers('lists the sites within 80 columns, the local site first', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
@@ -53,7 +53,7 @@ offers('shows the current price of a loaded site next to its posted price', asyn
 })
 
 offers(
-  'shows several maximum task sizes if no queue has the highest of all limits',
+  'shows several maximum task sizes if no single queue is the largest in every limit',
   async (ctx) => {
     const largest = [
       { cores: 64, memoryMib: 65_536, walltimeSeconds: 3_600 },
@@ -116,14 +116,14 @@ offers('sends the --where expression to the daemon, and reports its rejection', 
   assert.equal(asked.length, 2)
 })
 
-offers('lists the names available in expressions without a daemon', async (ctx) => {
+offers('--attributes lists the names that expressions can use, without a daemon', async (ctx) => {
   const ran = await run(ctx, ['offers', '--attributes'], wide)
   assert.equal([ran.code, ran.err], [0, ''])
   assert.match(ran.out, /^cores_free +integer +free cores at the time of the offer$/m)
   assert.ok(ran.out.split('\n').every((line) => line.length <= 80 && !line.includes('…')))
 })
 
-const peers = suite('peers')
+const peers = suite('gridnode peers')
 
 peers('lists the peers with their credit limits and connection errors', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json: peerRows } })
@@ -153,7 +153,7 @@ peers('omits closed sites unless --all is given', async (ctx) => {
   assert.match((await run(ctx, ['peers', '--all', '--dir', directory], wide)).out, /^c\.example/m)
 })
 
-const ledger = suite('ledger')
+const ledger = suite('gridnode ledger')
 
 const summary: LedgerSummary = {
   site: 'a.example',
@@ -235,40 +235,43 @@ INDEX  KIND  FROM       TO         NO  STATEMENT     CONTENT
   ])
 })
 
-ledger('exports to a local directory, and grants credit', async (ctx) => {
-  skipIfRemote(ctx, 'an export into a directory')
-  const cwd = ctx.tmp()
-  const { directory, asked } = await fixtureNode(ctx, {
-    'POST /v1/ledger/export': ({ text }) => ({
-      json: { ...(JSON.parse(text) as object), entries: 5, rootHash: 'cd'.repeat(32) },
-    }),
-    'POST /v1/credit': { json: { sid: 'ef'.repeat(32) } },
-  })
-  const exported = await run(ctx, ['ledger', '--dir', directory, 'export', 'out'], { cwd })
-  assert.equal(
-    exported.out,
-    `\
+ledger(
+  "export writes the ledger to a local directory, and credit sets a site's credit limit",
+  async (ctx) => {
+    skipIfRemote(ctx, 'an export into a directory')
+    const cwd = ctx.tmp()
+    const { directory, asked } = await fixtureNode(ctx, {
+      'POST /v1/ledger/export': ({ text }) => ({
+        json: { ...(JSON.parse(text) as object), entries: 5, rootHash: 'cd'.repeat(32) },
+      }),
+      'POST /v1/credit': { json: { sid: 'ef'.repeat(32) } },
+    })
+    const exported = await run(ctx, ['ledger', '--dir', directory, 'export', 'out'], { cwd })
+    assert.equal(
+      exported.out,
+      `\
 5 entries written to ${join(cwd, 'out')}, root hash
   ${'cd'.repeat(32)}
 verify the export with: gridnode verify out
 `,
-  )
-  const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']
-  const given = await run(ctx, credit)
-  assert.equal(
-    given.out,
-    `\
+    )
+    const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']
+    const given = await run(ctx, credit)
+    assert.equal(
+      given.out,
+      `\
 b.example may owe this site up to 2.50 cr
   statement ${'ef'.repeat(32)}
 `,
-  )
-  assert.equal(
-    asked.map((one) => JSON.parse(one.text) as unknown),
-    [{ directory: join(cwd, 'out') }, { site: 'b.example', limit: '2500000' }],
-  )
-})
+    )
+    assert.equal(
+      asked.map((one) => JSON.parse(one.text) as unknown),
+      [{ directory: join(cwd, 'out') }, { site: 'b.example', limit: '2500000' }],
+    )
+  },
+)
 
-const invite = suite('invite')
+const invite = suite('gridnode invite')
 
 invite('prints only the token on stdout', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
@@ -287,7 +290,7 @@ invite('prints only the token on stdout', async (ctx) => {
   assert.equal(JSON.parse(asked[0]!.text), { valid_seconds: 7_200 })
 })
 
-const federation = suite('federation')
+const federation = suite('gridnode federation')
 
 federation('a policy without witnesses requires an explicit --quorum 0', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {

@@ -33,7 +33,7 @@ async function ask(
   return run(ctx, [name, '--dir', directory, ...rest], options)
 }
 
-const status = suite('status')
+const status = suite('gridnode status')
 
 status('lists jobs within 80 columns', async (ctx) => {
   const ran = await ask(ctx, { 'GET /v1/jobs': { json: [activeJob, doneJob] } }, ['status'])
@@ -111,35 +111,38 @@ status('reports when there are more jobs than it shows', async (ctx) => {
   )
 })
 
-status("warns when the job's allowance is nearly spent", async (ctx) => {
-  const allowance: AllowanceRow = {
-    project: 'physics',
-    gets: '100000000',
-    period: 'month',
-    beyond: 'stop',
-    spent: '91000000',
-    held: '0',
-    left: '9000000',
-    untilEpochMs: Date.UTC(2026, 3),
-    nearlySpent: { spent: '91000000', gets: '100000000' },
-  }
-  const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
-  const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
-  const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 spent'
-  assert.match(ran.out, `\n  allowance  ${words}\n`)
-  assert.match(
-    allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
-    'spent; its jobs have the lowest priority',
-  )
-  const jobs = [
-    { ...activeJob, allowance },
-    { ...activeJob, job: '3f2a00000002', allowance },
-    { ...activeJob, user: 'eve', allowance: { ...allowance, project: 'chemistry' } },
-  ]
-  const options = { columns: 100, env: { GRIDNODE_USER: activeJob.user } }
-  const list = await ask(ctx, { 'GET /v1/jobs': { json: jobs } }, ['status'], options)
-  assert.equal(list.out.split('\n').slice(4), [`nearly exhausted: ${words}`, ''])
-})
+status(
+  'warns when the spending allowance that a job is charged to is nearly exhausted',
+  async (ctx) => {
+    const allowance: AllowanceRow = {
+      project: 'physics',
+      gets: '100000000',
+      period: 'month',
+      beyond: 'stop',
+      spent: '91000000',
+      held: '0',
+      left: '9000000',
+      untilEpochMs: Date.UTC(2026, 3),
+      nearlySpent: { spent: '91000000', gets: '100000000' },
+    }
+    const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
+    const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
+    const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 spent'
+    assert.match(ran.out, `\n  allowance  ${words}\n`)
+    assert.match(
+      allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
+      'spent; its jobs have the lowest priority',
+    )
+    const jobs = [
+      { ...activeJob, allowance },
+      { ...activeJob, job: '3f2a00000002', allowance },
+      { ...activeJob, user: 'eve', allowance: { ...allowance, project: 'chemistry' } },
+    ]
+    const options = { columns: 100, env: { GRIDNODE_USER: activeJob.user } }
+    const list = await ask(ctx, { 'GET /v1/jobs': { json: jobs } }, ['status'], options)
+    assert.equal(list.out.split('\n').slice(4), [`nearly exhausted: ${words}`, ''])
+  },
+)
 
 status('shows one job in full', async (ctx) => {
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': { json: activeDetail } }, ['status', '3f2a'])
@@ -232,7 +235,7 @@ status("shows a peer's error message with its control characters masked", async 
   assert.equal(ran.err, 'gridnode: b.example says ?]0;owned??[2Jgone?and back\n')
 })
 
-const why = suite('why')
+const why = suite('gridnode why')
 
 why("shows each site's bid or refusal reason, best first", async (ctx) => {
   const routes = { ...here, [`GET /v1/jobs/${activeDetail.job}/why`]: { json: whyAnswer } }
@@ -258,7 +261,7 @@ round 1, soonest, open for 1s
   assert.equal(JSON.parse(json.out), whyAnswer)
 })
 
-why('shows the last three rounds, or the specified one', async (ctx) => {
+why('shows the last three auction rounds, or the one given by --round', async (ctx) => {
   const rounds = [1, 2, 3, 4, 5].map((round) => ({ ...whyAnswer.rounds[0]!, round, rows: [] }))
   const path = `GET /v1/jobs/${activeDetail.job}/why`
   const routes = { ...here, [path]: { json: { ...whyAnswer, rounds } } }
@@ -276,7 +279,7 @@ why('shows the last three rounds, or the specified one', async (ctx) => {
   )
 })
 
-const logs = suite('logs')
+const logs = suite('gridnode logs')
 
 const logRoutes: Routes = {
   'GET /v1/jobs/3f2a': { json: { ...activeDetail, taskRows: activeDetail.taskRows.slice(1, 3) } },
@@ -336,7 +339,7 @@ logs('reports when no task has started', async (ctx) => {
   assert.equal([ran.code, ran.err], [1, 'gridnode: no task of 3f2a91c0b7d4 has started: no bids\n'])
 })
 
-const cancel = suite('cancel')
+const cancel = suite('gridnode cancel')
 
 cancel("signs the request with the owner's key", async (ctx) => {
   const key = join(ctx.tmp(), 'user.key')
@@ -364,7 +367,7 @@ cancel("signs the request with the owner's key", async (ctx) => {
   )
 })
 
-cancel('continues after a job that cannot be cancelled', async (ctx) => {
+cancel('cancels the remaining jobs after one that cannot be cancelled', async (ctx) => {
   const routes: Routes = {
     'GET /v1/jobs/77aa': { json: failedDetail },
     [`POST /v1/jobs/${failedDetail.job}/cancel`]: refused(403, 'not_owner', 'it is of bob'),
@@ -388,7 +391,7 @@ cancel('reports a finished job as already finished, not as cancelled', async (ct
   assert.match(ran.out, 'has already finished (failed): ')
 })
 
-const fetching = suite('fetch')
+const fetching = suite('gridnode fetch')
 
 const results = [
   { path: 'stdout', sizeBytes: 3, executable: false },
@@ -461,7 +464,7 @@ fetching('fetches thousands of small files in a few requests', async (ctx) => {
   assert.equal([statSync(join(cwd, '2/9')).mode & 0o100, readdirSync(cwd).length], [0o100, 8])
 })
 
-fetching('writes both streams to the output file that the script specifies', async (ctx) => {
+fetching('writes stdout and stderr to the output file that the script specifies', async (ctx) => {
   const streams = { dialect: 'slurm', array: true, out: 'logs/%x_%a', error: '', join: false }
   const routes: Routes = {
     'GET /v1/jobs/3f2a': { json: { ...activeDetail, name: 'count', streams } },
@@ -484,7 +487,7 @@ fetching('writes both streams to the output file that the script specifies', asy
 })
 
 fetching(
-  'requests the tasks of a large array only if a file name contains their site',
+  'queries the tasks of a large array only if the output file pattern needs their site (%N)',
   async (ctx) => {
     for (const [out, name, questions] of [
       ['%a.%N', '300.c.example', 2],

@@ -9,7 +9,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, refused, run, type Ran, type Routes } from '../fixture-node.ts'
 import { activeDetail, activeJob } from '../fixtures.ts'
 
-const t = suite('job control')
+const t = suite('job control commands')
 
 interface Asked {
   readonly ran: Ran
@@ -39,7 +39,7 @@ const answer = (detail: string) => ({
 })
 const here: Routes = { 'GET /v1/jobs/3f2a': { json: activeDetail } }
 
-t('hold signs a request for the local home and prints the result', async (ctx) => {
+t('hold sends a signed request to the local site and prints the result', async (ctx) => {
   const routes = { ...here, 'POST /v1/ask': answer('held: 8 of 16 tasks here') }
   const { ran, notes } = await ask(ctx, routes, ['hold', '3f2a[7,3-4]'])
   assert.equal([ran.code, ran.err, ran.out], [0, '', 'job 3f2a91c0b7d4 held: 8 of 16 tasks here\n'])
@@ -48,7 +48,7 @@ t('hold signs a request for the local home and prints the result', async (ctx) =
   assert.equal([body['verb'], body['tasks'], body['job']], ['hold', '3-4,7', '3f2a91c0b7d4'])
 })
 
-t('a job of another home is located, and the request is sent there', async (ctx) => {
+t("a request for a job submitted at another site is sent to that job's home", async (ctx) => {
   let turn = 0
   const found = [
     { json: { kind: 'value', value: { site: 'a.example', job: '3f2a91c0b7d4' } } },
@@ -92,7 +92,7 @@ t('shows refusals from sites, and exits with 1', async (ctx) => {
   assert.equal([bad.ran.code, bad.notes.length], [2, 0])
 })
 
-t("alter sends the changes, and filters select the user's own open jobs", async (ctx) => {
+t("alter sends the changes, and filters select the user's own unfinished jobs", async (ctx) => {
   const jobs = [activeJob, { ...activeJob, job: '41bb00000000', name: 'other' }]
   const routes: Routes = {
     'GET /v1/jobs': ({ query }) => ({ json: jobs.filter(({ name }) => name === query['name']) }),
@@ -131,22 +131,25 @@ t("alter sends the changes, and filters select the user's own open jobs", async 
   assert.match(nothing.ran.err, 'no changes specified')
 })
 
-t('all matching jobs are listed in pages, also by a daemon of an earlier version', async () => {
-  const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
-  for (const knowsCursor of [true, false]) {
-    const call = async (
-      _: string,
-      { query }: { query: { skip?: number; before?: string; limit: number } },
-    ) => {
-      const { skip = 0, before, limit } = query
-      if (before && !knowsCursor) throw failure('malformed', 'unknown parameter before')
-      const first = before ? Number(before.split('-')[1]) + 1 : skip
-      return all.slice(first, first + limit)
+t(
+  'all matching jobs are fetched page by page, also from a daemon of an earlier gridnode version',
+  async () => {
+    const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
+    for (const knowsCursor of [true, false]) {
+      const call = async (
+        _: string,
+        { query }: { query: { skip?: number; before?: string; limit: number } },
+      ) => {
+        const { skip = 0, before, limit } = query
+        if (before && !knowsCursor) throw failure('malformed', 'unknown parameter before')
+        const first = before ? Number(before.split('-')[1]) + 1 : skip
+        return all.slice(first, first + limit)
+      }
+      const found = await allJobs({ client: () => ({ call }) } as unknown as Command, { name: 'x' })
+      assert.equal(
+        found.map(({ job }) => job),
+        all.map(({ job }) => job),
+      )
     }
-    const found = await allJobs({ client: () => ({ call }) } as unknown as Command, { name: 'x' })
-    assert.equal(
-      found.map(({ job }) => job),
-      all.map(({ job }) => job),
-    )
-  }
-})
+  },
+)

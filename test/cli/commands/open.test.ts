@@ -39,7 +39,7 @@ t('prints the port forwarding command when run in an ssh session', async (ctx) =
   assert.equal((await open(ctx, '', ['a b', 'c'])).ran.code, 2)
 })
 
-t('forwards only connections from its own account', async (ctx) => {
+t("forwards only connections from the user's own Unix account to the daemon", async (ctx) => {
   const path = join(ctx.tmp(), 'socket')
   const server = createServer((socket) => socket.end('hello')).listen(path)
   ctx.after(() => server.close())

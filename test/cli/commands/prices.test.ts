@@ -4,7 +4,7 @@ import type { PricesResponse } from '../../../protocol/api/prices.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureNode, run } from '../fixture-node.ts'
 
-const t = suite('prices')
+const t = suite('gridnode prices')
 
 const row = {
   name: 'default',
@@ -67,7 +67,7 @@ the first matching row applies; guests until mon 00:00 on at most 64 cores
   assert.equal(asked[0]?.query, { site: 'b.example' })
 })
 
-t('shows a single row and the reported limitations for an older site', async (ctx) => {
+t('shows one price row and its caveats for a site with an older gridnode version', async (ctx) => {
   const { offsetMinutes: _, guests: __, ...older } = answer
   const now = { ...answer.now, factorPermille: 1_000, askedCoreHour: '3000000' }
   const json = { ...older, now, rows: [row], reasons: ['prices for the queue big do not count'] }

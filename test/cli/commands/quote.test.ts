@@ -15,7 +15,7 @@ import {
   type RunOptions,
 } from '../fixture-node.ts'
 
-const t = suite('quote')
+const t = suite('gridnode quote')
 const hourMs = 3_600_000
 const localTime = new Date(fixtureEpochMs + 4 * hourMs).toString().slice(16, 21)
 
@@ -88,7 +88,7 @@ async function quote(
   return { ...ran, ...node }
 }
 
-t('shows the plans, and why other plans and sites are omitted', async (ctx) => {
+t('shows the placement plans, and why other plans and sites are omitted', async (ctx) => {
   const { code, out, asked, directory } = await quote(ctx, answer, '--budget', '200')
   assert.equal(code, 0)
   assert.equal(

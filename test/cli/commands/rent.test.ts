@@ -20,7 +20,7 @@ import {
 } from '../fixture-node.ts'
 import { activeDetail } from '../fixtures.ts'
 
-const t = suite('rent')
+const t = suite('gridnode rent')
 
 // A Wednesday and the following Friday, in the local time zone.
 const nowEpochMs = new Date(2030, 0, 16, 12).getTime()
@@ -108,7 +108,7 @@ async function rent(ctx: Context, args: string, scene: Scene = {}) {
   return { ...ran, asked, bookings, searches, directory }
 }
 
-t('[RENT-6] reserves the line that the user selects', async (ctx) => {
+t('[RENT-6] reserves the rental that the user selects from the table', async (ctx) => {
   const args = '--machines 4 --begin 2030-01-18T18:00 --start-by 2030-01-19T04:00'
   const info = { acceptsRentals: true, tellsOwners: true }
   const { code, out, err, bookings, searches } = await rent(ctx, args, { typed: '7\n2\n', info })
@@ -142,17 +142,20 @@ t('without a terminal or with --json, only prints the table', async (ctx) => {
   assert.equal([closed.code, closed.bookings], [1, []])
 })
 
-t('--at numbers the machines in its order, and -q prints only the id', async (ctx) => {
-  const args = '--at c.example=2 --at b.example=2 --take 1 -q --name demo job.sh x'
-  const { code, out, err, bookings } = await rent(ctx, args)
-  const { id, document, change } = bookings[0]!
-  assert.equal([code, out, err], [0, `${id}\n`, ''])
-  assert.equal([document.name, document.tasks, document.args], ['demo', '0-3', ['x']])
-  assert.equal(
-    [change?.rental?.machines.map((one) => String(one.site)), change?.notify],
-    [['c.example', 'b.example'], undefined],
-  )
-})
+t(
+  'machines are numbered in the order of the --at options, and -q prints only the id',
+  async (ctx) => {
+    const args = '--at c.example=2 --at b.example=2 --take 1 -q --name demo job.sh x'
+    const { code, out, err, bookings } = await rent(ctx, args)
+    const { id, document, change } = bookings[0]!
+    assert.equal([code, out, err], [0, `${id}\n`, ''])
+    assert.equal([document.name, document.tasks, document.args], ['demo', '0-3', ['x']])
+    assert.equal(
+      [change?.rental?.machines.map((one) => String(one.site)), change?.notify],
+      [['c.example', 'b.example'], undefined],
+    )
+  },
+)
 
 t('shows a new table if another user has booked first', async (ctx) => {
   const note = 'b.example: 0 of 4 machines are free. Nothing is rented, nothing is charged'
@@ -242,32 +245,35 @@ Try a later --start-by
   )
 })
 
-t('rejects invalid options, and an older daemon, before it searches', async (ctx) => {
-  for (const [args, message, scene] of [
-    ['--at b.example', '--at: expected SITE=N such as b.example=2, got b.example'],
-    ['--at b.example=1 --at b.example=1', '--at: b.example is specified twice'],
-    ['--at b.example=60 --at c.example=5', '--at: expected at most 64 machines, got 65'],
-    ['--at b.example=1 --machines 1', '--at and --machines are mutually exclusive'],
-    ['--machines 65', '--machines: expected a number from 1 to 64'],
-    ['--begin now+2hours --start-by now+1hour', '--start-by is before --begin'],
-    ['--begin 2029-01-01T10:00', '--begin: 2029-01-01 10:00 is in the past'],
-    ['--array 1-4', 'a rental cannot have --array: use --machines'],
-    [
-      'job.sh',
-      "use --machines; remove the script's directive",
-      { script: '#!/bin/sh\n#SBATCH -a 1-4\n' },
-    ],
-    ['missing.sh', 'to run a command, use: rent -- missing.sh'],
-    ['--take 1', '(version 1.0) does not support rentals', { info: {} }],
-  ] as const) {
-    const { code, err, searches } = await rent(ctx, args, scene)
-    assert.match(err, message)
-    assert.equal([code, searches], [scene && 'info' in scene ? 1 : 2, []])
-  }
-  assert.match((await rent(ctx, '--take 3')).err, "--take: expected 1 to 2, got '3'")
-})
+t(
+  'fails before searching if an option is invalid or the daemon does not support rentals',
+  async (ctx) => {
+    for (const [args, message, scene] of [
+      ['--at b.example', '--at: expected SITE=N such as b.example=2, got b.example'],
+      ['--at b.example=1 --at b.example=1', '--at: b.example is specified twice'],
+      ['--at b.example=60 --at c.example=5', '--at: expected at most 64 machines, got 65'],
+      ['--at b.example=1 --machines 1', '--at and --machines are mutually exclusive'],
+      ['--machines 65', '--machines: expected a number from 1 to 64'],
+      ['--begin now+2hours --start-by now+1hour', '--start-by is before --begin'],
+      ['--begin 2029-01-01T10:00', '--begin: 2029-01-01 10:00 is in the past'],
+      ['--array 1-4', 'a rental cannot have --array: use --machines'],
+      [
+        'job.sh',
+        "use --machines; remove the script's directive",
+        { script: '#!/bin/sh\n#SBATCH -a 1-4\n' },
+      ],
+      ['missing.sh', 'to run a command, use: rent -- missing.sh'],
+      ['--take 1', '(version 1.0) does not support rentals', { info: {} }],
+    ] as const) {
+      const { code, err, searches } = await rent(ctx, args, scene)
+      assert.match(err, message)
+      assert.equal([code, searches], [scene && 'info' in scene ? 1 : 2, []])
+    }
+    assert.match((await rent(ctx, '--take 3')).err, "--take: expected 1 to 2, got '3'")
+  },
+)
 
-t('shell and exec report when a rental begins', async (ctx) => {
+t('shell and exec fail before a rental begins, and report its start time', async (ctx) => {
   const startEpochMs = fixtureEpochMs + 190 * 60_000 + 20_000
   const rental = { startEpochMs, endEpochMs: startEpochMs + 1, confirmed: true }
   const { job } = activeDetail

@@ -14,7 +14,7 @@ import { skipIfRemote } from '../../e2e/remote/switch.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureEpochMs, fixtureNode, run } from '../fixture-node.ts'
 
-const t = suite('site commands')
+const t = suite('site administration commands')
 
 const well: HealthResponse = {
   site: 'a.example',
@@ -306,36 +306,39 @@ t('report prints an HTML page without scripts, and escapes user text', async (ct
   assert.equal(/<script|<img|<link|url\(|https?:/.exec(out), null)
 })
 
-t('report groups by job, and includes the usage of older jobs', async (ctx) => {
-  const json: ReportResponse = {
-    site: 'a.example',
-    scope: 'own',
-    by: ['job', 'name', 'project', 'site'],
-    since: '2026-01',
-    rows: [
-      {
-        of: ['3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
-        ...sums,
-        amount: '36300000',
-      },
-    ],
-    total: { ...sums, amount: '36300000' },
-    unlisted: { ...sums, tasks: 1, amount: '2500000' },
-  }
-  const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
-  const words = ['report', '--dir', directory, '--by', 'job']
-  const text = await run(ctx, words, { columns: 100 })
-  assert.equal([text.code, text.err, asked[0]?.query['by']], [0, '', 'job'])
-  assert.match(text.out, /^JOB +NAME +PROJECT +SITE +TASKS +CORE-HOURS +CREDITS\n/)
-  assert.match(text.out, /^3db7c01a22e94f10 +fit +physics +b\.example +3 +1\.50 +36\.30\n/m)
-  assert.match(
-    text.out,
-    '\n1 more task costing 2.50, from jobs that are not recorded individually\n',
-  )
-  const csv = await run(ctx, [...words, '-f', 'csv'])
-  assert.match(csv.out, /^job,name,project,site,tasks,.*\r\n"3db7c01a22e94f10","fit","physics",/)
-  assert.equal((await run(ctx, [...words, '--for', 'here'])).code, 2)
-})
+t(
+  'report --by job lists each job, and sums the usage of jobs not recorded individually',
+  async (ctx) => {
+    const json: ReportResponse = {
+      site: 'a.example',
+      scope: 'own',
+      by: ['job', 'name', 'project', 'site'],
+      since: '2026-01',
+      rows: [
+        {
+          of: ['3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
+          ...sums,
+          amount: '36300000',
+        },
+      ],
+      total: { ...sums, amount: '36300000' },
+      unlisted: { ...sums, tasks: 1, amount: '2500000' },
+    }
+    const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
+    const words = ['report', '--dir', directory, '--by', 'job']
+    const text = await run(ctx, words, { columns: 100 })
+    assert.equal([text.code, text.err, asked[0]?.query['by']], [0, '', 'job'])
+    assert.match(text.out, /^JOB +NAME +PROJECT +SITE +TASKS +CORE-HOURS +CREDITS\n/)
+    assert.match(text.out, /^3db7c01a22e94f10 +fit +physics +b\.example +3 +1\.50 +36\.30\n/m)
+    assert.match(
+      text.out,
+      '\n1 more task costing 2.50, from jobs that are not recorded individually\n',
+    )
+    const csv = await run(ctx, [...words, '-f', 'csv'])
+    assert.match(csv.out, /^job,name,project,site,tasks,.*\r\n"3db7c01a22e94f10","fit","physics",/)
+    assert.equal((await run(ctx, [...words, '--for', 'here'])).code, 2)
+  },
+)
 
 t('report writes a usage record for each job, and notes jobs without one', async (ctx) => {
   const json: ReportResponse = {

@@ -35,7 +35,7 @@ import {
   type Routes,
 } from '../fixture-node.ts'
 
-const submit = suite('submit')
+const submit = suite('gridnode submit')
 
 interface Bench {
   readonly node: FixtureNode
@@ -131,17 +131,20 @@ submit('signs a script with its directives, which the command line overrides', a
   })
 })
 
-submit('notes when a submit option is passed to the script instead', async (ctx) => {
-  const at = await bench(ctx)
-  script(at, 'job.sh', 'true')
-  const slip = await at.submit('job.sh', '--wait')
-  assert.equal([slip.code, at.document().args], [0, ['--wait']])
-  assert.equal(
-    slip.err,
-    'note: --wait is passed to job.sh; options for submit must precede the script\n',
-  )
-  assert.equal((await at.submit('job.sh', '--its-own', '-w')).err, '')
-})
+submit(
+  'warns that a submit option placed after the script is passed to the script',
+  async (ctx) => {
+    const at = await bench(ctx)
+    script(at, 'job.sh', 'true')
+    const slip = await at.submit('job.sh', '--wait')
+    assert.equal([slip.code, at.document().args], [0, ['--wait']])
+    assert.equal(
+      slip.err,
+      'note: --wait is passed to job.sh; options for submit must precede the script\n',
+    )
+    assert.equal((await at.submit('job.sh', '--its-own', '-w')).err, '')
+  },
+)
 
 submit('sends the files that a scheduler script names, and returns all results', async (ctx) => {
   const at = await bench(ctx)
@@ -190,16 +193,19 @@ submit('creates the user key once, readable only by its owner, and reuses it', a
   assert.match(open.err, /is accessible to other users \(mode 644, expected 600\)/)
 })
 
-submit('reads an input with = as a file name, unless the part before it exists', async (ctx) => {
-  const at = await bench(ctx)
-  for (const name of ['a=b.txt', 'c', 'c=d.txt']) writeFileSync(join(at.cwd, name), name)
-  assert.equal((await at.submit('--in', 'a=b.txt', '--in', 'c=d.txt', '--', 'ls')).err, '')
-  const { files } = manifestOf(at.node, at.document().inputs)
-  assert.equal(
-    files.map(({ path, sizeBytes }) => `${path} ${sizeBytes}`),
-    ['a=b.txt 7', 'd.txt 1'],
-  )
-})
+submit(
+  '--in A=B renames A to B if the file A exists, and otherwise names the file A=B',
+  async (ctx) => {
+    const at = await bench(ctx)
+    for (const name of ['a=b.txt', 'c', 'c=d.txt']) writeFileSync(join(at.cwd, name), name)
+    assert.equal((await at.submit('--in', 'a=b.txt', '--in', 'c=d.txt', '--', 'ls')).err, '')
+    const { files } = manifestOf(at.node, at.document().inputs)
+    assert.equal(
+      files.map(({ path, sizeBytes }) => `${path} ${sizeBytes}`),
+      ['a=b.txt 7', 'd.txt 1'],
+    )
+  },
+)
 
 submit('sends each distinct chunk once, and only if the daemon lacks it', async (ctx) => {
   const at = await bench(ctx)
@@ -236,7 +242,7 @@ submit('sends each distinct chunk once, and only if the daemon lacks it', async 
 })
 
 submit(
-  'uploads thousands of small files in a few requests, or singly to an older daemon',
+  'uploads thousands of small files in a few requests, or singly if the daemon lacks batching',
   async (ctx) => {
     const at = await bench(ctx)
     mkdirSync(join(at.cwd, 'data'))

@@ -22,7 +22,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('pruned ledgers')
+const t = suite('verification of pruned ledgers')
 
 interface World {
   readonly home: TestSite
@@ -78,7 +78,7 @@ function brief({ findings }: VerifyReport): (readonly [number | undefined, strin
 }
 
 t(
-  'a pruned log verifies from the reported entry, with the balances of the full log',
+  'a pruned log verifies from its snapshot onward, with the same balances as the full log',
   async (ctx) => {
     const { whole, pruned, other, from } = await world(ctx.tmp())
     const [all, part] = [await verify(whole, other), await verify(pruned, other)]
@@ -102,7 +102,7 @@ t('a pruned log fails verification without its snapshot', async (ctx) => {
   assert.match(report.findings[0]?.detail ?? '', /tile\/entries\/000 is missing/)
 })
 
-t('detects a state file that does not match the snapshot', async (ctx) => {
+t('detects a snapshot file that does not match the snapshot entry in the log', async (ctx) => {
   const { pruned, from } = await world(ctx.tmp())
   const path = `snapshot/${from}`
   const book = Buffer.from(pruned.get(path) as Uint8Array).toString()
@@ -116,7 +116,7 @@ t('detects a state file that does not match the snapshot', async (ctx) => {
   ])
 })
 
-t('detects a change to any hash below the snapshot or to any remaining entry', async (ctx) => {
+t('detects a change to any hash of the pruned entries or to any remaining entry', async (ctx) => {
   const { pruned } = await world(ctx.tmp())
   for (const [path, bytes] of pruned) {
     if (path.startsWith('snapshot/')) continue

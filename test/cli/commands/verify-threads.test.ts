@@ -16,7 +16,7 @@ import type { Sid } from '../../../protocol/base/ids.ts'
 import { writeLogs } from '../../bench/ledger-log.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('verify on threads')
+const t = suite('multithreaded ledger verification')
 
 async function onThreads(threads: number, ...directories: string[]): Promise<VerifyReport> {
   return verifyLogs(directories.map(directoryFiles), { threads })
@@ -95,7 +95,7 @@ t('stops when it is aborted, and leaves no thread running', async (ctx) => {
   await assert.rejects(ended, /told to/)
 })
 
-t('a closed pool rejects pending and new batches', async () => {
+t('a closed thread pool rejects pending and new batches of signatures', async () => {
   const pool = openSignaturePool(1)
   const key = keyPairFromSeed(sha256('key'))
   const bytes = Buffer.from('a text')
@@ -113,7 +113,7 @@ t('a closed pool rejects pending and new batches', async () => {
   await assert.rejects(pool.check(batch), /thread exited/)
 })
 
-t('the on-disk records behave like a map for any order of operations', () => {
+t('the store that spills records to disk behaves like a map for any order of operations', () => {
   const spill = openSpill({ recordsMax: 16 })
   const isDead = (value: unknown): boolean => (value as { dead: boolean }).dead
   const records = spill.recordsOf('ledgerHolds', isDead)
@@ -149,7 +149,7 @@ t('the on-disk records behave like a map for any order of operations', () => {
   spill.close()
 })
 
-t('the cache of known notes has no false positives, and fills to its capacity', () => {
+t('the cache of verified signatures has no false positives, and fills to its capacity', () => {
   const known = openKnownNotes(100)
   const of = (at: number): Uint8Array =>
     known.fingerprint({

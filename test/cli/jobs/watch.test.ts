@@ -79,21 +79,24 @@ results: gridnode fetch --dir ${directory} ${job}
   )
 })
 
-watch('reports the first award and the first results of an array from each site', async (ctx) => {
-  const contract = 'aaaabbbbccccdddd'
-  const events = Array.from({ length: 9 }, (_, task): JobEvent[] => [
-    { kind: 'award', site: 'b.example', contract, tasks: String(task) },
-    { kind: 'transfer', direction: 'out', site: 'b.example', bytesDone: task, bytesTotal: task },
-  ]).flat()
-  const { directory } = await node(ctx, lines(...events, story.at(-1)))
-  const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
-  assert.equal(ran.err.match(/awarded: .*|results from .*/g), [
-    'awarded: task 0 to b.example',
-    'results from b.example: 0 B',
-  ])
-})
+watch(
+  'for an array, reports only the first award to each site and its first results',
+  async (ctx) => {
+    const contract = 'aaaabbbbccccdddd'
+    const events = Array.from({ length: 9 }, (_, task): JobEvent[] => [
+      { kind: 'award', site: 'b.example', contract, tasks: String(task) },
+      { kind: 'transfer', direction: 'out', site: 'b.example', bytesDone: task, bytesTotal: task },
+    ]).flat()
+    const { directory } = await node(ctx, lines(...events, story.at(-1)))
+    const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
+    assert.equal(ran.err.match(/awarded: .*|results from .*/g), [
+      'awarded: task 0 to b.example',
+      'results from b.example: 0 B',
+    ])
+  },
+)
 
-watch('omits unsuccessful rounds, and sites that the job excludes', async (ctx) => {
+watch('omits auction rounds without bids, and sites that the job excludes', async (ctx) => {
   const [round] = whyAnswer.rounds
   const detail = 'the site takes no new work'
   const inVain = { site: 'a.example', verdict: 'unfit', reason: 'draining', detail } as const

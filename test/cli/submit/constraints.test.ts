@@ -85,20 +85,23 @@ t('an invalid constraint is a usage error, and no job is submitted', async (ctx)
   )
 })
 
-t('notification options are sent as constraints if the site sends notifications', async (ctx) => {
-  const options = ['--notify', 'fail,end', '--notify-to', 'ada@uni.example']
-  const node = await bench(ctx, { tellsOwners: true })
-  const ran = await submit(ctx, node, ...options)
-  assert.equal([ran.code, ran.err], [0, ''])
-  assert.equal(wished(node).change, { notify: ['end', 'fail'], notify_to: 'ada@uni.example' })
-  const silent = await bench(ctx)
-  const said = await submit(ctx, silent, ...options)
-  assert.equal(said.code, 0)
-  assert.match(said.err, 'this site does not send notifications')
-  const posted = silent.asked.filter(({ path }) => path === '/v1/jobs')
-  assert.equal(
-    posted.map(({ text }) => text.startsWith('{')),
-    [false],
-    'only the job is sent',
-  )
-})
+t(
+  'notification options are sent with the job only if the site sends notifications',
+  async (ctx) => {
+    const options = ['--notify', 'fail,end', '--notify-to', 'ada@uni.example']
+    const node = await bench(ctx, { tellsOwners: true })
+    const ran = await submit(ctx, node, ...options)
+    assert.equal([ran.code, ran.err], [0, ''])
+    assert.equal(wished(node).change, { notify: ['end', 'fail'], notify_to: 'ada@uni.example' })
+    const silent = await bench(ctx)
+    const said = await submit(ctx, silent, ...options)
+    assert.equal(said.code, 0)
+    assert.match(said.err, 'this site does not send notifications')
+    const posted = silent.asked.filter(({ path }) => path === '/v1/jobs')
+    assert.equal(
+      posted.map(({ text }) => text.startsWith('{')),
+      [false],
+      'only the job is sent',
+    )
+  },
+)

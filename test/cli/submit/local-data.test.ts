@@ -67,16 +67,19 @@ local('[DATA-2] --each and {task} assign local files to tasks', async (ctx) => {
   assert.match((await at.command('submit', '--each=p-*', 'job.sh')).err, 'mutually exclusive')
 })
 
-local('a file whose name looks like the new syntax is sent as before', async (ctx) => {
-  const at = await dataBench(ctx)
-  const names = ['a,name=b', 'data:x', 'p-{task}', 'r,readonly']
-  writeFiles(at.cwd, Object.fromEntries(names.map((name) => [name, name])))
-  const { document, paths } = await at.submit(
-    '--in=a,name=b=c',
-    ...names.slice(1).map((name) => `--in=${name}`),
-  )
-  assert.equal([document.data, paths], [undefined, ['c', ...names.slice(1)]])
-})
+local(
+  'a local file named like input syntax, such as data:x or p-{task}, is sent as a plain file',
+  async (ctx) => {
+    const at = await dataBench(ctx)
+    const names = ['a,name=b', 'data:x', 'p-{task}', 'r,readonly']
+    writeFiles(at.cwd, Object.fromEntries(names.map((name) => [name, name])))
+    const { document, paths } = await at.submit(
+      '--in=a,name=b=c',
+      ...names.slice(1).map((name) => `--in=${name}`),
+    )
+    assert.equal([document.data, paths], [undefined, ['c', ...names.slice(1)]])
+  },
+)
 
 local('[DATA-3] a data set is listed in the job, and counts as an input', async (ctx) => {
   const at = await dataBench(ctx)
@@ -112,11 +115,14 @@ local('quote describes the same job as submit', async (ctx) => {
   assert.equal([quoted.data, quoteKey(quoted, {})], [document.data, quoteKey(document, {})])
 })
 
-local('an older daemon is detected before the upload', async (ctx) => {
-  const at = await dataBench(ctx, {}, { 'GET /v1/info': () => ({ json: { version: '0.1.0' } }) })
-  assert.match(await at.error('--in=data:genomes'), 'the daemon (version 0.1.0) does not support')
-  assert.equal(at.node.chunks.size, 0)
-})
+local(
+  'a daemon too old to support data sets is reported before anything is uploaded',
+  async (ctx) => {
+    const at = await dataBench(ctx, {}, { 'GET /v1/info': () => ({ json: { version: '0.1.0' } }) })
+    assert.match(await at.error('--in=data:genomes'), 'the daemon (version 0.1.0) does not support')
+    assert.equal(at.node.chunks.size, 0)
+  },
+)
 
 local('translates the container directives of sbatch', () => {
   const imageOf = (option: string): string | undefined => {
@@ -132,38 +138,41 @@ local('translates the container directives of sbatch', () => {
   assert.match(imageOf('--container-mounts=/db:/db')!, '--in')
 })
 
-local('sbatch assigns files to tasks, and deletes none that a task did not get', async (ctx) => {
-  const rig = await openRig(ctx)
-  const job = script('#SBATCH --container-image=./x.sqsh', '#GRID --each *.fq --in data:genomes')
-  const image = 'hsqs'.padEnd(96, '\0')
-  put(rig, {
-    '.gridnodeignore': '',
-    'sub/a.fq': 'a',
-    'sub/b.fq': 'b',
-    'sub/j.sh': job,
-    'sub/x.sqsh': image,
-  })
-  const ran = await rig.call('slurm/sbatch', '-D', 'sub', 'sub/j.sh')
-  assert.equal([ran.code, ran.err], [0, ''])
-  assert.equal(rig.job().body['tasks'], '0-1')
-  const tree = sent(rig)
-  assert.equal([tree['.gridnode-data/image'], tree['sub/x.sqsh']], [image, undefined])
-  const list = JSON.parse(tree['.gridnode-data/list.json']!) as {
-    each: string[]
-    entries: { path: string }[]
-  }
-  assert.equal(list.each, ['a.fq', 'b.fq'])
-  assert.equal(
-    list.entries.map(({ path }) => path),
-    ['sub/a.fq', 'sub/b.fq', 'sub/genomes'],
-  )
-  rig.left = [{ 'sub/a.fq': 'a', 'sub/a.bam': 'A' }, { 'sub/b.fq': 'b' }]
-  await rig.call('slurm/squeue')
-  assert.equal(readFileSync(join(rig.cwd, 'sub/a.bam'), 'utf8'), 'A')
-  assert.ok(['a.fq', 'b.fq', 'x.sqsh'].every((name) => existsSync(join(rig.cwd, 'sub', name))))
-})
+local(
+  "sbatch assigns --each files to tasks, and copy-back does not delete other tasks' files",
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    const job = script('#SBATCH --container-image=./x.sqsh', '#GRID --each *.fq --in data:genomes')
+    const image = 'hsqs'.padEnd(96, '\0')
+    put(rig, {
+      '.gridnodeignore': '',
+      'sub/a.fq': 'a',
+      'sub/b.fq': 'b',
+      'sub/j.sh': job,
+      'sub/x.sqsh': image,
+    })
+    const ran = await rig.call('slurm/sbatch', '-D', 'sub', 'sub/j.sh')
+    assert.equal([ran.code, ran.err], [0, ''])
+    assert.equal(rig.job().body['tasks'], '0-1')
+    const tree = sent(rig)
+    assert.equal([tree['.gridnode-data/image'], tree['sub/x.sqsh']], [image, undefined])
+    const list = JSON.parse(tree['.gridnode-data/list.json']!) as {
+      each: string[]
+      entries: { path: string }[]
+    }
+    assert.equal(list.each, ['a.fq', 'b.fq'])
+    assert.equal(
+      list.entries.map(({ path }) => path),
+      ['sub/a.fq', 'sub/b.fq', 'sub/genomes'],
+    )
+    rig.left = [{ 'sub/a.fq': 'a', 'sub/a.bam': 'A' }, { 'sub/b.fq': 'b' }]
+    await rig.call('slurm/squeue')
+    assert.equal(readFileSync(join(rig.cwd, 'sub/a.bam'), 'utf8'), 'A')
+    assert.ok(['a.fq', 'b.fq', 'x.sqsh'].every((name) => existsSync(join(rig.cwd, 'sub', name))))
+  },
+)
 
-local('the web console rejects the options that it cannot resolve', async () => {
+local('the web console rejects data options that only gridnode submit can resolve', async () => {
   const user = {
     user: 'ada',
     key: '98'.repeat(32),

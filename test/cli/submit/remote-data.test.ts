@@ -18,7 +18,7 @@ const remote = suite('submit with remote data')
 const hashOf = (text: string): string => sha256Hex(Buffer.from(text))
 const sourcesOf = (entries: readonly DataEntry[]) => entries.filter((one) => one.kind === 'source')
 
-remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
+remote('[DATA-1] pins the content of an input URL by its ETag, date or checksum', async (ctx) => {
   const mirror = await startFileServer(ctx)
   const web = await startFileServer(ctx, {
     directives: [
@@ -110,7 +110,7 @@ remote('[DATA-1] pins a URL by its ETag, date or checksum', async (ctx) => {
 })
 
 remote(
-  '[DATA-8] sends tokens and query strings separately from the job, with a note',
+  '[DATA-8] sends URL tokens and query strings separately from the job, and notifies the user',
   async (ctx) => {
     const web = await startFileServer(ctx, {
       directives: [
@@ -171,92 +171,107 @@ remote(
   },
 )
 
-remote('lists S3 directories and patterns, and checks the output bucket', async (ctx) => {
-  const s3 = await startS3(ctx)
-  const keys = [
-    'run7/b.fq',
-    'run7/B.fq',
-    'run7/a+ü.fq',
-    'run7/d.fq/inner',
-    'run7/x.txt',
-    'run70/c.fq',
-  ]
-  for (const key of keys)
-    await s3.request('PUT', `lab/${key.split('/').map(encodeURIComponent).join('/')}`, key)
-  const at = await dataBench(ctx, s3.env)
-  const { list, document, secrets } = await at.submit(
-    '--each=s3://lab/run7/*.fq',
-    '--in=s3://lab/run70/',
-    '--out=*.bam',
-    '--out-to=s3://lab/aligned/',
-    `--in=s3://lab/run7/x.txt,bytes=0-3,sha256=${hashOf('run7')}`,
-  )
-  assert.equal(list.each, ['B.fq', 'a+ü.fq', 'b.fq', 'd.fq'])
-  assert.equal(list.entries.map(({ path, task }) => `${task} ${path}`).slice(3), [
-    '3 d.fq/inner',
-    'undefined run70/c.fq',
-    'undefined x.txt',
-  ])
-  assert.equal([document.tasks, document.array, document.data?.origins], ['0-3', 1, [s3.origin]])
-  assert.equal(document.data?.out_to, { url: `${s3.origin}/lab/aligned/`, secret: 's3-secret-0' })
-  assert.equal(
-    secrets.map(({ kind }) => kind),
-    ['s3'],
-  )
-  assert.match(await at.error('--each=s3://lab/run7/*.bam'), 'nothing matches s3://lab/run7/*.bam')
-  assert.match(await at.error('--in=s3://lab/none/'), 'contains no objects')
-  const wrong = await dataBench(ctx, { ...s3.env, AWS_SECRET_ACCESS_KEY: 'wrong' })
-  assert.match(await wrong.error('--in=s3://lab/run7/b.fq'), /403 Forbidden.*Nothing was submitted/)
-})
+remote(
+  'expands S3 directories and patterns into inputs, and checks the output bucket',
+  async (ctx) => {
+    const s3 = await startS3(ctx)
+    const keys = [
+      'run7/b.fq',
+      'run7/B.fq',
+      'run7/a+ü.fq',
+      'run7/d.fq/inner',
+      'run7/x.txt',
+      'run70/c.fq',
+    ]
+    for (const key of keys)
+      await s3.request('PUT', `lab/${key.split('/').map(encodeURIComponent).join('/')}`, key)
+    const at = await dataBench(ctx, s3.env)
+    const { list, document, secrets } = await at.submit(
+      '--each=s3://lab/run7/*.fq',
+      '--in=s3://lab/run70/',
+      '--out=*.bam',
+      '--out-to=s3://lab/aligned/',
+      `--in=s3://lab/run7/x.txt,bytes=0-3,sha256=${hashOf('run7')}`,
+    )
+    assert.equal(list.each, ['B.fq', 'a+ü.fq', 'b.fq', 'd.fq'])
+    assert.equal(list.entries.map(({ path, task }) => `${task} ${path}`).slice(3), [
+      '3 d.fq/inner',
+      'undefined run70/c.fq',
+      'undefined x.txt',
+    ])
+    assert.equal([document.tasks, document.array, document.data?.origins], ['0-3', 1, [s3.origin]])
+    assert.equal(document.data?.out_to, { url: `${s3.origin}/lab/aligned/`, secret: 's3-secret-0' })
+    assert.equal(
+      secrets.map(({ kind }) => kind),
+      ['s3'],
+    )
+    assert.match(
+      await at.error('--each=s3://lab/run7/*.bam'),
+      'nothing matches s3://lab/run7/*.bam',
+    )
+    assert.match(await at.error('--in=s3://lab/none/'), 'contains no objects')
+    const wrong = await dataBench(ctx, { ...s3.env, AWS_SECRET_ACCESS_KEY: 'wrong' })
+    assert.match(
+      await wrong.error('--in=s3://lab/run7/b.fq'),
+      /403 Forbidden.*Nothing was submitted/,
+    )
+  },
+)
 
-remote('[IMAGE-1] resolves a tag, also in the directive of pyxis', async (ctx) => {
-  const registry = await startRegistry(ctx)
-  const root = join(ctx.tmp(), 'root')
-  writeFiles(root, { 'bin/sh': 'shell' })
-  const url = registry.push(root, 'lab/tiny:1')
-  const at = await dataBench(ctx)
-  const { list, document, out } = await at.submit('--image', url)
-  assert.match(out, /^image .*lab\/tiny:1 is sha256:[0-9a-f]{12}, .*B, for \w+\n/)
-  assert.equal([list.image?.kind, document.data?.origins], ['registry', [registry.origin]])
-  writeFiles(at.cwd, {
-    'job.sh': `#!/bin/sh\n#SBATCH --container-image=${registry.host}\\#lab/tiny:1\ntrue`,
-  })
-  assert.equal((await at.command('submit', 'job.sh')).code, 0)
-  assert.equal(at.received().document.data, document.data)
-  assert.match(await at.error('--image', `${url}0`), /lab\/tiny:10.*Nothing was submitted/)
-})
+remote(
+  '[IMAGE-1] resolves an image tag to a digest, also in #SBATCH --container-image',
+  async (ctx) => {
+    const registry = await startRegistry(ctx)
+    const root = join(ctx.tmp(), 'root')
+    writeFiles(root, { 'bin/sh': 'shell' })
+    const url = registry.push(root, 'lab/tiny:1')
+    const at = await dataBench(ctx)
+    const { list, document, out } = await at.submit('--image', url)
+    assert.match(out, /^image .*lab\/tiny:1 is sha256:[0-9a-f]{12}, .*B, for \w+\n/)
+    assert.equal([list.image?.kind, document.data?.origins], ['registry', [registry.origin]])
+    writeFiles(at.cwd, {
+      'job.sh': `#!/bin/sh\n#SBATCH --container-image=${registry.host}\\#lab/tiny:1\ntrue`,
+    })
+    assert.equal((await at.command('submit', 'job.sh')).code, 0)
+    assert.equal(at.received().document.data, document.data)
+    assert.match(await at.error('--image', `${url}0`), /lab\/tiny:10.*Nothing was submitted/)
+  },
+)
 
-remote('packs a directory reproducibly, and reads SquashFS and SIF files', async (ctx) => {
-  programPath(ctx, 'mksquashfs')
-  const [at, root] = [await dataBench(ctx), busyboxRoot(ctx)]
-  const packed = await at.submit('--image', root)
-  assert.equal(packed.list.image, { kind: 'file', format: 'squashfs', offset: 0 })
-  const bytes = packed.content(localImagePath)
-  assert.equal(packed.document.data?.common_bytes, bytes.length)
-  // The superblock has the creation time at offset 8.
-  assert.equal(bytes.readUInt32LE(8), 0)
-  assert.equal((await at.submit('--image', root)).document.inputs, packed.document.inputs)
-  writeFiles(at.cwd, {
-    'x.sqsh': bytes,
-    'cut.sqsh': bytes.subarray(0, 5_000),
-    'x.def': 'Bootstrap: docker',
-  })
-  assert.equal((await at.submit('--image', 'x.sqsh')).list, packed.list)
-  assert.match(await at.error('--image=cut.sqsh'), 'image cut.sqsh is truncated')
-  assert.match(await at.error('--image=x.def'), 'is neither a SIF nor a SquashFS file')
-  assert.match(
-    await at.error('--image=ubuntu:24.04'),
-    'for a registry, write docker://ubuntu:24.04',
-  )
+remote(
+  'packs an image directory reproducibly, and accepts SquashFS and SIF images',
+  async (ctx) => {
+    programPath(ctx, 'mksquashfs')
+    const [at, root] = [await dataBench(ctx), busyboxRoot(ctx)]
+    const packed = await at.submit('--image', root)
+    assert.equal(packed.list.image, { kind: 'file', format: 'squashfs', offset: 0 })
+    const bytes = packed.content(localImagePath)
+    assert.equal(packed.document.data?.common_bytes, bytes.length)
+    // The superblock has the creation time at offset 8.
+    assert.equal(bytes.readUInt32LE(8), 0)
+    assert.equal((await at.submit('--image', root)).document.inputs, packed.document.inputs)
+    writeFiles(at.cwd, {
+      'x.sqsh': bytes,
+      'cut.sqsh': bytes.subarray(0, 5_000),
+      'x.def': 'Bootstrap: docker',
+    })
+    assert.equal((await at.submit('--image', 'x.sqsh')).list, packed.list)
+    assert.match(await at.error('--image=cut.sqsh'), 'image cut.sqsh is truncated')
+    assert.match(await at.error('--image=x.def'), 'is neither a SIF nor a SquashFS file')
+    assert.match(
+      await at.error('--image=ubuntu:24.04'),
+      'for a registry, write docker://ubuntu:24.04',
+    )
 
-  const sif = join(at.cwd, 'x.sif')
-  runProgram(ctx, 'apptainer', ['sif', 'new', sif])
-  const partition = '--datatype 4 --parttype 2 --partfs 1 --partarch 4'.split(' ')
-  runProgram(ctx, 'apptainer', ['sif', 'add', ...partition, sif, join(at.cwd, 'x.sqsh')])
-  const { list, document } = await at.submit('--image=x.sif')
-  assert.equal(document.data?.image, { name: 'x.sif', archs: ['aarch64'], unpullable: 'file' })
-  assert.ok(list.image?.kind === 'file' && list.image.format === 'sif')
-  assert.ok(readFileSync(sif).subarray(list.image.offset).equals(bytes))
-  writeFileSync(sif, readFileSync(sif).subarray(0, 100_000))
-  assert.match(await at.error('--image=x.sif'), 'is truncated')
-})
+    const sif = join(at.cwd, 'x.sif')
+    runProgram(ctx, 'apptainer', ['sif', 'new', sif])
+    const partition = '--datatype 4 --parttype 2 --partfs 1 --partarch 4'.split(' ')
+    runProgram(ctx, 'apptainer', ['sif', 'add', ...partition, sif, join(at.cwd, 'x.sqsh')])
+    const { list, document } = await at.submit('--image=x.sif')
+    assert.equal(document.data?.image, { name: 'x.sif', archs: ['aarch64'], unpullable: 'file' })
+    assert.ok(list.image?.kind === 'file' && list.image.format === 'sif')
+    assert.ok(readFileSync(sif).subarray(list.image.offset).equals(bytes))
+    writeFileSync(sif, readFileSync(sif).subarray(0, 100_000))
+    assert.match(await at.error('--image=x.sif'), 'is truncated')
+  },
+)

@@ -25,7 +25,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('light audit')
+const t = suite("light audit of a peer's ledger")
 
 function reconcile(left: TestSite, right: TestSite): void {
   const { e, n, sid } = directionOf(view(left), left.name, right.name)
@@ -100,44 +100,50 @@ function held({ verdict, findings }: LightReport): unknown[] {
   return [verdict, findings]
 }
 
-t('reads only new entries, and proves the rest with a few hashes', async (ctx) => {
-  const { own, peer, parts } = world()
-  chatter(peer, own, 700)
-  const head = headOf(peer)
-  reconcile(own, peer)
-  chatter(own, peer, 20)
-  chatter(peer, own, 30)
-  const files = await exportOf(peer, ctx.tmp())
-  const read = new Set<string>()
-  const counted = withHead(
-    parts(files, {
-      files: {
-        name: 'peer',
-        read: async (path, max) => {
-          read.add(path)
-          return files.get(path)?.subarray(0, max + 1)
+t(
+  'reads only entries since the last reconciliation, and verifies earlier ones by hashes',
+  async (ctx) => {
+    const { own, peer, parts } = world()
+    chatter(peer, own, 700)
+    const head = headOf(peer)
+    reconcile(own, peer)
+    chatter(own, peer, 20)
+    chatter(peer, own, 30)
+    const files = await exportOf(peer, ctx.tmp())
+    const read = new Set<string>()
+    const counted = withHead(
+      parts(files, {
+        files: {
+          name: 'peer',
+          read: async (path, max) => {
+            read.add(path)
+            return files.get(path)?.subarray(0, max + 1)
+          },
         },
-      },
-    }),
-    head,
-  )
-  const report = await lightAudit(counted)
-  assert.equal(held(report), ['holds', []])
-  // The agreement is the first after the offer.
-  assert.equal([report.compared, report.underWay, report.linked], [51, 0, true])
-  assert.ok(report.read <= 256 + 55, `it has read ${report.read} of ${report.size}`)
-  assert.ok([...read].filter((path) => path.startsWith('tile/entries/')).length <= 2)
-})
+      }),
+      head,
+    )
+    const report = await lightAudit(counted)
+    assert.equal(held(report), ['holds', []])
+    // The agreement is the first after the offer.
+    assert.equal([report.compared, report.underWay, report.linked], [51, 0, true])
+    assert.ok(report.read <= 256 + 55, `it has read ${report.read} of ${report.size}`)
+    assert.ok([...read].filter((path) => path.startsWith('tile/entries/')).length <= 2)
+  },
+)
 
-t('compares from the first entry if there is no reconciliation', async (ctx) => {
-  const { own, peer, parts } = world()
-  chatter(peer, own, 5)
-  const report = await lightAudit(parts(await exportOf(peer, ctx.tmp())))
-  assert.equal(held(report), ['holds', []])
-  assert.equal([report.compared, report.since, report.linked], [5, undefined, false])
-})
+t(
+  'compares from the first entry if the two sites have never reconciled their ledgers',
+  async (ctx) => {
+    const { own, peer, parts } = world()
+    chatter(peer, own, 5)
+    const report = await lightAudit(parts(await exportOf(peer, ctx.tmp())))
+    assert.equal(held(report), ['holds', []])
+    assert.equal([report.compared, report.since, report.linked], [5, undefined, false])
+  },
+)
 
-t('statements in transit are not a finding', async (ctx) => {
+t('statements in transit are not reported as violations', async (ctx) => {
   const { own, peer, parts } = world()
   reconcile(own, peer)
   say(own, { kind: 'credit', to: peer.name, at: start, limit: credits(1) })
@@ -157,7 +163,7 @@ t("detects a statement that is missing from its issuer's own log", async (ctx) =
   assert.match(report.findings[0]!, /lacks its own statement/)
 })
 
-t('detects a fork by comparing with the previously received head', async (ctx) => {
+t('detects a fork by comparing the log with the previously received log head', async (ctx) => {
   const { own, peer, parts } = world()
   const twin = { ...peer, tables: new Map([...peer.tables].map(([k, v]) => [k, new Map(v)])) }
   chatter(peer, own, 3)
@@ -170,26 +176,29 @@ t('detects a fork by comparing with the previously received head', async (ctx) =
   assert.match(report.findings[0]!, /is inconsistent with the head/)
 })
 
-t('detects a head older than the previous one, a wrong key and a wrong log', async (ctx) => {
-  const { own, peer, parts } = world()
-  const files = await exportOf(peer, ctx.tmp())
-  chatter(peer, own, 1)
-  const cases: [LightParts, RegExp][] = [
-    [withHead(parts(files), headOf(peer)), /but an earlier head had/],
-    [parts(await exportOf(own, ctx.tmp())), /expected peer\.example/],
-  ]
-  const wrongKey = parts(files)
-  cases.push([
-    { ...wrongKey, pair: { ...wrongKey.pair, logKey: toHex(own.log.publicKey) } },
-    /not signed by its log key/,
-  ])
-  for (const [given, why] of cases) {
-    const report = await lightAudit(given)
-    assert.equal(report.verdict, 'broken')
-    assert.match(report.findings[0]!, why)
-  }
-  assert.equal((await lightAudit(parts(new Map()))).verdict, 'unusable')
-})
+t(
+  "detects a log shorter than its previous head, a wrong signing key and another site's log",
+  async (ctx) => {
+    const { own, peer, parts } = world()
+    const files = await exportOf(peer, ctx.tmp())
+    chatter(peer, own, 1)
+    const cases: [LightParts, RegExp][] = [
+      [withHead(parts(files), headOf(peer)), /but an earlier head had/],
+      [parts(await exportOf(own, ctx.tmp())), /expected peer\.example/],
+    ]
+    const wrongKey = parts(files)
+    cases.push([
+      { ...wrongKey, pair: { ...wrongKey.pair, logKey: toHex(own.log.publicKey) } },
+      /not signed by its log key/,
+    ])
+    for (const [given, why] of cases) {
+      const report = await lightAudit(given)
+      assert.equal(report.verdict, 'broken')
+      assert.match(report.findings[0]!, why)
+    }
+    assert.equal((await lightAudit(parts(new Map()))).verdict, 'unusable')
+  },
+)
 
 t('detects a change to any byte that it reads', async (ctx) => {
   const { own, peer, parts } = world()
@@ -211,25 +220,28 @@ t('detects a change to any byte that it reads', async (ctx) => {
   }
 })
 
-t('detects a receipt for a different index', async (ctx: Context) => {
-  const { own, peer, parts } = world()
-  reconcile(own, peer)
-  const before = await exportOf(peer, ctx.tmp())
-  const said = tell(own, peer, { kind: 'credit', to: peer.name, at: start, limit: credits(3) })
-  const live = await openLiveLog({
-    store: readingStore(peer),
-    logKey: peer.log,
-    markPath: `${ctx.tmp()}/mark`,
-    quarantined: () => undefined,
-  })
-  const index = openHead(view(peer)).frontier.size - 1
-  const proof = await live.receipt(index)
-  const files = await exportOf(peer, ctx.tmp())
-  const receipt = (sid: string): Promise<string | undefined> =>
-    Promise.resolve(sid === said.sid ? proof : undefined)
-  const good = await lightAudit(parts(files, { receipt }))
-  assert.equal([...held(good), good.receipts], ['holds', [], 1])
-  const hidden = await lightAudit(parts(before, { receipt }))
-  assert.equal(hidden.verdict, 'broken')
-  assert.match(hidden.findings[0]!, /issued a receipt .* the statement is not in its ledger/)
-})
+t(
+  'detects a statement that is missing from the log although the peer issued a receipt for it',
+  async (ctx: Context) => {
+    const { own, peer, parts } = world()
+    reconcile(own, peer)
+    const before = await exportOf(peer, ctx.tmp())
+    const said = tell(own, peer, { kind: 'credit', to: peer.name, at: start, limit: credits(3) })
+    const live = await openLiveLog({
+      store: readingStore(peer),
+      logKey: peer.log,
+      markPath: `${ctx.tmp()}/mark`,
+      quarantined: () => undefined,
+    })
+    const index = openHead(view(peer)).frontier.size - 1
+    const proof = await live.receipt(index)
+    const files = await exportOf(peer, ctx.tmp())
+    const receipt = (sid: string): Promise<string | undefined> =>
+      Promise.resolve(sid === said.sid ? proof : undefined)
+    const good = await lightAudit(parts(files, { receipt }))
+    assert.equal([...held(good), good.receipts], ['holds', [], 1])
+    const hidden = await lightAudit(parts(before, { receipt }))
+    assert.equal(hidden.verdict, 'broken')
+    assert.match(hidden.findings[0]!, /issued a receipt .* the statement is not in its ledger/)
+  },
+)

@@ -25,7 +25,7 @@ function signedBy(name: string, text: string): Signed {
   return { publicKey: key.publicKey, message, signature: sign(key, message) }
 }
 
-t('accepts valid signatures without the fallback, for any message length and key', () => {
+t('accepts valid signatures without the standard verifier, for any message length and key', () => {
   const all: Signed[] = []
   for (let at = 0; at < 600; at++) all.push(signedBy(`key ${at % 5}`, 'x'.repeat(at * 3)))
   checked(all)

@@ -19,7 +19,7 @@ import { gridnodeAs } from '../command.ts'
 import { ended, openFederation } from '../federation.ts'
 import type { Site } from '../site.ts'
 
-const t = suite('downloads')
+const t = suite('download of input URLs')
 const mebibyte = 2 ** 20
 let [home, host] = [] as unknown as [Site, Site]
 let server: ScriptedServer
@@ -67,7 +67,7 @@ function serveHalves(content: Buffer, interrupt: (socket: { end(): void }) => vo
   return () => sent / content.length
 }
 
-t('an interrupted transfer sends at most 1.1 times the file size', async (ctx) => {
+t('an interrupted download resumes, and transfers at most 1.1 times the file size', async (ctx) => {
   const content = contentOf('cut', 65 * mebibyte)
   const sent = serveHalves(content, (socket) => socket.end())
   assert.equal((await ended(home, await submit(ctx, content))).state, 'done')

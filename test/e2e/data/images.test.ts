@@ -15,7 +15,7 @@ import { ended, openFederation } from '../federation.ts'
 import { logOf } from '../jobs.ts'
 import type { Site } from '../site.ts'
 
-const t = suite('images')
+const t = suite('container images')
 let home: Site
 let host: Site
 let server: FileServer
@@ -57,25 +57,28 @@ async function outputOf(job: string): Promise<string> {
 
 const printVersion = '#!/bin/sh\ncat /version\n'
 
-t('a registry image is fetched once, and a tag that moves changes no job', async (ctx) => {
-  const variables = { PATH: '/bin', OWN: 'image', BOTH: 'image' }
-  const url = registry.push(busyboxRoot(ctx, { version: '1\n' }), 'lab/tiny:1', variables)
-  const script = `${printVersion}echo $PWD $HOME $PATH $OWN $BOTH; cat version\n`
-  const options = ['--image', url, '--env', 'BOTH=job', '--in', 'data:images/root/version']
-  const expected = '1\n/gridnode/task /tmp /bin image job\ndata set\n'
-  assert.equal(await outputOf(await submit(script, options)), expected)
+t(
+  'a registry image is fetched once, and moving its tag does not affect submitted jobs',
+  async (ctx) => {
+    const variables = { PATH: '/bin', OWN: 'image', BOTH: 'image' }
+    const url = registry.push(busyboxRoot(ctx, { version: '1\n' }), 'lab/tiny:1', variables)
+    const script = `${printVersion}echo $PWD $HOME $PATH $OWN $BOTH; cat version\n`
+    const options = ['--image', url, '--env', 'BOTH=job', '--in', 'data:images/root/version']
+    const expected = '1\n/gridnode/task /tmp /bin image job\ndata set\n'
+    assert.equal(await outputOf(await submit(script, options)), expected)
 
-  const held = await submit(script, [...options, '--hold'])
-  registry.push(busyboxRoot(ctx, { version: '2\n' }), 'lab/tiny:1')
-  const downloads = (): number => registry.log().split(/"GET \S+\/blobs\//).length
-  const before = downloads()
-  assert.ok(before > 1)
-  await gridnode('release', held)
-  assert.equal([await outputOf(held), downloads()], [expected, before])
-  assert.equal(await outputOf(await submit(printVersion, ['--image', url])), '2\n')
-})
+    const held = await submit(script, [...options, '--hold'])
+    registry.push(busyboxRoot(ctx, { version: '2\n' }), 'lab/tiny:1')
+    const downloads = (): number => registry.log().split(/"GET \S+\/blobs\//).length
+    const before = downloads()
+    assert.ok(before > 1)
+    await gridnode('release', held)
+    assert.equal([await outputOf(held), downloads()], [expected, before])
+    assert.equal(await outputOf(await submit(printVersion, ['--image', url])), '2\n')
+  },
+)
 
-t('a directory, a SIF and a data set are images', async (ctx) => {
+t('a job can use a directory, a SIF file or a data set as its image', async (ctx) => {
   const root = busyboxRoot(ctx, { version: 'local\n' })
   const [definition, sif] = [`${root}.def`, `${root}.sif`]
   writeFileSync(definition, `Bootstrap: localimage\nFrom: ${root}\n%environment\nexport OWN=sif\n`)
@@ -87,7 +90,7 @@ t('a directory, a SIF and a data set are images', async (ctx) => {
   assert.equal(await Promise.all(jobs.map(outputOf)), ['local\n\n', 'local\nsif\n', 'data set\n\n'])
 })
 
-t('a batch script gets its variables with only BusyBox', async (ctx) => {
+t('a batch script has its Slurm variables and srun in an image with only BusyBox', async (ctx) => {
   const root = busyboxRoot(ctx, { version: 'step\n' })
   const script =
     `#!/bin/sh\n#SBATCH --array=3\n#SBATCH --container-image=${root}\n` +
@@ -95,7 +98,7 @@ t('a batch script gets its variables with only BusyBox', async (ctx) => {
   assert.match(await outputOf(await submit(script, [])), '3 1 /gridnode/task\nstep\n')
 })
 
-t('exec and shell enter the image', async () => {
+t("gridnode exec and gridnode shell run inside the job's image", async () => {
   const script = '#!/bin/sh\nuntil [ -e stop ]; do sleep 0.1; done\n'
   const job = await submit(script, ['--image', 'data:images/root'])
   const options = { user: 'ann', folder }
@@ -108,7 +111,7 @@ t('exec and shell enter the image', async () => {
   await outputOf(job)
 })
 
-t('a missing interpreter fails the job without a charge', async () => {
+t("a job fails without a charge if the image lacks the script's interpreter", async () => {
   const job = await submit('#!/bin/bash\ntrue\n', ['--image', 'data:images/root'])
   assert.equal((await ended(home, job)).state, 'failed')
   const { out } = await gridnodeAs(home, ['status', job], { user: 'ann', folder })
@@ -118,7 +121,7 @@ t('a missing interpreter fails the job without a charge', async () => {
 })
 
 t.slow(
-  'the console submits an image, a URL and a data set, and resubmits the same',
+  'the web console submits and resubmits a job with an image, a URL and a data set',
   async (ctx) => {
     const browser = await openChromium(ctx)
     const push = (version: string): string =>

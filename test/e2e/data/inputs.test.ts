@@ -93,38 +93,44 @@ function assertAtMost(what: string, bytes: number, mebibytesMax: number): void {
   assert.ok(bytes <= mebibytesMax * MiB, text)
 }
 
-t('writes each source once, bypasses the home, and sends nothing for the same job', async () => {
-  const common = plant(server.root, 'big/ref', 16 * MiB)
-  const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
-  const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
-  const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
-  const job = await submit(options, 'sum *')
-  const { unreturned } = await succeeded(job)
-  assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 90)
-  assertAtMost('the home', bytesWritten(home) - homeBefore, 1)
-  for (const [task, part] of parts.entries()) {
-    assert.equal(await logOf(home, job, { task }), `${part}  part-${task}\n${common}  ref\n`)
-  }
-  assert.equal(unreturned, undefined, 'a link to a source is not an unreturned file')
-  await cleanedUp(sandboxed)
-  await succeeded(await submit(options, 'test -s ref'))
-  assert.equal(bytesServed('big'), 80 * MiB)
-})
+t(
+  'the host downloads each URL once, bypassing the home, and reuses it for a later job',
+  async () => {
+    const common = plant(server.root, 'big/ref', 16 * MiB)
+    const parts = [0, 1, 2, 3].map((task) => plant(server.root, `big/part-${task}`, 16 * MiB))
+    const options = '--sites b.example -a 0-3 --in @/big/ref --in @/big/part-{task}'
+    const [homeBefore, hostBefore] = [bytesWritten(home), bytesWritten(sandboxed)]
+    const job = await submit(options, 'sum *')
+    const { unreturned } = await succeeded(job)
+    assertAtMost('the host', bytesWritten(sandboxed) - hostBefore, 90)
+    assertAtMost('the home', bytesWritten(home) - homeBefore, 1)
+    for (const [task, part] of parts.entries()) {
+      assert.equal(await logOf(home, job, { task }), `${part}  part-${task}\n${common}  ref\n`)
+    }
+    assert.equal(unreturned, undefined, 'a link to a source is not an unreturned file')
+    await cleanedUp(sandboxed)
+    await succeeded(await submit(options, 'test -s ref'))
+    assert.equal(bytesServed('big'), 80 * MiB)
+  },
+)
 
-t('shares a read-only local input, and copies the others', async () => {
-  const common = plant(folder, 'shared/ref', 32 * MiB)
-  plant(folder, 'own', 2 * MiB)
-  const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
-  const before = bytesWritten(sandboxed)
-  const job = await submit(options, 'sum shared/ref && echo changed >own')
-  const { unreturned } = await succeeded(job)
-  assertAtMost('the host', bytesWritten(sandboxed) - before, 49)
-  assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
-  const names = (await resultsOf(home, job)).map(({ path }) => path.split('/').at(-1))
-  assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
-})
+t(
+  'tasks share one copy of a read-only input, and get their own copies of other inputs',
+  async () => {
+    const common = plant(folder, 'shared/ref', 32 * MiB)
+    plant(folder, 'own', 2 * MiB)
+    const options = '--sites b.example -a 0-3 --in shared,readonly --in own --out **'
+    const before = bytesWritten(sandboxed)
+    const job = await submit(options, 'sum shared/ref && echo changed >own')
+    const { unreturned } = await succeeded(job)
+    assertAtMost('the host', bytesWritten(sandboxed) - before, 49)
+    assert.equal(await logOf(home, job, { task: 3 }), `${common}  shared/ref\n`)
+    const names = (await resultsOf(home, job)).map(({ path }) => path.split('/').at(-1))
+    assert.equal([new Set(names), unreturned], [new Set(['own', 'stdout', 'stderr']), undefined])
+  },
+)
 
-t('copies a read-only input that the cache cannot hold', async () => {
+t("a read-only input too large for the host's cache is copied instead of linked", async () => {
   plant(folder, 'large', 9 * MiB)
   await succeeded(
     await submit('--sites c.example --in large,readonly', 'test -s large -a ! -h large'),
@@ -161,7 +167,7 @@ t('prevents tasks from changing the cache', async () => {
   assert.equal(await logOf(home, next), `${hash}  ref\n`)
 })
 
-t('fails only the tasks of a changed or missing source, at no cost', async () => {
+t('a changed or missing input URL fails only the tasks that use it, at no cost', async () => {
   for (const task of [0, 1, 2, 3]) plant(server.root, `moving/part-${task}`, 1_000)
   const options = '--place remote --hold --in @/moving/part-{task}'
   const [some, all] = [
@@ -182,7 +188,7 @@ t('fails only the tasks of a changed or missing source, at no cost', async () =>
   assert.equal([state, spent], ['failed', '0'])
 })
 
-t('links a data set read-only, and no path outside it', async () => {
+t('a data set is linked read-only, and a link that leads outside it is rejected', async () => {
   const hash = plant(dataset, 'hg38/index', 1_000)
   symlinkSync(folder, join(dataset, 'outside'))
   const script = '! touch ref/new 2>/dev/null && sum ref/index'
@@ -194,7 +200,7 @@ t('links a data set read-only, and no path outside it', async () => {
   assert.match(row!.detail!, /the data set genomes of b.example does not contain outside/)
 })
 
-t('links the inputs of a requeued task and of a dependent job', async () => {
+t('a requeued task and a dependent job both see their URL and read-only inputs', async () => {
   const hashes = [plant(server.root, 'again/ref', 1_000), plant(folder, 'table', MiB)]
   const script = `#!/bin/sh
 #SBATCH -t 2 --mem=64 --requeue
@@ -213,7 +219,7 @@ ${sum}; cat state; sum ref table
   assert.equal(restarts, [1, undefined])
 })
 
-t('leaves only the cache behind, and the ledgers agree', async () => {
+t('the hosts retain no job files except the input cache, and the ledgers verify', async () => {
   await cleanedUp(sandboxed)
   await cleanedUp(open)
   await verifyLedgers(federation)

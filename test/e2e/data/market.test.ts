@@ -11,7 +11,7 @@ import { gridnodeAs } from '../command.ts'
 import { verifyLedgers, ended, openFederation, untilJob, type Federation } from '../federation.ts'
 import type { Site } from '../site.ts'
 
-const t = suite('the market for jobs with data')
+const t = suite('auctions for jobs with data')
 let federation: Federation
 let [home, host] = [] as unknown as [Site, Site]
 let server: FileServer
@@ -53,20 +53,23 @@ async function submit(...words: string[]): Promise<{ job: string; warnings: stri
   return { job: (JSON.parse(out) as { job: string }).job, warnings: out + err }
 }
 
-t('[DATA-3] offers lists origins and data sets, and why reports what a site lacks', async () => {
-  const offer = await run(home, 'offers', 'b')
-  assert.match(offer, `public HTTPS servers, ${server.origin}`)
-  assert.match(offer, /data sets .*genomes 2026.09/)
-  const missing = await submit('--in', 'data:proteins', 'job.sh')
-  assert.match(missing.warnings, 'the site has no data set proteins')
-  const restricted = await submit('--in', 'data:private', 'job.sh')
-  await untilJob(home, restricted.job, ({ note }) => note.includes('lack'))
-  assert.match(await run(home, 'why', restricted.job), 'data set private is restricted')
-  for (const { job } of [missing, restricted]) await run(home, 'cancel', job)
-})
+t(
+  '[DATA-3] gridnode offers lists download servers and data sets; gridnode why reports missing ones',
+  async () => {
+    const offer = await run(home, 'offers', 'b')
+    assert.match(offer, `public HTTPS servers, ${server.origin}`)
+    assert.match(offer, /data sets .*genomes 2026.09/)
+    const missing = await submit('--in', 'data:proteins', 'job.sh')
+    assert.match(missing.warnings, 'the site has no data set proteins')
+    const restricted = await submit('--in', 'data:private', 'job.sh')
+    await untilJob(home, restricted.job, ({ note }) => note.includes('lack'))
+    assert.match(await run(home, 'why', restricted.job), 'data set private is restricted')
+    for (const { job } of [missing, restricted]) await run(home, 'cancel', job)
+  },
+)
 
 t(
-  '[DATA-13] a script that runs apptainer is offered only to sites whose tasks can',
+  '[DATA-13] a script that runs apptainer is offered only to sites where tasks can run apptainer',
   async (ctx) => {
     programPath(ctx, 'apptainer')
     if (!/sandbox +bubblewrap/.test(await run(home, 'offers', 'c'))) ctx.skip('needs bubblewrap')
@@ -80,7 +83,7 @@ t(
   },
 )
 
-t('[DATA-6] a deleted source fails only its task, at no cost', async () => {
+t('[DATA-6] a deleted input source fails only the task that uses it, at no cost', async () => {
   for (const task of [1, 2, 3]) writeFileSync(join(server.root, `part-${task}.csv`), `${task}\n`)
   const input = `${server.origin}/part-{task}.csv`
   const { job } = await submit('--hold', '--array', '1-3', '--in', input, 'job.sh')

@@ -15,7 +15,7 @@ import { randomBytes } from '../../seed.ts'
 import { gridnodeAs } from '../command.ts'
 import { ended, openFederation, settled, whyOf, type Federation } from '../federation.ts'
 
-const t = suite('placement by data')
+const t = suite('job placement by data locality')
 const size = 17 * 2 ** 20
 let federation: Federation
 let [folder, origin, store] = ['', '', '']
@@ -67,21 +67,24 @@ async function run(line: string, ...options: string[]) {
   return { job, sites, missingMib: Object.fromEntries(missingMib) as Record<string, number> }
 }
 
-t('[PLACE-1] [PLACE-3] a second job runs where the first one left its input', async () => {
-  writeFileSync(join(folder, 'reference'), randomBytes(size))
-  await run('test -s reference', '--in', 'reference', '--sites', 'c.example')
+t(
+  '[PLACE-1] [PLACE-3] a job runs at the site that has cached its input from an earlier job',
+  async () => {
+    writeFileSync(join(folder, 'reference'), randomBytes(size))
+    await run('test -s reference', '--in', 'reference', '--sites', 'c.example')
 
-  const quote = await gridnode('quote', '--all', ...common, '--in', 'reference', 'job.sh')
-  assert.match(quote, /TO MOVE +STARTS/)
-  assert.match(quote, /\* \d +c\.example +0 +now /)
-  assert.match(quote, / b\.example +17 MiB, 1s +by /)
+    const quote = await gridnode('quote', '--all', ...common, '--in', 'reference', 'job.sh')
+    assert.match(quote, /TO MOVE +STARTS/)
+    assert.match(quote, /\* \d +c\.example +0 +now /)
+    assert.match(quote, / b\.example +17 MiB, 1s +by /)
 
-  const second = await run('test -s renamed', '--in', 'reference=renamed')
-  assert.equal(second.sites, ['c.example'])
-  const why = await gridnode('why', second.job)
-  assert.match(why, /TO MOVE +START/)
-  assert.match(why, /2 +b\.example .* 17 MiB, 1s +1s /)
-})
+    const second = await run('test -s renamed', '--in', 'reference=renamed')
+    assert.equal(second.sites, ['c.example'])
+    const why = await gridnode('why', second.job)
+    assert.match(why, /TO MOVE +START/)
+    assert.match(why, /2 +b\.example .* 17 MiB, 1s +1s /)
+  },
+)
 
 t('[PLACE-1] a child job runs where its parent produced the files', async () => {
   const parent = await run(`head -c ${size} /dev/urandom >result`, '--sites', 'c.example')
@@ -98,18 +101,21 @@ t('[PLACE-4] a child job runs where its parent uploaded the files', async () => 
   assert.equal(child.sites, ['c.example'])
 })
 
-t('[PLACE-2] status shows the progress of a source, and the next job follows it', async () => {
-  const source = ['--in', `${origin}/remote`]
-  const first = run('test -s remote', ...source, '--sites', 'c.example')
-  const isShown = async (): Promise<boolean> => {
-    const jobs = await federation.site('a.example').client.get<JobSummary[]>('/v1/jobs')
-    const staging = jobs.find((one) => one.staging?.bytesDone)
-    return !!staging && /fetching [\d.]+ of 17 MiB/.test(await gridnode('status', staging.job))
-  }
-  await Promise.race([first, eventually(isShown, { what: 'status shows the progress' })])
-  resumed.resolve()
-  await first
-  const second = await run('test -s remote', ...source)
-  assert.equal(second.missingMib, { 'b.example': 17, 'c.example': 0 })
-  assert.equal(second.sites, ['c.example'])
-})
+t(
+  '[PLACE-2] status shows download progress, and the next job runs where the input is cached',
+  async () => {
+    const source = ['--in', `${origin}/remote`]
+    const first = run('test -s remote', ...source, '--sites', 'c.example')
+    const isShown = async (): Promise<boolean> => {
+      const jobs = await federation.site('a.example').client.get<JobSummary[]>('/v1/jobs')
+      const staging = jobs.find((one) => one.staging?.bytesDone)
+      return !!staging && /fetching [\d.]+ of 17 MiB/.test(await gridnode('status', staging.job))
+    }
+    await Promise.race([first, eventually(isShown, { what: 'status shows the progress' })])
+    resumed.resolve()
+    await first
+    const second = await run('test -s remote', ...source)
+    assert.equal(second.missingMib, { 'b.example': 17, 'c.example': 0 })
+    assert.equal(second.sites, ['c.example'])
+  },
+)

@@ -29,7 +29,7 @@ import { ended, openFederation, type Federation } from '../federation.ts'
 import { logOf } from '../jobs.ts'
 import { program, type Site } from '../site.ts'
 
-const t = suite('jobs with secrets')
+const t = suite('jobs with storage credentials')
 const login = { username: 'ada', password: 'registry-password-7f3a' }
 const bearer = 'bearer-token-91c4'
 const signature = 'query-signature-3be8'
@@ -118,38 +118,41 @@ function assertLeaks(expected: readonly string[]): Promise<unknown> {
   return eventually(() => (assert.equal(leaks(), expected), true), { what: 'no secret has leaked' })
 }
 
-t('tasks read objects with unusual keys, and files behind a token or a query', async () => {
-  const names = ['a b.txt', 'c+d%20.txt', "é&'<x>.txt"]
-  for (const name of names) await s3.request('PUT', encodePath(`lab/run/${name}`), `${name}\n`)
-  await s3.request('PUT', 'lab/empty', '')
-  for (const name of ['token', 'query']) {
-    mkdirSync(join(files.root, name))
-    writeFileSync(join(files.root, name, name), `${name}\n`)
-  }
-  const job = await submit(
-    'cat "$GRIDNODE_INPUT" empty token query; env >&2',
-    [
-      '--sites=b.example',
-      '--hold',
-      '--each=s3://lab/run/*.txt',
-      '--in=s3://lab/empty',
-      `--in=${files.origin}/token/token,token=MY_TOKEN`,
-      `--in=${files.origin}/query/query?sig=${signature}`,
-    ],
-    { MY_TOKEN: bearer },
-  )
-  await assertLeaks([join(home.directory, 'secrets', job)])
-  await home.kill()
-  await home.start()
-  await gridnode(['release', job])
-  for (const [task, name] of names.entries()) {
-    assert.equal(await outputOf(job, task), `${name}\ntoken\nquery\n`)
-  }
-  await assertLeaks([])
-})
+t(
+  'tasks read S3 objects with unusual names, and URLs that need a token or a query string',
+  async () => {
+    const names = ['a b.txt', 'c+d%20.txt', "é&'<x>.txt"]
+    for (const name of names) await s3.request('PUT', encodePath(`lab/run/${name}`), `${name}\n`)
+    await s3.request('PUT', 'lab/empty', '')
+    for (const name of ['token', 'query']) {
+      mkdirSync(join(files.root, name))
+      writeFileSync(join(files.root, name, name), `${name}\n`)
+    }
+    const job = await submit(
+      'cat "$GRIDNODE_INPUT" empty token query; env >&2',
+      [
+        '--sites=b.example',
+        '--hold',
+        '--each=s3://lab/run/*.txt',
+        '--in=s3://lab/empty',
+        `--in=${files.origin}/token/token,token=MY_TOKEN`,
+        `--in=${files.origin}/query/query?sig=${signature}`,
+      ],
+      { MY_TOKEN: bearer },
+    )
+    await assertLeaks([join(home.directory, 'secrets', job)])
+    await home.kill()
+    await home.start()
+    await gridnode(['release', job])
+    for (const [task, name] of names.entries()) {
+      assert.equal(await outputOf(job, task), `${name}\ntoken\nquery\n`)
+    }
+    await assertLeaks([])
+  },
+)
 
 t(
-  'a home that is its own host issues tickets to itself, and its tasks cannot read the file',
+  'a job that runs at its home reads S3 inputs, but cannot read the stored credentials',
   async () => {
     await s3.request('PUT', 'lab/own', 'own\n')
     const script = `cat own; cat ${home.directory}/secrets/* 2>/dev/null || echo hidden`
@@ -168,20 +171,23 @@ t("a job reads the uploads of a finished parent with the user's key", async () =
   assert.equal(await outputOf(await submit('cat result', after)), 'first\n')
 })
 
-t('a backup has no secrets, and a job that has lost them fails with a clear message', async () => {
-  await s3.request('PUT', 'lab/own', 'own\n')
-  const job = await submit('true', ['--sites=b.example', '--hold', '--in=s3://lab/own'])
-  const backup = join(directory, 'backup')
-  assert.equal((await gridnode(['backup', backup])).code, 0)
-  assert.equal(leaks([{ ...home, directory: backup }]), [])
-  rmSync(join(home.directory, 'secrets', job))
-  await gridnode(['release', job])
-  assert.equal((await ended(home, job)).state, 'failed')
-  const { out } = await gridnode(['status', job])
-  assert.match(out, /no\s+longer\s+has\s+the\s+credentials/)
-})
+t(
+  'a backup contains no credentials, and a job whose credentials are lost fails with a clear message',
+  async () => {
+    await s3.request('PUT', 'lab/own', 'own\n')
+    const job = await submit('true', ['--sites=b.example', '--hold', '--in=s3://lab/own'])
+    const backup = join(directory, 'backup')
+    assert.equal((await gridnode(['backup', backup])).code, 0)
+    assert.equal(leaks([{ ...home, directory: backup }]), [])
+    rmSync(join(home.directory, 'secrets', job))
+    await gridnode(['release', job])
+    assert.equal((await ended(home, job)).state, 'failed')
+    const { out } = await gridnode(['status', job])
+    assert.match(out, /no\s+longer\s+has\s+the\s+credentials/)
+  },
+)
 
-t('a wrong key, object or bucket is reported before a job exists', async () => {
+t('a wrong S3 access key, object or bucket is reported before the job is submitted', async () => {
   const errorOf = async (url: string, env = {}): Promise<string> => {
     const { code, err } = await trySubmit('true', [`--in=${url}`], env)
     assert.ok(code !== 0)
@@ -217,40 +223,43 @@ async function fetchedBytes(site: string): Promise<number> {
   return counters['data_bytes_fetched'] ?? 0
 }
 
-t('two steps with --out-to and --after move nothing through the home [PLACE-4]', async () => {
-  await s3.request('PUT', 'lab/empty', '')
-  const [before, fetched] = [spoolBytes(), await fetchedBytes('b.example')]
-  const first = await submit(
-    'mkdir d; head -c 40M /dev/urandom >d/big; echo 1 >"d/a b"; sha256sum d/big',
-    ['--sites=b.example', '--hold', '--out=d', '--out-to=s3://lab/step1/'],
-  )
-  const withoutKey = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
-  const second = await submit(
-    'sha256sum d/big; echo $GRIDNODE_SITE; echo 2 >two',
-    [`--after=afterok:${first}`, '--place=remote', '--out=**'],
-    withoutKey,
-  )
-  const third = await submit('sha256sum d/big; cat "d/a b" two empty', [
-    `--after=afterok:${second}`,
-    '--sites=a.example',
-    '--in=s3://lab/empty',
-  ])
-  await gridnode(['release', first])
-  const sum = await outputOf(first)
-  assert.equal(await outputOf(second), `${sum}b.example\n`)
-  assert.equal(await outputOf(third), `${sum}1\n2\n`)
-  assert.equal(await fetchedBytes('b.example'), fetched)
-  assert.ok(spoolBytes() - before < 2 ** 20)
-  const where = `2 files, 40 MiB, uploaded to ${s3.origin}/lab/step1/`
-  for (const command of ['status', 'fetch']) {
-    const { out } = await gridnode([command, first])
-    assert.ok(out.includes(where), out)
-  }
-  await assertLeaks([])
-})
+t(
+  'jobs chained by --out-to and --after pass their data without going through the home [PLACE-4]',
+  async () => {
+    await s3.request('PUT', 'lab/empty', '')
+    const [before, fetched] = [spoolBytes(), await fetchedBytes('b.example')]
+    const first = await submit(
+      'mkdir d; head -c 40M /dev/urandom >d/big; echo 1 >"d/a b"; sha256sum d/big',
+      ['--sites=b.example', '--hold', '--out=d', '--out-to=s3://lab/step1/'],
+    )
+    const withoutKey = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
+    const second = await submit(
+      'sha256sum d/big; echo $GRIDNODE_SITE; echo 2 >two',
+      [`--after=afterok:${first}`, '--place=remote', '--out=**'],
+      withoutKey,
+    )
+    const third = await submit('sha256sum d/big; cat "d/a b" two empty', [
+      `--after=afterok:${second}`,
+      '--sites=a.example',
+      '--in=s3://lab/empty',
+    ])
+    await gridnode(['release', first])
+    const sum = await outputOf(first)
+    assert.equal(await outputOf(second), `${sum}b.example\n`)
+    assert.equal(await outputOf(third), `${sum}1\n2\n`)
+    assert.equal(await fetchedBytes('b.example'), fetched)
+    assert.ok(spoolBytes() - before < 2 ** 20)
+    const where = `2 files, 40 MiB, uploaded to ${s3.origin}/lab/step1/`
+    for (const command of ['status', 'fetch']) {
+      const { out } = await gridnode([command, first])
+      assert.ok(out.includes(where), out)
+    }
+    await assertLeaks([])
+  },
+)
 
 t(
-  'each array task has its own directory, and a failed upload is returned to the home',
+  'each array task uploads to its own directory, and files that fail to upload return to the home',
   async () => {
     const script = 'echo $GRIDNODE_TASK_ID >a.csv; echo b >b.txt'
     const options = ['--sites=b.example', '--array=3-5', '--out=*.csv', '--out=*.txt']
@@ -283,36 +292,39 @@ t(
   },
 )
 
-t('a large file goes to S3 in parts, and a failed upload leaves none behind', async (ctx) => {
-  const client = openHttpClient({ policy: () => ({ from: [s3.origin], never: [] }) })
-  ctx.after(() => client.close())
-  const url = `${s3.origin}/lab/parts`
-  const secret = s3Secret(s3SettingsOf(s3.env), url, 's3')!
-  const partBytes = 5 * 2 ** 20
-  const content = Buffer.alloc(2 * partBytes + 1, 'a pattern of 23 letters')
-  const upload = (readableBytes: number): Promise<void> =>
-    uploadFile({
-      client,
-      sizeBytes: content.length,
-      async *read({ offset, sizeBytes }) {
-        if (offset >= readableBytes) throw new Error('unreadable')
-        yield content.subarray(offset, offset + sizeBytes)
-      },
-      ticketFor: (operation) => async () => {
-        const request = { ...operationOf({ task: 0, path: 'parts', ...operation })!, url }
-        return { url: presign(secret, request, Date.now()), headers: {} }
-      },
-      limits: { singleBytesMax: partBytes, partBytesMin: partBytes, retryMs: 10 },
-      signal: ctx.signal,
-    })
-  await upload(content.length)
-  assert.match(await upload(partBytes).then(String, String), /unreadable/)
-  const stored = await s3.request('GET', 'lab/parts')
-  assert.match(stored.headers.get('etag') ?? '', /-3"$/)
-  assert.ok(content.equals(Buffer.from(await stored.arrayBuffer())))
-  const pending = await (await s3.request('GET', 'lab?uploads')).text()
-  assert.ok(
-    pending.includes('ListMultipartUploadsResult') && !pending.includes('<Upload>'),
-    pending,
-  )
-})
+t(
+  'a large file is uploaded to S3 in parts, and a failed upload leaves no parts behind',
+  async (ctx) => {
+    const client = openHttpClient({ policy: () => ({ from: [s3.origin], never: [] }) })
+    ctx.after(() => client.close())
+    const url = `${s3.origin}/lab/parts`
+    const secret = s3Secret(s3SettingsOf(s3.env), url, 's3')!
+    const partBytes = 5 * 2 ** 20
+    const content = Buffer.alloc(2 * partBytes + 1, 'a pattern of 23 letters')
+    const upload = (readableBytes: number): Promise<void> =>
+      uploadFile({
+        client,
+        sizeBytes: content.length,
+        async *read({ offset, sizeBytes }) {
+          if (offset >= readableBytes) throw new Error('unreadable')
+          yield content.subarray(offset, offset + sizeBytes)
+        },
+        ticketFor: (operation) => async () => {
+          const request = { ...operationOf({ task: 0, path: 'parts', ...operation })!, url }
+          return { url: presign(secret, request, Date.now()), headers: {} }
+        },
+        limits: { singleBytesMax: partBytes, partBytesMin: partBytes, retryMs: 10 },
+        signal: ctx.signal,
+      })
+    await upload(content.length)
+    assert.match(await upload(partBytes).then(String, String), /unreadable/)
+    const stored = await s3.request('GET', 'lab/parts')
+    assert.match(stored.headers.get('etag') ?? '', /-3"$/)
+    assert.ok(content.equals(Buffer.from(await stored.arrayBuffer())))
+    const pending = await (await s3.request('GET', 'lab?uploads')).text()
+    assert.ok(
+      pending.includes('ListMultipartUploadsResult') && !pending.includes('<Upload>'),
+      pending,
+    )
+  },
+)

@@ -15,7 +15,7 @@ import { readableTree } from '../../readable-tree.ts'
 import { checkout } from '../../released/versions.ts'
 import { requireNamespaces, openStar } from '../namespaces.ts'
 
-const t = suite('OPERATING, failover')
+const t = suite('failover procedure in OPERATING.md')
 
 t('a standby is added, and both machines are upgraded while a job waits', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')

@@ -20,7 +20,7 @@ import { openCallers } from '../remote/callers.ts'
 import { rent, rentsOut, startingIn } from '../rentals/renter.ts'
 import { program, siteAt, type Site } from '../site.ts'
 
-const t = suite('takeover')
+const t = suite('failover to a standby daemon')
 const content = Buffer.alloc(100_000, 'reference')
 const resources = ['--memory', '64MiB', '--walltime', '5m', '--budget', '5000']
 
@@ -165,50 +165,56 @@ t('the leader is killed during an array, and users notice only a pause', async (
   await ledgersHold()
 })
 
-t('[FAILOVER-4] a frozen leader exits when it resumes, and acknowledges nothing more', async () => {
-  const takeover = await startStandby()
-  const work = { script: '#!/bin/sh\n', options: { sites: [host.name as SiteName] } }
-  const acknowledged = [await submit(leader, work)]
-  const notes = await Promise.all([1, 2, 3].map(async () => (await prepare(work)).note))
-  const frozen = leader
-  process.kill(frozen.pid(), 'SIGSTOP')
-  const pending = Promise.allSettled(
-    notes.map((note) => frozen.client.post<SubmitResponse>('/v1/jobs', note)),
-  )
-  await takeover()
-  acknowledged.push(await submit(leader, work))
-  for (const job of acknowledged) assert.equal((await ended(leader, job)).state, 'done')
+t(
+  '[FAILOVER-4] a frozen leader that resumes after a failover exits and acknowledges no job',
+  async () => {
+    const takeover = await startStandby()
+    const work = { script: '#!/bin/sh\n', options: { sites: [host.name as SiteName] } }
+    const acknowledged = [await submit(leader, work)]
+    const notes = await Promise.all([1, 2, 3].map(async () => (await prepare(work)).note))
+    const frozen = leader
+    process.kill(frozen.pid(), 'SIGSTOP')
+    const pending = Promise.allSettled(
+      notes.map((note) => frozen.client.post<SubmitResponse>('/v1/jobs', note)),
+    )
+    await takeover()
+    acknowledged.push(await submit(leader, work))
+    for (const job of acknowledged) assert.equal((await ended(leader, job)).state, 'done')
 
-  process.kill(frozen.pid(), 'SIGCONT')
-  await eventually(() => !frozen.running())
-  assert.equal(await frozen.stop(), 1)
-  assert.match(frozen.log(), 'this process no longer leads a.example and ends: ENOENT')
-  assert.equal(
-    (await pending).map(({ status }) => status),
-    ['rejected', 'rejected', 'rejected'],
-  )
-  assert.equal((await info()).pid, leader.pid())
-  await ledgersHold()
-})
+    process.kill(frozen.pid(), 'SIGCONT')
+    await eventually(() => !frozen.running())
+    assert.equal(await frozen.stop(), 1)
+    assert.match(frozen.log(), 'this process no longer leads a.example and ends: ENOENT')
+    assert.equal(
+      (await pending).map(({ status }) => status),
+      ['rejected', 'rejected', 'rejected'],
+    )
+    assert.equal((await info()).pid, leader.pid())
+    await ledgersHold()
+  },
+)
 
-t('[FAILOVER-9] a stopped leader hands over, and its backup needs a recovery', async (ctx) => {
-  const takeover = await startStandby()
-  assert.equal(await leader.stop(), 0)
-  await takeover()
-  assert.ok(!leader.log().includes('was silent'), 'the standby does not wait for failover.after')
-  assert.equal((await info()).failover?.takeover?.cause, 'stopped')
+t(
+  '[FAILOVER-9] a stopped leader fails over at once, and a backup starts only after ledger recover',
+  async (ctx) => {
+    const takeover = await startStandby()
+    assert.equal(await leader.stop(), 0)
+    await takeover()
+    assert.ok(!leader.log().includes('was silent'), 'the standby does not wait for failover.after')
+    assert.equal((await info()).failover?.takeover?.cause, 'stopped')
 
-  const copy = siteAt(ctx, leader.name, join(ctx.tmp(), 'copy'))
-  output(await gridnode('backup', '--dir', leader.directory, copy.directory))
-  assert.equal(
-    ['db', 'leader'].map((name) => existsSync(join(copy.directory, name))),
-    [true, false],
-  )
-  await Promise.all([leader.stop(), host.stop()])
-  const refused = copy.launch()
-  assert.equal(await refused.ended, 1)
-  assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
-  copyFileSync(join(leader.directory, 'keys/root.key'), join(copy.directory, 'keys/root.key'))
-  assert.match(output(await gridnode('ledger', 'recover', '--dir', copy.directory)), 'epoch 2')
-  await copy.start()
-})
+    const copy = siteAt(ctx, leader.name, join(ctx.tmp(), 'copy'))
+    output(await gridnode('backup', '--dir', leader.directory, copy.directory))
+    assert.equal(
+      ['db', 'leader'].map((name) => existsSync(join(copy.directory, name))),
+      [true, false],
+    )
+    await Promise.all([leader.stop(), host.stop()])
+    const refused = copy.launch()
+    assert.equal(await refused.ended, 1)
+    assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
+    copyFileSync(join(leader.directory, 'keys/root.key'), join(copy.directory, 'keys/root.key'))
+    assert.match(output(await gridnode('ledger', 'recover', '--dir', copy.directory)), 'epoch 2')
+    await copy.start()
+  },
+)

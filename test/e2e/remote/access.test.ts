@@ -31,7 +31,7 @@ import { logOf, prepare } from '../jobs.ts'
 import type { Site } from '../site.ts'
 import { identityOf, openCallers, type Call, type Caller, type Identity } from './callers.ts'
 
-const t = suite('remote access')
+const t = suite('access control for remote callers')
 const home = 'a.example' as SiteName
 /** Appears in the script, arguments, variables, file names, files and output of ada's jobs. */
 const secret = 'SECRET'
@@ -334,14 +334,17 @@ function routesWith(responses: ReadonlyMap<string, string>, needle: string): str
   return [...responses].flatMap(([route, text]) => (text.includes(needle) ? route : []))
 }
 
-t('[GATE-2] the routes without a login, and the local ones, are exactly those listed', () => {
-  for (const [level, routes] of Object.entries(listed)) {
-    const found = endpoints.filter(({ access }) => access.remote === level).map(routeOf)
-    assert.equal([level, found.toSorted()], [level, routesIn(routes)])
-  }
-})
+t(
+  '[GATE-2] only the expected routes need no login, and only the expected ones are local-only',
+  () => {
+    for (const [level, routes] of Object.entries(listed)) {
+      const found = endpoints.filter(({ access }) => access.remote === level).map(routeOf)
+      assert.equal([level, found.toSorted()], [level, routesIn(routes)])
+    }
+  },
+)
 
-t('every route that a user can reach is called with a valid request, or selects no job', () => {
+t('this suite has a valid request for every user route that can select a job', () => {
   const invalid = endpoints
     .filter(({ access }) => allowed[access.remote].includes('user'))
     .filter((endpoint) =>
@@ -360,39 +363,45 @@ t('every route that a user can reach is called with a valid request, or selects 
   )
 })
 
-t("[GATE-3] a user's logins and tokens, and administrators, read the jobs", async () => {
-  const contents = `
+t(
+  "[GATE-3] a user's jobs are readable by that user's logins and tokens, and by administrators",
+  async () => {
+    const contents = `
     GET /v1/batch, GET /v1/jobs/:id, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,
     GET /v1/jobs/:id/log/lines, GET /v1/jobs/:id/results, GET /v1/jobs/:id/results/all,
     GET /v1/jobs/:id/results/file, POST /v1/jobs/:id/results/files, GET /v1/jobs/:id/tree,
     GET /v1/jobs/:id/tree/file, GET /v1/view/jobs/:id/log, POST /v1/ask`
-  for (const name of ['ada', "ada's all token", "ada's read token", 'an administrator']) {
-    const [role, from] = named[name]!
-    // The read token also tries to control the jobs.
-    const routes = routesWith(await sweep(from!, role, role === 'read'), secret)
-    const missing = routesIn(contents).filter((route) => !routes.includes(route))
-    assert.equal([name, missing], [name, []])
-    const enters = name === 'ada' || name === "ada's all token"
-    assert.equal([name, routes.includes('GET /v1/jobs/:id/session')], [name, enters])
-  }
-  await sweep(caller("ada's read token"), 'read', true)
-  await requireUnchanged()
-})
-
-t('[GATE-3] no other caller gets a byte of the jobs, or controls them', async () => {
-  for (const [name, [role, ...variants]] of Object.entries(named)) {
-    if (role === 'admin' || /^ada('s (read|all) token)?$/.test(name)) continue
-    for (const from of variants) {
-      const responses = await sweep(from, role, true)
-      assert.equal([name, routesWith(responses, secret)], [name, []])
-      // Another user sees the queue, but a token does not.
-      const summaries = routesWith(responses, jobName)
-      if (role === 'user') assert.ok(summaries.includes('GET /v1/batch'), name)
-      else assert.equal([name, summaries], [name, []])
+    for (const name of ['ada', "ada's all token", "ada's read token", 'an administrator']) {
+      const [role, from] = named[name]!
+      // The read token also tries to control the jobs.
+      const routes = routesWith(await sweep(from!, role, role === 'read'), secret)
+      const missing = routesIn(contents).filter((route) => !routes.includes(route))
+      assert.equal([name, missing], [name, []])
+      const enters = name === 'ada' || name === "ada's all token"
+      assert.equal([name, routes.includes('GET /v1/jobs/:id/session')], [name, enters])
     }
-  }
-  await requireUnchanged()
-})
+    await sweep(caller("ada's read token"), 'read', true)
+    await requireUnchanged()
+  },
+)
+
+t(
+  "[GATE-3] other users, submit-only tokens and anonymous callers cannot read or control a user's job",
+  async () => {
+    for (const [name, [role, ...variants]] of Object.entries(named)) {
+      if (role === 'admin' || /^ada('s (read|all) token)?$/.test(name)) continue
+      for (const from of variants) {
+        const responses = await sweep(from, role, true)
+        assert.equal([name, routesWith(responses, secret)], [name, []])
+        // Another user sees the queue, but a token does not.
+        const summaries = routesWith(responses, jobName)
+        if (role === 'user') assert.ok(summaries.includes('GET /v1/batch'), name)
+        else assert.equal([name, summaries], [name, []])
+      }
+    }
+    await requireUnchanged()
+  },
+)
 
 /** Checks that the running job was not touched, and that no caller has submitted another. */
 async function requireUnchanged(): Promise<void> {
@@ -401,21 +410,24 @@ async function requireUnchanged(): Promise<void> {
   assert.equal((await site.client.get<unknown[]>('/v1/jobs', { state: 'all' })).length, 2)
 }
 
-t('[GATE-3] a signed note is accepted only if the caller has its key', async () => {
-  const eve = caller('eve')
-  const { user, key, signer } = ada
-  const login = { user, key, site: home, code: sha256Hex('code'), admin: 0, at: Date.now() }
-  const replays = {
-    '/v1/jobs': await jobNote(ada, {}),
-    '/v1/logins': signLogin(login, signer),
-    '/v1/ask': { site: home, note: requestNote(ada, { verb: 'account' }), args: {} },
-  }
-  for (const [url, body] of Object.entries(replays)) {
-    assert.equal([url, (await post(eve, url, body)).code], [url, 'not_yours'])
-  }
-  const asAda = await jobNote(identityOf('ada', eve.signer.key), {})
-  assert.equal((await post(eve, '/v1/jobs', asAda)).code, 'not_yours')
-})
+t(
+  '[GATE-3] a signed request is rejected unless the caller authenticated with the signing key',
+  async () => {
+    const eve = caller('eve')
+    const { user, key, signer } = ada
+    const login = { user, key, site: home, code: sha256Hex('code'), admin: 0, at: Date.now() }
+    const replays = {
+      '/v1/jobs': await jobNote(ada, {}),
+      '/v1/logins': signLogin(login, signer),
+      '/v1/ask': { site: home, note: requestNote(ada, { verb: 'account' }), args: {} },
+    }
+    for (const [url, body] of Object.entries(replays)) {
+      assert.equal([url, (await post(eve, url, body)).code], [url, 'not_yours'])
+    }
+    const asAda = await jobNote(identityOf('ada', eve.signer.key), {})
+    assert.equal((await post(eve, '/v1/jobs', asAda)).code, 'not_yours')
+  },
+)
 
 t('[GATE-3] hashes and dependencies give no access to the files of a job', async () => {
   for (const name of ['eve', "ada's submit token"]) {
@@ -459,7 +471,7 @@ t('[GATE-3] hashes and dependencies give no access to the files of a job', async
 })
 
 t(
-  "[TOKEN-2] a submit token controls its own jobs, or with the scope all its user's jobs",
+  '[TOKEN-2] a submit token controls only its own jobs, and scope all covers all jobs of its user',
   async () => {
     const [own, others] = [caller("ada's submit token"), caller("eve's all token")]
     const { text } = await post(own, '/v1/jobs', await jobNote(own, { hold: 1 }))

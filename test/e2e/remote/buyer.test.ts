@@ -11,7 +11,7 @@ import { gridnode, gridnodeAs } from '../command.ts'
 import { verifyLedgers, openFederation, type Federation } from '../federation.ts'
 import { siteAt, type Site } from '../site.ts'
 
-const t = suite('a site that only buys')
+const t = suite('a site without a scheduler')
 
 let federation: Federation
 let hub: Site
@@ -57,19 +57,22 @@ t('runs its jobs elsewhere, is healthy, and is not listed in the offers', async 
   await verifyLedgers(federation)
 })
 
-t('explains why a job cannot run there', async (ctx) => {
-  const ada = { user: 'ada', folder: ctx.tmp() }
-  for (const site of federation.sites) {
-    const args = ['submit', '-q', '-t', '1m', '--sites', 'shop.example', '--', 'true']
-    const job = (await gridnodeAs(site, args, ada)).out.trim()
-    const why = await eventually(async () => {
-      const { out } = await gridnodeAs(site, ['why', job], ada)
-      return out.includes('no eligible site') ? out : undefined
-    })
-    assert.match(why, 'the job can run only at shop.example, which has no scheduler')
-    assert.match(why, /shop\.example is not eligible \(placement\): the site has no scheduler/)
-  }
-})
+t(
+  'gridnode why explains that a job restricted to this site cannot run without a scheduler',
+  async (ctx) => {
+    const ada = { user: 'ada', folder: ctx.tmp() }
+    for (const site of federation.sites) {
+      const args = ['submit', '-q', '-t', '1m', '--sites', 'shop.example', '--', 'true']
+      const job = (await gridnodeAs(site, args, ada)).out.trim()
+      const why = await eventually(async () => {
+        const { out } = await gridnodeAs(site, ['why', job], ada)
+        return out.includes('no eligible site') ? out : undefined
+      })
+      assert.match(why, 'the job can run only at shop.example, which has no scheduler')
+      assert.match(why, /shop\.example is not eligible \(placement\): the site has no scheduler/)
+    }
+  },
+)
 
 t('has no tunnel and creates no invitation without network.url', async () => {
   const invited = await gridnode('invite', '--dir', shop.directory)

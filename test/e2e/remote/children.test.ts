@@ -98,10 +98,12 @@ function script(name: string, code: string): string {
   return name
 }
 
-t('a task submits, waits and fetches with gridnode and sbatch', async () => {
-  const flow = script(
-    'flow.sh',
-    `#SBATCH -A physics
+t(
+  'a task submits child jobs with gridnode and sbatch, waits for them and fetches their results',
+  async () => {
+    const flow = script(
+      'flow.sh',
+      `#SBATCH -A physics
 stat -c %a "$GRIDNODE_TOKEN_FILE"
 echo 21 >number
 gridnode submit -q ${small.join(' ')} --project other --in . --out twice --fetch got -- \\
@@ -112,80 +114,90 @@ id=$(sbatch --parsable --wait -t 2 --mem 512M child.sh)
 cat made
 sacct -n -P -j "$id" -o state,account
 squeue -h -j "$SLURM_JOB_ID" -o %j`,
-  )
-  const job = await output(owner, 'submit', '-q', ...allowed, '--out', '**', flow)
-  const { state, children } = await ended(home, job)
-  const stderr = await output(owner, 'logs', job, '--stream', 'stderr')
-  assert.equal(state, 'done', stderr)
-  assert.match(stderr, /^note: project other is ignored.* parent: physics$/m)
-  assert.equal(/\.gridnode|warning|error/.test(stderr), false, stderr)
-  await output(owner, 'fetch', job, join(folder, 'results'))
-  const stdout = await output(owner, 'logs', job)
-  assert.equal(stdout, '600\n42\nmade by a child\nCOMPLETED|physics\nflow.sh')
-  assert.equal([children?.jobs, children?.unfinished], [2, 0])
-  const files = readdirSync(join(folder, 'results'), { recursive: true, withFileTypes: true })
-  const texts = files
-    .filter((one) => one.isFile())
-    .map((one) => readFileSync(join(one.parentPath, one.name)))
-  assert.equal([texts.length > 0, texts.join().includes('gnt1.')], [true, false])
-})
+    )
+    const job = await output(owner, 'submit', '-q', ...allowed, '--out', '**', flow)
+    const { state, children } = await ended(home, job)
+    const stderr = await output(owner, 'logs', job, '--stream', 'stderr')
+    assert.equal(state, 'done', stderr)
+    assert.match(stderr, /^note: project other is ignored.* parent: physics$/m)
+    assert.equal(/\.gridnode|warning|error/.test(stderr), false, stderr)
+    await output(owner, 'fetch', job, join(folder, 'results'))
+    const stdout = await output(owner, 'logs', job)
+    assert.equal(stdout, '600\n42\nmade by a child\nCOMPLETED|physics\nflow.sh')
+    assert.equal([children?.jobs, children?.unfinished], [2, 0])
+    const files = readdirSync(join(folder, 'results'), { recursive: true, withFileTypes: true })
+    const texts = files
+      .filter((one) => one.isFile())
+      .map((one) => readFileSync(join(one.parentPath, one.name)))
+    assert.equal([texts.length > 0, texts.join().includes('gnt1.')], [true, false])
+  },
+)
 
-t('the token survives restarts, has limits, and ends with the task', async () => {
-  const other = await output(owner, 'submit', '-q', '--hold', '--', 'true')
-  const waits = script('waits.sh', 'cat "$GRIDNODE_TOKEN_FILE"; sleep 100')
-  const job = await output(owner, 'submit', '-q', ...allowed, waits)
-  const word = await eventually(async () => (await gridnode(owner, 'logs', job)).out.trim())
-  const task = { GRIDNODE_TOKEN: word }
-  const child = await output(task, 'submit', '-q', ...small, '--hold', '--', 'true')
-  assert.match(await output(owner, 'status', child), new RegExp(`parent +${job}`))
+t(
+  "a task's token survives daemon restarts, has restricted rights, and is revoked when the task ends",
+  async () => {
+    const other = await output(owner, 'submit', '-q', '--hold', '--', 'true')
+    const waits = script('waits.sh', 'cat "$GRIDNODE_TOKEN_FILE"; sleep 100')
+    const job = await output(owner, 'submit', '-q', ...allowed, waits)
+    const word = await eventually(async () => (await gridnode(owner, 'logs', job)).out.trim())
+    const task = { GRIDNODE_TOKEN: word }
+    const child = await output(task, 'submit', '-q', ...small, '--hold', '--', 'true')
+    assert.match(await output(owner, 'status', child), new RegExp(`parent +${job}`))
 
-  await Promise.all(federation.sites.map((site) => site.kill()))
-  await Promise.all(federation.sites.map((site) => site.start()))
-  // A job that exceeds the budget is refused at submission only once the host's prices are known.
-  await waitForLinks(federation)
-  const listed = await eventually(async () => (await gridnode(task, 'status', '--json')).out)
-  assert.equal(
-    (JSON.parse(listed) as JobDetail[]).map((one) => one.job),
-    [child],
-  )
+    await Promise.all(federation.sites.map((site) => site.kill()))
+    await Promise.all(federation.sites.map((site) => site.start()))
+    // A job that exceeds the budget is refused at submission only once the host's prices are known.
+    await waitForLinks(federation)
+    const listed = await eventually(async () => (await gridnode(task, 'status', '--json')).out)
+    assert.equal(
+      (JSON.parse(listed) as JobDetail[]).map((one) => one.job),
+      [child],
+    )
 
-  assert.ok(await ticketWorks(word))
+    assert.ok(await ticketWorks(word))
 
-  const refusals: readonly (readonly [Promise<string>, RegExp])[] = [
-    [refusal(task, 'cancel', other), /not found/],
-    [refusal(task, 'submit', ...allowed, '--', 'true'), /cannot have --may-submit/],
-    [
-      refusal(task, 'submit', '--sites', 'b.example', '-t', '1h', '--', 'true'),
-      /the --may-submit budget of job/,
-    ],
-    [refusal(owner, 'peek', job, '.gridnode/token'), /reserved/],
-  ]
-  for (const [message, expected] of refusals) assert.match(await message, expected)
+    const refusals: readonly (readonly [Promise<string>, RegExp])[] = [
+      [refusal(task, 'cancel', other), /not found/],
+      [refusal(task, 'submit', ...allowed, '--', 'true'), /cannot have --may-submit/],
+      [
+        refusal(task, 'submit', '--sites', 'b.example', '-t', '1h', '--', 'true'),
+        /the --may-submit budget of job/,
+      ],
+      [refusal(owner, 'peek', job, '.gridnode/token'), /reserved/],
+    ]
+    for (const [message, expected] of refusals) assert.match(await message, expected)
 
-  assert.match(await output(owner, 'cancel', job), /not cancelled: 1 job .* --children/)
-  await ended(home, job)
-  assert.match(await bearerResponse(word), /^401 .*the token job-\w+ was revoked/)
-  await eventually(async () => !(await ticketWorks(word)))
-  await output(owner, 'cancel', '--children', job)
-  assert.equal((await ended(home, child)).state, 'cancelled')
-  assert.equal((await jobOf(home, other)).state, 'held')
-  await verifyLedgers(federation)
-})
+    assert.match(await output(owner, 'cancel', job), /not cancelled: 1 job .* --children/)
+    await ended(home, job)
+    assert.match(await bearerResponse(word), /^401 .*the token job-\w+ was revoked/)
+    await eventually(async () => !(await ticketWorks(word)))
+    await output(owner, 'cancel', '--children', job)
+    assert.equal((await ended(home, child)).state, 'cancelled')
+    assert.equal((await jobOf(home, other)).state, 'held')
+    await verifyLedgers(federation)
+  },
+)
 
-t('every refusal mentions --may-submit or its prerequisite', async () => {
-  const calls = script('calls.sh', 'sbatch child.sh || gridnode submit child.sh')
-  const job = await output(owner, 'submit', '-q', ...small, '--sites', 'b.example', calls)
-  await ended(home, job)
-  assert.match(
-    await output(owner, 'logs', job, '--stream', 'stderr'),
-    /^sbatch: error: .*--may-submit.*\ngridnode: [^]*--may-submit/,
-  )
-  const submit = ['submit', '--may-submit', '1']
-  assert.match(await refusal(owner, ...submit, calls), /name it with --sites, or use --place home/)
-  const atHost = { ...owner, GRIDNODE_DIR: host.directory }
-  assert.match(await refusal(atHost, ...submit, '--place', 'home', calls), /set api\.remote/)
-  assert.match(
-    (await gridnode(owner, ...submit, '--place', 'home', calls)).err,
-    /let tasks submit jobs \(--may-submit\)/,
-  )
-})
+t(
+  'a refused child job or --may-submit option is reported with the missing option or setting',
+  async () => {
+    const calls = script('calls.sh', 'sbatch child.sh || gridnode submit child.sh')
+    const job = await output(owner, 'submit', '-q', ...small, '--sites', 'b.example', calls)
+    await ended(home, job)
+    assert.match(
+      await output(owner, 'logs', job, '--stream', 'stderr'),
+      /^sbatch: error: .*--may-submit.*\ngridnode: [^]*--may-submit/,
+    )
+    const submit = ['submit', '--may-submit', '1']
+    assert.match(
+      await refusal(owner, ...submit, calls),
+      /name it with --sites, or use --place home/,
+    )
+    const atHost = { ...owner, GRIDNODE_DIR: host.directory }
+    assert.match(await refusal(atHost, ...submit, '--place', 'home', calls), /set api\.remote/)
+    assert.match(
+      (await gridnode(owner, ...submit, '--place', 'home', calls)).err,
+      /let tasks submit jobs \(--may-submit\)/,
+    )
+  },
+)

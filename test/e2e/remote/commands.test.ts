@@ -101,17 +101,20 @@ t('sbatch, qsub and bsub send the directory, and changes are copied back', async
   assert.match(await done(here, ['sacct', '-n', '-X', '-o', 'user,state']), /ada +COMPLETED/)
 })
 
-t('the batch commands follow a token, which the job does not receive', async (ctx) => {
-  const here = directoryWith(ctx, '')
-  const token = (await done(here, [program, 'token', 'add', 'flow', '--may', 'submit'])).trim()
-  writeFileSync(join(here, 'token'), token, { mode: 0o600 })
-  const more = { GRIDNODE_TOKEN_FILE: 'token', COPY: token }
-  await done(
-    here,
-    ['sbatch', '-M', 'a.example', '-J', 'own', '--wrap', '(env; cat *) >.seen'],
-    more,
-  )
-  await eventually(() => existsSync(join(here, '.seen')))
-  assert.ok(!readFileSync(join(here, '.seen'), 'utf8').includes(token))
-  assert.equal((await done(here, ['sacct', '-n', '-X', '-o', 'jobname'], more)).trim(), 'own')
-})
+t(
+  'the batch commands authenticate with GRIDNODE_TOKEN_FILE, and the job does not receive the token',
+  async (ctx) => {
+    const here = directoryWith(ctx, '')
+    const token = (await done(here, [program, 'token', 'add', 'flow', '--may', 'submit'])).trim()
+    writeFileSync(join(here, 'token'), token, { mode: 0o600 })
+    const more = { GRIDNODE_TOKEN_FILE: 'token', COPY: token }
+    await done(
+      here,
+      ['sbatch', '-M', 'a.example', '-J', 'own', '--wrap', '(env; cat *) >.seen'],
+      more,
+    )
+    await eventually(() => existsSync(join(here, '.seen')))
+    assert.ok(!readFileSync(join(here, '.seen'), 'utf8').includes(token))
+    assert.equal((await done(here, ['sacct', '-n', '-X', '-o', 'jobname'], more)).trim(), 'own')
+  },
+)

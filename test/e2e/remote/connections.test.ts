@@ -163,20 +163,23 @@ function resultOf(home: string, name: string): Buffer {
   )
 }
 
-t('a login node proves the account, and a dead socket falls back to the addresses', async (ctx) => {
-  const run = machine(ctx, { GRIDNODE_DIR: shared }, account.within)
-  const first = await run('account')
-  assert.match(output(first), `${account.name} at a.example`)
-  assert.match(first.err, 'your key is now registered')
-  assert.equal(readdirSync(join(shared, 'people')), [])
+t(
+  "a login node registers its account's key, and a dead socket falls back to the network addresses",
+  async (ctx) => {
+    const run = machine(ctx, { GRIDNODE_DIR: shared }, account.within)
+    const first = await run('account')
+    assert.match(output(first), `${account.name} at a.example`)
+    assert.match(first.err, 'your key is now registered')
+    assert.equal(readdirSync(join(shared, 'people')), [])
 
-  const standby = publicFolder(ctx)
-  for (const name of ['gridnode.toml', 'node.sock']) writeFileSync(join(standby, name), '')
-  writeFileSync(join(standby, 'door.toml'), readFileSync(join(shared, 'door.toml')))
-  assert.match(output(await run('account', '--dir', standby)), `${account.name} at a.example`)
-})
+    const standby = publicFolder(ctx)
+    for (const name of ['gridnode.toml', 'node.sock']) writeFileSync(join(standby, name), '')
+    writeFileSync(join(standby, 'door.toml'), readFileSync(join(shared, 'door.toml')))
+    assert.match(output(await run('account', '--dir', standby)), `${account.name} at a.example`)
+  },
+)
 
-t('a command sends nothing to a site with another key', async (ctx) => {
+t('a command sends nothing to a site whose key differs from the configured one', async (ctx) => {
   const directory = ctx.tmp()
   const other = { site: 'a.example', key: 'ab'.repeat(32), addresses: [`127.0.0.1:${port}`] }
   writeFileSync(join(directory, 'door.toml'), formatRemoteSite(other))
@@ -185,27 +188,33 @@ t('a command sends nothing to a site with another key', async (ctx) => {
   assert.equal(await errorCode(run('start', '--json')), 'local_only')
 })
 
-t('uploads and downloads resume, and a frozen address is ignored', async (ctx) => {
-  const [frozen, line] = [await openUnreliablePort(ctx, port), await openUnreliablePort(ctx, port)]
-  frozen.isFrozen = true
-  const run = machine(ctx, tokenFor(frozen.address, line.address))
-  const content = randomBytes(3 * 2 ** 20)
-  writeFileSync(join(run.home, 'in'), content)
-  Object.assign(line, { bytesMax: 400_000, cutsLeft: 4 })
-  const job = output(
-    await run('submit', '-q', '--in', 'in', '--out', 'out', '--', 'cp', 'in', 'out'),
-  ).trim()
-  assert.equal(line.cutsLeft, 0)
-  await eventually(
-    async () =>
-      (await site.client.get<{ state: string }[]>('/v1/jobs', { state: 'open' })).length === 0,
-    { what: 'the job ends' },
-  )
-  line.cutsLeft = 6
-  output(await run('fetch', job, 'results'))
-  assert.equal(line.cutsLeft, 0)
-  assert.ok(resultOf(run.home, 'out').equals(content))
-})
+t(
+  'interrupted uploads and downloads resume, and an unresponsive address is skipped',
+  async (ctx) => {
+    const [frozen, line] = [
+      await openUnreliablePort(ctx, port),
+      await openUnreliablePort(ctx, port),
+    ]
+    frozen.isFrozen = true
+    const run = machine(ctx, tokenFor(frozen.address, line.address))
+    const content = randomBytes(3 * 2 ** 20)
+    writeFileSync(join(run.home, 'in'), content)
+    Object.assign(line, { bytesMax: 400_000, cutsLeft: 4 })
+    const job = output(
+      await run('submit', '-q', '--in', 'in', '--out', 'out', '--', 'cp', 'in', 'out'),
+    ).trim()
+    assert.equal(line.cutsLeft, 0)
+    await eventually(
+      async () =>
+        (await site.client.get<{ state: string }[]>('/v1/jobs', { state: 'open' })).length === 0,
+      { what: 'the job ends' },
+    )
+    line.cutsLeft = 6
+    output(await run('fetch', job, 'results'))
+    assert.equal(line.cutsLeft, 0)
+    assert.ok(resultOf(run.home, 'out').equals(content))
+  },
+)
 
 t('logs -f and --wait continue across a restart without repeating output', async (ctx) => {
   const line = await openUnreliablePort(ctx, port)
@@ -274,7 +283,7 @@ t('every command that waits for a job survives a restart on the local socket', a
   assert.equal([codes, printed('out-1')], [[7, 0, 7, 7, 7, 7], 'first\nlast\n'])
 })
 
-t('only harmless requests are repeated, and retries end after two minutes', async (ctx) => {
+t('only requests that are safe to repeat are retried, for at most two minutes', async (ctx) => {
   const line = await openUnreliablePort(ctx, port)
   const real = processTerminal()
   let sleptMs = 0
@@ -338,7 +347,7 @@ t('https follows HTTPS_PROXY, NO_PROXY and NODE_EXTRA_CA_CERTS', async (ctx) => 
 })
 
 for (const kind of ['socket', 'gateway'] as const) {
-  t(`ssh reaches the ${kind} with one authentication`, async (ctx) => {
+  t(`commands reach the daemon's ${kind} over ssh, and authenticate only once`, async (ctx) => {
     const [bin, remoteBin] = [ctx.tmp(), publicFolder(ctx)]
     const paths = ['', 'node.sock', 'people'].map((name) => join(site.directory, name))
     spawnSync('chgrp', [account.name, ...paths])

@@ -23,7 +23,7 @@ import {
 import { logOf } from '../jobs.ts'
 import { program, siteAt, type Site } from '../site.ts'
 
-const t = suite('gateway sites')
+const t = suite('gateway sites between federations')
 
 interface Side {
   readonly cluster: Site
@@ -154,7 +154,7 @@ t('files, variables and task exit statuses pass through, in both directions', as
 })
 
 t(
-  '[FED-2] a task outlasts a crash and an outage, shows its log, and can be cancelled',
+  '[FED-2] a forwarded task shows its log, survives a gateway crash and an outage, and can be cancelled',
   async () => {
     const { cluster, gateway } = a!
     const before = (await forwardedTo(b!)).length
@@ -215,16 +215,21 @@ t('reports why a job cannot be forwarded, or cannot run in the other federation'
   }
 })
 
-t('the ledgers of both federations verify, and health shows both amounts', async (ctx) => {
-  for (const { cluster, gateway } of [a!, b!]) {
-    const sites = [cluster, gateway]
-    await waitForLinks({ sites })
-    await settled({ sites })
-    await untilExportsHold({ sites, directory: ctx.tmp() }, async (directory) =>
-      JSON.parse((await gridnode('verify', '--json', directory)).out),
+t(
+  'the ledgers of both federations verify, and health shows what the gateway paid and charged',
+  async (ctx) => {
+    for (const { cluster, gateway } of [a!, b!]) {
+      const sites = [cluster, gateway]
+      await waitForLinks({ sites })
+      await settled({ sites })
+      await untilExportsHold({ sites, directory: ctx.tmp() }, async (directory) =>
+        JSON.parse((await gridnode('verify', '--json', directory)).out),
+      )
+    }
+    const costs =
+      /gateway@b\.example has paid (?!0\.00 )[\d.]+ cr .* of 1000\.00 cr; .* charged [1-9]/
+    await eventually(async () =>
+      costs.test((await findingOf(a!.gateway, 'federation_costs')) ?? ''),
     )
-  }
-  const costs =
-    /gateway@b\.example has paid (?!0\.00 )[\d.]+ cr .* of 1000\.00 cr; .* charged [1-9]/
-  await eventually(async () => costs.test((await findingOf(a!.gateway, 'federation_costs')) ?? ''))
-})
+  },
+)

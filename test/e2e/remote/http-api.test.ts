@@ -100,11 +100,11 @@ async function followPage(
   assert.match(readFileSync(join(cwd, 'results.tar'), 'latin1'), /2\/sorted\.txt[^]*apple\npear\n/)
 }
 
-t("[API-2] the page's examples work at the site's port", (ctx) =>
+t("[API-2] the examples in the API reference work at the site's port", (ctx) =>
   followPage(ctx, direct, 'Behind a web server'),
 )
 
-t("[API-2] the page's examples work behind nginx", (ctx) =>
+t('[API-2] the examples in the API reference work behind nginx', (ctx) =>
   followPage(ctx, proxied, "At the site's port"),
 )
 
@@ -147,7 +147,7 @@ const script = '#!/bin/sh\n#SBATCH -t 1\n./tool >made.txt\necho broken >&2\nexit
 const tool = '#!/bin/sh\necho made\n'
 const held = { script, options: { hold: true } }
 
-t('[API-2] every stable endpoint responds as the document states', async () => {
+t('[API-2] every stable endpoint responds as the OpenAPI document states', async () => {
   const token = await addToken('all-endpoints', '--may', 'submit')
   assert.equal(await call<unknown>('', 'GET /v1/openapi.json'), document)
   const hash = sha256Hex(tool)
@@ -194,7 +194,7 @@ t('[API-2] every stable endpoint responds as the document states', async () => {
 })
 
 t(
-  '[API-2] a generated client finds its servers and options, and can wait without a stream',
+  '[API-2] the OpenAPI document lists servers and job options, and ?wait= waits without a stream',
   async () => {
     assert.equal(
       document.servers.map(({ url }) => url),
@@ -219,92 +219,101 @@ t(
   },
 )
 
-t('[API-1] the job is identical to the one that gridnode submit creates', async (ctx) => {
-  const token = await addToken('same-job', '--may', 'submit')
-  const defaults = join(site.directory, 'job-defaults')
-  ctx.after(() => writeFileSync(defaults, ''))
-  writeFileSync(defaults, '--memory 64MiB\n--cores 2\n')
-  const words = ['submit', '--quiet', '--name', 'same', '--hold', '--cores', '1', '-', 'x']
-  const typed = await gridnodeAs(site, words, { user: 'ada', folder, input: script })
-  const request = { script, args: ['x'], options: { name: 'same', hold: true, cores: 1 } }
-  const posted = await call<SubmitResponse>(token, 'POST /v1/jobs', request)
-  const detailOf = async (job: string) => ({
-    ...(await site.client.get<JobDetail>(`/v1/jobs/${job}`)),
-    job: '',
-    submittedEpochMs: 0,
-  })
-  const detail = await detailOf(posted.job)
-  assert.equal(detail, { ...(await detailOf(typed.out.trim())), token: 'same-job' })
-  assert.equal([detail.memoryMib, detail.cores, detail.walltimeSeconds], [64, 1, 60])
-  writeFileSync(defaults, '--cores many\n')
-  assert.match(
-    (await call(token, 'POST /v1/jobs', request)).error.message,
-    /job defaults are invalid.*line 1/,
-  )
-})
+t(
+  '[API-1] a job submitted over HTTP is identical to one that gridnode submit creates',
+  async (ctx) => {
+    const token = await addToken('same-job', '--may', 'submit')
+    const defaults = join(site.directory, 'job-defaults')
+    ctx.after(() => writeFileSync(defaults, ''))
+    writeFileSync(defaults, '--memory 64MiB\n--cores 2\n')
+    const words = ['submit', '--quiet', '--name', 'same', '--hold', '--cores', '1', '-', 'x']
+    const typed = await gridnodeAs(site, words, { user: 'ada', folder, input: script })
+    const request = { script, args: ['x'], options: { name: 'same', hold: true, cores: 1 } }
+    const posted = await call<SubmitResponse>(token, 'POST /v1/jobs', request)
+    const detailOf = async (job: string) => ({
+      ...(await site.client.get<JobDetail>(`/v1/jobs/${job}`)),
+      job: '',
+      submittedEpochMs: 0,
+    })
+    const detail = await detailOf(posted.job)
+    assert.equal(detail, { ...(await detailOf(typed.out.trim())), token: 'same-job' })
+    assert.equal([detail.memoryMib, detail.cores, detail.walltimeSeconds], [64, 1, 60])
+    writeFileSync(defaults, '--cores many\n')
+    assert.match(
+      (await call(token, 'POST /v1/jobs', request)).error.message,
+      /job defaults are invalid.*line 1/,
+    )
+  },
+)
 
-t('[API-1] a nonce creates one job, even concurrently and after a restart', async () => {
-  const [token, other] = [
-    await addToken('one', '--may', 'submit'),
-    await addToken('two', '--may', 'submit'),
-  ]
-  const files = [
-    { path: 'tool', base64: btoa(tool) },
-    { path: 'empty', base64: '' },
-  ]
-  // The begin time makes each attempt a different document.
-  const request = { script, files, options: { begin: 'now+1hour', name: 'once' }, nonce: 'n' }
-  const post = (as: string, body: object) => call<SubmitResponse>(as, 'POST /v1/jobs', body)
-  const all = await Promise.all([1, 2, 3, 4].map(() => post(token, request)))
-  assert.equal(all.filter(({ already }) => !already).length, 1)
-  await site.kill()
-  await site.start()
-  const { job } = all[0]!
-  assert.equal(await post(token, { ...request, options: { name: 'once', begin: 'now+1hour' } }), {
-    job,
-    already: true,
-  })
-  assert.equal(
-    (await call(token, 'POST /v1/jobs', { ...request, args: ['x'] })).error.code,
-    'conflict',
-  )
-  assert.equal(
-    (await call<JobSummary[]>(token, 'GET /v1/jobs')).map((one) => one.job),
-    [job],
-  )
-  assert.ok((await post(other, request)).job !== job, 'each token has its own nonces')
-})
+t(
+  '[API-1] requests with the same nonce create one job, even concurrently and after a restart',
+  async () => {
+    const [token, other] = [
+      await addToken('one', '--may', 'submit'),
+      await addToken('two', '--may', 'submit'),
+    ]
+    const files = [
+      { path: 'tool', base64: btoa(tool) },
+      { path: 'empty', base64: '' },
+    ]
+    // The begin time makes each attempt a different document.
+    const request = { script, files, options: { begin: 'now+1hour', name: 'once' }, nonce: 'n' }
+    const post = (as: string, body: object) => call<SubmitResponse>(as, 'POST /v1/jobs', body)
+    const all = await Promise.all([1, 2, 3, 4].map(() => post(token, request)))
+    assert.equal(all.filter(({ already }) => !already).length, 1)
+    await site.kill()
+    await site.start()
+    const { job } = all[0]!
+    assert.equal(await post(token, { ...request, options: { name: 'once', begin: 'now+1hour' } }), {
+      job,
+      already: true,
+    })
+    assert.equal(
+      (await call(token, 'POST /v1/jobs', { ...request, args: ['x'] })).error.code,
+      'conflict',
+    )
+    assert.equal(
+      (await call<JobSummary[]>(token, 'GET /v1/jobs')).map((one) => one.job),
+      [job],
+    )
+    assert.ok((await post(other, request)).job !== job, 'each token has its own nonces')
+  },
+)
 
-t('[API-1] a script needs a token that may submit, and curl rejects a wrong key', async () => {
-  const [reader, owner, other] = [
-    await addToken('reader'),
-    await addToken('owner', '--may', 'submit'),
-    await addToken('other', '--may', 'submit'),
-  ]
-  const codeOf = async (token: string, route: string, body: object) =>
-    (await call(token, route, body)).error.code
-  assert.equal(await codeOf('', 'POST /v1/jobs', held), 'no_login')
-  assert.equal(await codeOf(reader, 'POST /v1/jobs', held), 'not_allowed')
-  assert.equal(
-    await codeOf(owner, 'POST /v1/jobs', { script, files: [{ path: '../x', base64: '' }] }),
-    'malformed',
-  )
-  const { job } = await call<SubmitResponse>(owner, 'POST /v1/jobs', held)
-  for (const verb of ['cancel', 'release']) {
-    assert.equal(await codeOf(reader, `POST /v1/jobs/${job}/${verb}`, {}), 'not_allowed')
-    assert.equal(await codeOf(other, `POST /v1/jobs/${job}/${verb}`, {}), 'not_found')
-  }
-  const after = { script, options: { after: `afterany:${job}` } }
-  assert.equal(await codeOf(other, 'POST /v1/jobs', after), 'malformed')
-  const atSocket = (path: string, body: object) =>
-    site.client.post(path, body).catch((error: { code: string }) => error.code)
-  assert.equal(await atSocket('/v1/jobs', held), 'not_allowed')
-  assert.equal(await atSocket(`/v1/jobs/${job}/cancel`, {}), 'not_allowed')
-  assert.equal((await call<JobDetail>(owner, `GET /v1/jobs/${job}`)).state, 'held')
-  const all = await addToken('all', '--may', 'all')
-  assert.equal((await call<JobDetail>(all, `POST /v1/jobs/${job}/cancel`, {})).state, 'cancelled')
-  assert.equal(
-    (await curl(owner, [`${direct.SITE}/v1/jobs`], { pin: curlPin('00'.repeat(32)) })).code,
-    90,
-  )
-})
+t(
+  '[API-1] submission needs a token that may submit, and curl rejects a wrong pinned site key',
+  async () => {
+    const [reader, owner, other] = [
+      await addToken('reader'),
+      await addToken('owner', '--may', 'submit'),
+      await addToken('other', '--may', 'submit'),
+    ]
+    const codeOf = async (token: string, route: string, body: object) =>
+      (await call(token, route, body)).error.code
+    assert.equal(await codeOf('', 'POST /v1/jobs', held), 'no_login')
+    assert.equal(await codeOf(reader, 'POST /v1/jobs', held), 'not_allowed')
+    assert.equal(
+      await codeOf(owner, 'POST /v1/jobs', { script, files: [{ path: '../x', base64: '' }] }),
+      'malformed',
+    )
+    const { job } = await call<SubmitResponse>(owner, 'POST /v1/jobs', held)
+    for (const verb of ['cancel', 'release']) {
+      assert.equal(await codeOf(reader, `POST /v1/jobs/${job}/${verb}`, {}), 'not_allowed')
+      assert.equal(await codeOf(other, `POST /v1/jobs/${job}/${verb}`, {}), 'not_found')
+    }
+    const after = { script, options: { after: `afterany:${job}` } }
+    assert.equal(await codeOf(other, 'POST /v1/jobs', after), 'malformed')
+    const atSocket = (path: string, body: object) =>
+      site.client.post(path, body).catch((error: { code: string }) => error.code)
+    assert.equal(await atSocket('/v1/jobs', held), 'not_allowed')
+    assert.equal(await atSocket(`/v1/jobs/${job}/cancel`, {}), 'not_allowed')
+    assert.equal((await call<JobDetail>(owner, `GET /v1/jobs/${job}`)).state, 'held')
+    const all = await addToken('all', '--may', 'all')
+    assert.equal((await call<JobDetail>(all, `POST /v1/jobs/${job}/cancel`, {})).state, 'cancelled')
+    assert.equal(
+      (await curl(owner, [`${direct.SITE}/v1/jobs`], { pin: curlPin('00'.repeat(32)) })).code,
+      90,
+    )
+  },
+)

@@ -12,7 +12,7 @@ import { verifyLedgers, ended, openFederation, type Federation } from '../federa
 import type { Site } from '../site.ts'
 import { counterOf, largeResultJob, peerOf, relayBetween } from './relays.ts'
 
-const t = suite('relays')
+const t = suite('relays between sites without ports')
 const mebibyte = 2 ** 20
 
 let federation: Federation
@@ -73,23 +73,26 @@ t('without a second relay, the result transfer continues when the relay returns'
   await verifyLedgers(federation)
 })
 
-t.slow('peers, health and why report that no member is a relay', async (ctx: Context) => {
-  for (const site of federation.sites.slice(0, 2)) {
-    site.configure(ctx, { 'network.relay': 'false' })
-    await site.bringUp()
-  }
-  const advice = 'no member relays: one that both reach can set network.relay'
-  await eventually(async () => (await peerOf(a, b))?.unreachable?.text.includes(advice))
-  const finding = await eventually(async () =>
-    (await a.client.get<HealthResponse>('/v1/health')).findings.find(
-      ({ check }) => check === 'unreachable',
-    ),
-  )
-  assert.match(finding.text, advice)
-  const as = { user: 'ada', folder: ctx.tmp() }
-  const submit = ['submit', '--quiet', '--walltime', '1m', '--sites', b.name, '--', 'true']
-  const job = (await gridnodeAs(a, submit, as)).out.trim()
-  await eventually(async () =>
-    (await gridnodeAs(a, ['why', job], as)).out.includes('network.relay'),
-  )
-})
+t.slow(
+  'the commands peers, health and why report that no member is a relay',
+  async (ctx: Context) => {
+    for (const site of federation.sites.slice(0, 2)) {
+      site.configure(ctx, { 'network.relay': 'false' })
+      await site.bringUp()
+    }
+    const advice = 'no member relays: one that both reach can set network.relay'
+    await eventually(async () => (await peerOf(a, b))?.unreachable?.text.includes(advice))
+    const finding = await eventually(async () =>
+      (await a.client.get<HealthResponse>('/v1/health')).findings.find(
+        ({ check }) => check === 'unreachable',
+      ),
+    )
+    assert.match(finding.text, advice)
+    const as = { user: 'ada', folder: ctx.tmp() }
+    const submit = ['submit', '--quiet', '--walltime', '1m', '--sites', b.name, '--', 'true']
+    const job = (await gridnodeAs(a, submit, as)).out.trim()
+    await eventually(async () =>
+      (await gridnodeAs(a, ['why', job], as)).out.includes('network.relay'),
+    )
+  },
+)

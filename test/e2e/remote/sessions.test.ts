@@ -25,7 +25,7 @@ import {
 import { openNotebook, settingsBehindNginx } from './notebook.ts'
 import { checkCopies, checkHalfClose } from './transparency.ts'
 
-const t = suite('sessions')
+const t = suite('port forwarding and interactive sessions')
 let federation: Federation
 let folder = ''
 let webPort = 0
@@ -77,79 +77,85 @@ async function asAnotherUser(ctx: Context, code: string): Promise<string> {
   return eventually(() => (out.includes('\n') ? out.trim() : undefined), { unless: exitOf(child) })
 }
 
-t('[PORT-3] forward waits, survives restarts, follows the task and ends with it', async (ctx) => {
-  const port = await freePort()
-  const job = await submit(serverScript, ['--sites', 'plain,sandboxed', '--hold'], port)
-  const forwarding = forward(ctx, job, `${port}`)
-  await eventually(() => forwarding.err().includes('is not running'))
-  assert.equal(forwarding.out(), '')
-  await gridnode('release', job)
-  // The task is on this machine, so its port is in use.
-  const local = await forwarding.port()
-  assert.notEqual(local, port)
-  const hostName = async (): Promise<string> =>
-    (await receive(await openService(local, 's'))).toString()
-  const first = await hostName()
-  assert.match(forwarding.out(), `to port ${port} of ${job} at ${first}.`)
+t(
+  '[PORT-3] forward waits for the task, reconnects after restarts and moves, and exits with the task',
+  async (ctx) => {
+    const port = await freePort()
+    const job = await submit(serverScript, ['--sites', 'plain,sandboxed', '--hold'], port)
+    const forwarding = forward(ctx, job, `${port}`)
+    await eventually(() => forwarding.err().includes('is not running'))
+    assert.equal(forwarding.out(), '')
+    await gridnode('release', job)
+    // The task is on this machine, so its port is in use.
+    const local = await forwarding.port()
+    assert.notEqual(local, port)
+    const hostName = async (): Promise<string> =>
+      (await receive(await openService(local, 's'))).toString()
+    const first = await hostName()
+    assert.match(forwarding.out(), `to port ${port} of ${job} at ${first}.`)
 
-  // More than a window, in both directions at once; a broken connection ends no other.
-  const [kept, broken] = await Promise.all([openService(local, 'e'), openService(local, 'o')])
-  await receive(broken, 1)
-  broken.resetAndDestroy()
-  const bytes = randomBytes(5 * 2 ** 20)
-  assert.ok((await echo(kept, bytes)).equals(bytes))
-  // More connections than the task may have sessions.
-  const names = await Promise.all(Array.from({ length: 40 }, hostName))
-  assert.equal([...new Set(names)], [first])
+    // More than a window, in both directions at once; a broken connection ends no other.
+    const [kept, broken] = await Promise.all([openService(local, 'e'), openService(local, 'o')])
+    await receive(broken, 1)
+    broken.resetAndDestroy()
+    const bytes = randomBytes(5 * 2 ** 20)
+    assert.ok((await echo(kept, bytes)).equals(bytes))
+    // More connections than the task may have sessions.
+    const names = await Promise.all(Array.from({ length: 40 }, hostName))
+    assert.equal([...new Set(names)], [first])
 
-  for (const site of [home(), federation.site(first)]) {
-    const open = await openService(local, 'e')
-    await echo(open, bytes.subarray(0, 1))
-    await site.kill()
-    assert.equal((await receive(open)).length, 0)
-    await site.start()
-    await eventually(async () => (await hostName()) === first)
-  }
+    for (const site of [home(), federation.site(first)]) {
+      const open = await openService(local, 'e')
+      await echo(open, bytes.subarray(0, 1))
+      await site.kill()
+      assert.equal((await receive(open)).length, 0)
+      await site.start()
+      await eventually(async () => (await hostName()) === first)
+    }
 
-  const second = first === 'plain' ? 'sandboxed' : 'plain'
-  const moved = await gridnode('move', job, '--to', second)
-  assert.equal(moved.code, 0, moved.err)
-  await eventually(async () => (await hostName()) === second)
-  await openService(local, 'q')
-  assert.equal(await forwarding.ended, 0, forwarding.err())
-  assert.match(forwarding.err(), `task 0 of job ${job} has finished (done)`)
-})
+    const second = first === 'plain' ? 'sandboxed' : 'plain'
+    const moved = await gridnode('move', job, '--to', second)
+    assert.equal(moved.code, 0, moved.err)
+    await eventually(async () => (await hostName()) === second)
+    await openService(local, 'q')
+    assert.equal(await forwarding.ended, 0, forwarding.err())
+    assert.match(forwarding.err(), `task 0 of job ${job} has finished (done)`)
+  },
+)
 
-t("[PORT-2] another account's listener and connections are refused", async (ctx) => {
-  const [own, foreign, closed] = [await freePort(), await freePort(), await freePort()]
-  await asAnotherUser(ctx, `s = socket.create_server(("127.0.0.1", ${foreign})); print("up")`)
-  const job = await submit(serverScript, ['--sites', 'sandboxed'], own)
-  const forwarding = forward(ctx, job, `0:${own}`)
-  const local = await forwarding.port()
-  const failures = await Promise.all([
-    gridnode('forward', '--json', job, `${foreign}`),
-    gridnode('forward', '--timeout', '0s', job, `${closed}`),
-    gridnodeAs(home(), ['forward', job, `${own}`], { user: 'eve', folder }),
-  ])
-  assert.equal(
-    failures.map(({ code }) => code),
-    [1, 1, 1],
-  )
-  const [toForeign, toClosed, byOther] = failures.map(({ out, err }) => out + err)
-  assert.match(toForeign!, /no_port[^]*belongs to another account/)
-  assert.match(toClosed!, `listens on port ${closed}; the task listens on ${own}\n`)
-  assert.match(byOther!, /not found|belongs to ada/)
+t(
+  "[PORT-2] forward refuses a port that another account listens on, and another account's clients",
+  async (ctx) => {
+    const [own, foreign, closed] = [await freePort(), await freePort(), await freePort()]
+    await asAnotherUser(ctx, `s = socket.create_server(("127.0.0.1", ${foreign})); print("up")`)
+    const job = await submit(serverScript, ['--sites', 'sandboxed'], own)
+    const forwarding = forward(ctx, job, `0:${own}`)
+    const local = await forwarding.port()
+    const failures = await Promise.all([
+      gridnode('forward', '--json', job, `${foreign}`),
+      gridnode('forward', '--timeout', '0s', job, `${closed}`),
+      gridnodeAs(home(), ['forward', job, `${own}`], { user: 'eve', folder }),
+    ])
+    assert.equal(
+      failures.map(({ code }) => code),
+      [1, 1, 1],
+    )
+    const [toForeign, toClosed, byOther] = failures.map(({ out, err }) => out + err)
+    assert.match(toForeign!, /no_port[^]*belongs to another account/)
+    assert.match(toClosed!, `listens on port ${closed}; the task listens on ${own}\n`)
+    assert.match(byOther!, /not found|belongs to ada/)
 
-  const client = `
+    const client = `
 try:
     s = socket.create_connection(("127.0.0.1", ${local})); s.send(b"s"); print(s.recv(99))
 except ConnectionError: print("reset")`
-  assert.equal(await asAnotherUser(ctx, client), 'reset')
-  await eventually(() => forwarding.err().includes('it came from another account'))
-  forwarding.interrupt()
-  assert.equal(await forwarding.ended, 130)
-  await gridnode('cancel', job)
-})
+    assert.equal(await asAnotherUser(ctx, client), 'reset')
+    await eventually(() => forwarding.err().includes('it came from another account'))
+    forwarding.interrupt()
+    assert.equal(await forwarding.ended, 130)
+    await gridnode('cancel', job)
+  },
+)
 
 t('[STREAM-3] tar, rsync and half-closed connections pass through a relay', async (ctx) => {
   const [first, second] = [await freePort(), await freePort()]
@@ -186,7 +192,7 @@ t('a remote user runs a cell in Jupyter, through forward and nginx', async (ctx)
   await notebook.close()
 })
 
-t("[STREAM-1] a shell follows the size of the user's terminal", async (ctx) => {
+t("[STREAM-1] a shell's terminal is resized with the user's terminal", async (ctx) => {
   const job = await submit('#!/bin/sh\nuntil [ -e go ]; do sleep 0.1; done\n', ['--sites', 'plain'])
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   assert.match((await gridnode('peers')).out, /plain .*via sandboxed/)

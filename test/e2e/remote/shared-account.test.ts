@@ -26,7 +26,7 @@ interface Route {
   read(task: Task, ctx: Context): Promise<string>
 }
 
-const t = suite('a shared account')
+const t = suite('users who share one local account')
 const hosts = ['sandboxed', 'plain'] as const
 const tasks = new Map<string, Task>()
 let federation: Federation
@@ -98,7 +98,7 @@ t.before(async (ctx) => {
   await Promise.all(hosts.flatMap((host) => [start('ada', host), start('bob', host)]))
 })
 
-t('every command that enters a task has a route in this test', () => {
+t('this suite covers every command that enters a task', () => {
   const directory = join(import.meta.dirname, '../../../cli/commands')
   const entering = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter(
     (file) =>

@@ -95,23 +95,26 @@ function readerToken() {
   return assert.accepted(decodeToken(reader['GRIDNODE_TOKEN']!))
 }
 
-t('[TOKEN-2] a read-only token changes nothing, even with its key at the socket', async () => {
-  assert.match(await output(reader, 'status'), headJob.slice(0, 4))
-  const { seed } = readerToken()
-  const path = join(folder, 'seed')
-  writeFileSync(path, toHex(seed), { mode: 0o600 })
-  const atSocket = { ...head, GRIDNODE_USER_KEY: path }
-  assert.match(await refusal(atSocket, 'hold', headJob), 'may only read')
-  assert.match(await refusal(atSocket, 'exec', headJob, '--', 'true'), 'may only read')
-  assert.match(await refusal(atSocket, 'submit', '--', 'true'), 'may only read')
-  assert.match(await refusal(atSocket, 'token', 'add', 'more'), 'may only read')
-  assert.match(await refusal(atSocket, 'account', 'keys', 'remove', 'abcd'), 'may only read')
-  await refusal(atSocket, 'cancel', headJob)
-  assert.equal((await jobOf(home, headJob)).state, 'active')
-})
+t(
+  '[TOKEN-2] a read-only token changes nothing, even if its key is used at the local socket',
+  async () => {
+    assert.match(await output(reader, 'status'), headJob.slice(0, 4))
+    const { seed } = readerToken()
+    const path = join(folder, 'seed')
+    writeFileSync(path, toHex(seed), { mode: 0o600 })
+    const atSocket = { ...head, GRIDNODE_USER_KEY: path }
+    assert.match(await refusal(atSocket, 'hold', headJob), 'may only read')
+    assert.match(await refusal(atSocket, 'exec', headJob, '--', 'true'), 'may only read')
+    assert.match(await refusal(atSocket, 'submit', '--', 'true'), 'may only read')
+    assert.match(await refusal(atSocket, 'token', 'add', 'more'), 'may only read')
+    assert.match(await refusal(atSocket, 'account', 'keys', 'remove', 'abcd'), 'may only read')
+    await refusal(atSocket, 'cancel', headJob)
+    assert.equal((await jobOf(home, headJob)).state, 'active')
+  },
+)
 
 t(
-  "[TOKEN-3] a token's job belongs to its user, and outlives the token and its streams",
+  "[TOKEN-3] a token's job belongs to its user; revoking the token closes its sessions, not the job",
   async (ctx) => {
     const portal = await addToken('portal', '--may', 'submit', '--budget', '400')
     const job = await startJob(portal)
@@ -164,7 +167,7 @@ t('[TOKEN-6] a renewed token has a new secret and the same jobs', async () => {
 })
 
 t(
-  "[LOGIN-1] [LOGIN-4] connected keys can enter each other's tasks, even after logout",
+  "[LOGIN-1] [LOGIN-4] a user's local key and laptop key can enter each other's tasks, even after logout",
   async (ctx) => {
     const laptop = machine('laptop')
     const elsewhere = encodeLoginKey(keyPairFromSeed(new Uint8Array(32).fill(1)), {
@@ -193,32 +196,42 @@ t(
   },
 )
 
-t('[LOGIN-4] an owner enters the jobs of a token that the administrator created', async () => {
-  const issued = await addToken('issued', '--user', 'ada', '--may', 'all', '--budget', '1000')
-  const enter = (env: Env, job: string) => gridnode(env, 'exec', job, '--', 'true')
-  const [atHome, atHost] = await Promise.all([startJob(issued, 'a.example'), startJob(issued)])
-  assert.equal((await enter(head, atHome)).code, 0)
-  assert.match((await enter(head, atHost)).err, 'has not vouched for this key')
-  // The home has the token's key only while it serves a request of the HTTP API.
-  const socket = ['--unix-socket', join(home.directory, 'console.sock')]
-  const bearer = ['-H', `Authorization: Bearer ${issued['GRIDNODE_TOKEN']}`]
-  const body = JSON.stringify({ script: '#!/bin/sh\n#SBATCH -t 1\n' })
-  const url = 'http://localhost/v1/jobs'
-  assert.match((await run('curl', ['-s', ...socket, ...bearer, '--json', body, url])).out, '"job"')
-  assert.equal((await enter(head, atHost)).code, 0)
-  await Promise.all([atHome, atHost].map((job) => output(head, 'cancel', job)))
-  const own = await startJob(head, 'a.example')
-  assert.match((await enter(issued, own)).err, 'has not vouched for this key')
-  await output(head, 'cancel', own)
-})
+t(
+  "[LOGIN-4] a user enters an administrator-issued token's remote task only after the token is used over HTTP",
+  async () => {
+    const issued = await addToken('issued', '--user', 'ada', '--may', 'all', '--budget', '1000')
+    const enter = (env: Env, job: string) => gridnode(env, 'exec', job, '--', 'true')
+    const [atHome, atHost] = await Promise.all([startJob(issued, 'a.example'), startJob(issued)])
+    assert.equal((await enter(head, atHome)).code, 0)
+    assert.match((await enter(head, atHost)).err, 'has not vouched for this key')
+    // The home has the token's key only while it serves a request of the HTTP API.
+    const socket = ['--unix-socket', join(home.directory, 'console.sock')]
+    const bearer = ['-H', `Authorization: Bearer ${issued['GRIDNODE_TOKEN']}`]
+    const body = JSON.stringify({ script: '#!/bin/sh\n#SBATCH -t 1\n' })
+    const url = 'http://localhost/v1/jobs'
+    assert.match(
+      (await run('curl', ['-s', ...socket, ...bearer, '--json', body, url])).out,
+      '"job"',
+    )
+    assert.equal((await enter(head, atHost)).code, 0)
+    await Promise.all([atHome, atHost].map((job) => output(head, 'cancel', job)))
+    const own = await startJob(head, 'a.example')
+    assert.match((await enter(issued, own)).err, 'has not vouched for this key')
+    await output(head, 'cancel', own)
+  },
+)
 
-t('the administrator logs in a user without an account, and removes the user', async (ctx) => {
-  const laptop = machine('bob')
-  const approve = (word: string) => output(head, 'people', 'bind', 'bob', word)
-  assert.equal(await logIn(ctx, laptop, approve), 'You are bob')
-  const token = await addToken('portal', '--user', 'bob')
-  assert.match(await output(token, 'account'), 'bob at a.example')
-  assert.match(await output(head, 'admin-log'), /ada +gridnode token add portal --user bob/)
-  await output(head, 'users', 'remove', 'bob')
-  for (const env of [token, laptop]) assert.match(await refusal(env, 'status'), 'user was removed')
-})
+t(
+  'the administrator approves a login for a user without an account, and removing the user revokes it',
+  async (ctx) => {
+    const laptop = machine('bob')
+    const approve = (word: string) => output(head, 'people', 'bind', 'bob', word)
+    assert.equal(await logIn(ctx, laptop, approve), 'You are bob')
+    const token = await addToken('portal', '--user', 'bob')
+    assert.match(await output(token, 'account'), 'bob at a.example')
+    assert.match(await output(head, 'admin-log'), /ada +gridnode token add portal --user bob/)
+    await output(head, 'users', 'remove', 'bob')
+    for (const env of [token, laptop])
+      assert.match(await refusal(env, 'status'), 'user was removed')
+  },
+)

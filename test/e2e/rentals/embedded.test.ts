@@ -102,7 +102,7 @@ function assertOnTime({ taskRows }: JobDetail, { rental }: Rented): void {
 }
 
 t(
-  '[RENT-3] [RENT-12] jobs run before a rental only if they end first; cancelling is free',
+  '[RENT-3] [RENT-12] a job runs before a rental only if it ends in time; cancelling the rental is free',
   async () => {
     const options = [...wholeSite, ...later(wholeMinuteIn(30))]
     const { job } = await rent(home, options, ada)
@@ -126,88 +126,103 @@ t(
   },
 )
 
-t('[RENT-10] [RENT-13] a rental starts on time, admits exec, and ends as done', async () => {
-  const rented = await rent(home, [...wholeSite, ...startingIn(leadSeconds), '-t', '6s'], ada)
-  const { job, rental, atMost } = rented
-  await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
-  assert.equal(
-    await output('exec', job, '--', 'sh', '-c', 'echo $GRIDNODE_START $GRIDNODE_END'),
-    `${rental.startEpochMs / 1_000} ${rental.endEpochMs / 1_000}\n`,
-  )
-  const detail = await paid(job)
-  assertOnTime(detail, rented)
-  // 2 cores for 6 s at 2 cr.
-  assert.equal([detail.state, atMost], ['done', '24000000'])
-  const seconds = Math.ceil((rental.endEpochMs - detail.taskRows[0]!.startedEpochMs!) / 1_000)
-  const cost = charged(detail)
-  assert.ok(cost >= BigInt(seconds) * 4_000_000n && cost <= BigInt(atMost), `charged ${cost}`)
-})
+t(
+  '[RENT-10] [RENT-13] a rental starts on time, allows exec, and ends in the state done',
+  async () => {
+    const rented = await rent(home, [...wholeSite, ...startingIn(leadSeconds), '-t', '6s'], ada)
+    const { job, rental, atMost } = rented
+    await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
+    assert.equal(
+      await output('exec', job, '--', 'sh', '-c', 'echo $GRIDNODE_START $GRIDNODE_END'),
+      `${rental.startEpochMs / 1_000} ${rental.endEpochMs / 1_000}\n`,
+    )
+    const detail = await paid(job)
+    assertOnTime(detail, rented)
+    // 2 cores for 6 s at 2 cr.
+    assert.equal([detail.state, atMost], ['done', '24000000'])
+    const seconds = Math.ceil((rental.endEpochMs - detail.taskRows[0]!.startedEpochMs!) / 1_000)
+    const cost = charged(detail)
+    assert.ok(cost >= BigInt(seconds) * 4_000_000n && cost <= BigInt(atMost), `charged ${cost}`)
+  },
+)
 
-t('[RENT-5] [RENT-9] finds the first common start; a dropout frees the other site', async () => {
-  const first = wholeMinuteIn(60)
-  const at = (minutes: number): number => first + minutes * minuteMs
-  const [b, c] = await Promise.all([
-    rent(home, [...wholeSite, ...later(first)], ada),
-    rent(home, ['--at', 'c.example=2', ...later(at(8))], ada),
-  ])
-  // b.example is free from minute 5, but c.example then has only 3 minutes.
-  const search = [...bothSites, '--cores', '2', ...later(first).toSpliced(2, 2)]
-  const { plans } = await tableFor(search)
-  assert.equal(plans.length, 1)
-  const start = plans[0]!.startEpochMs
-  assert.ok(start === at(13) || start === at(14), `starts at minute ${(start - first) / minuteMs}`)
-  const tooEarly = await tryToRent(home, [...search, ...startingAt(at(7)).slice(2)], ada)
-  assert.match(tooEarly.err, /no common start by .*: c.example is free from/)
+t(
+  '[RENT-5] [RENT-9] a two-site rental gets the first common start; if one cancels, the other is freed',
+  async () => {
+    const first = wholeMinuteIn(60)
+    const at = (minutes: number): number => first + minutes * minuteMs
+    const [b, c] = await Promise.all([
+      rent(home, [...wholeSite, ...later(first)], ada),
+      rent(home, ['--at', 'c.example=2', ...later(at(8))], ada),
+    ])
+    // b.example is free from minute 5, but c.example then has only 3 minutes.
+    const search = [...bothSites, '--cores', '2', ...later(first).toSpliced(2, 2)]
+    const { plans } = await tableFor(search)
+    assert.equal(plans.length, 1)
+    const start = plans[0]!.startEpochMs
+    assert.ok(
+      start === at(13) || start === at(14),
+      `starts at minute ${(start - first) / minuteMs}`,
+    )
+    const tooEarly = await tryToRent(home, [...search, ...startingAt(at(7)).slice(2)], ada)
+    assert.match(tooEarly.err, /no common start by .*: c.example is free from/)
 
-  const { job, rental } = await rent(home, search, ada)
-  assert.equal(rental.startEpochMs, start)
-  assert.equal((await tableFor([...wholeSite, ...later(start)])).plans, [])
-  await output('cancel', b.job, c.job)
-  await ended(home, c.job)
-  const dropOut = ['guests', 'cancel', job, '--reason', 'maintenance']
-  const dropped = await gridnodeAs(federation.site('c.example'), dropOut, ada)
-  assert.equal(dropped.code, 0, dropped.err)
-  const detail = await paid(job)
-  assert.equal([detail.state, charged(detail)], ['expired', 0n])
-  assert.match(detail.note, /c\.example.*Nothing is rented, nothing is charged/)
-  assert.equal((await tableFor([...wholeSite, ...later(start)])).plans.length, 1)
-})
+    const { job, rental } = await rent(home, search, ada)
+    assert.equal(rental.startEpochMs, start)
+    assert.equal((await tableFor([...wholeSite, ...later(start)])).plans, [])
+    await output('cancel', b.job, c.job)
+    await ended(home, c.job)
+    const dropOut = ['guests', 'cancel', job, '--reason', 'maintenance']
+    const dropped = await gridnodeAs(federation.site('c.example'), dropOut, ada)
+    assert.equal(dropped.code, 0, dropped.err)
+    const detail = await paid(job)
+    assert.equal([detail.state, charged(detail)], ['expired', 0n])
+    assert.match(detail.note, /c\.example.*Nothing is rented, nothing is charged/)
+    assert.equal((await tableFor([...wholeSite, ...later(start)])).plans.length, 1)
+  },
+)
 
-t("[TOKEN-3] a token rents from another machine, within the token's budget", async (ctx) => {
-  const token = await output('token', 'add', 'course', '--may', 'submit', '--budget', '700')
-  const folder = ctx.tmp()
-  const env = { HOME: folder, XDG_CONFIG_HOME: folder, GRIDNODE_TOKEN: token.trim() }
-  const words = ['rent', '-q', '--take', '1', '--at', 'b.example=1', ...later(wholeMinuteIn(120))]
-  const first = await run(program, words, { env, cwd: folder })
-  assert.equal(first.code, 0, first.err)
-  const second = await run(program, words, { env, cwd: folder })
-  assert.equal(second.code, 1)
-  assert.match(second.err, /costs up to 600.00 cr, but the budget of token course has 100.00 cr/)
-  await output('cancel', first.out.trim())
-})
+t(
+  "[TOKEN-3] a remote client can rent with a token, but only within the token's budget",
+  async (ctx) => {
+    const token = await output('token', 'add', 'course', '--may', 'submit', '--budget', '700')
+    const folder = ctx.tmp()
+    const env = { HOME: folder, XDG_CONFIG_HOME: folder, GRIDNODE_TOKEN: token.trim() }
+    const words = ['rent', '-q', '--take', '1', '--at', 'b.example=1', ...later(wholeMinuteIn(120))]
+    const first = await run(program, words, { env, cwd: folder })
+    assert.equal(first.code, 0, first.err)
+    const second = await run(program, words, { env, cwd: folder })
+    assert.equal(second.code, 1)
+    assert.match(second.err, /costs up to 600.00 cr, but the budget of token course has 100.00 cr/)
+    await output('cancel', first.out.trim())
+  },
+)
 
-t('[RENT-8] two sites start together while their home is down beyond its lease', async (ctx) => {
-  home.configure(ctx, { 'market.lease': `"${leaseMs / 1_000}s"` })
-  await home.bringUp()
-  await waitForLinks(federation)
-  const record = (task: number | string): string => join(ada.folder, `ran-${task}`)
-  const script = `#!/bin/sh\necho $GRIDNODE_SITE >${record('$GRIDNODE_TASK_ID')}\n`
-  writeFileSync(join(ada.folder, 'machine.sh'), script)
-  const options = [...bothSites, ...startingIn(leadSeconds + leaseMs / 1_000), '-t', '5s']
-  const rented = await rent(home, [...options, 'machine.sh'], ada)
-  await home.kill()
-  assert.ok(Date.now() + leaseMs < rented.rental.startEpochMs, 'the usual lease would end first')
+t(
+  '[RENT-8] a two-site rental starts on time although its home is down for longer than the lease',
+  async (ctx) => {
+    home.configure(ctx, { 'market.lease': `"${leaseMs / 1_000}s"` })
+    await home.bringUp()
+    await waitForLinks(federation)
+    const record = (task: number | string): string => join(ada.folder, `ran-${task}`)
+    const script = `#!/bin/sh\necho $GRIDNODE_SITE >${record('$GRIDNODE_TASK_ID')}\n`
+    writeFileSync(join(ada.folder, 'machine.sh'), script)
+    const options = [...bothSites, ...startingIn(leadSeconds + leaseMs / 1_000), '-t', '5s']
+    const rented = await rent(home, [...options, 'machine.sh'], ada)
+    await home.kill()
+    assert.ok(Date.now() + leaseMs < rented.rental.startEpochMs, 'the usual lease would end first')
 
-  await eventually(() => existsSync(record(0)) && existsSync(record(1)))
-  await home.start()
-  const detail = await ended(home, rented.job)
-  assert.equal(detail.state, 'done')
-  assertOnTime(detail, rented)
-  const sites = [0, 1].map((task) => readFileSync(record(task), 'utf8'))
-  assert.equal(sites, ['b.example\n', 'c.example\n'])
-})
+    await eventually(() => existsSync(record(0)) && existsSync(record(1)))
+    await home.start()
+    const detail = await ended(home, rented.job)
+    assert.equal(detail.state, 'done')
+    assertOnTime(detail, rented)
+    const sites = [0, 1].map((task) => readFileSync(record(task), 'utf8'))
+    assert.equal(sites, ['b.example\n', 'c.example\n'])
+  },
+)
 
-t('the verifier of the last version without rentals accepts the ledgers', async (ctx) => {
+t('the verifier of the last gridnode version without rentals accepts the ledgers', async (ctx) => {
   const released = programOf(ctx, lastBefore('3'))
   await settled(federation)
   assert.ok((await ledgerOf(home)).pairs.some(({ balance }) => balance !== '0'))

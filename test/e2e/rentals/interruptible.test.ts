@@ -96,7 +96,7 @@ async function checkPreempted(job: string, host: string, sinceEpochMs: number): 
   assert.match(await command('status', job), new RegExp(`preempted by ${host} after \\d`))
 }
 
-t('[SPARE-2] only a job with the option is offered the price', async () => {
+t('[SPARE-2] only a job with --interruptible is offered the lower price', async () => {
   const options = ['--sites', 'b.example', '--walltime', '10s']
   const quote = (...more: string[]): Promise<string> =>
     command('quote', ...options, ...more, '--', 'true')
@@ -109,7 +109,7 @@ t('[SPARE-2] only a job with the option is offered the price', async () => {
   assert.match(await command('prices', 'b.example'), /spare[^]*13s/)
 })
 
-t('[SPARE-1] a job that cannot run again is rejected', async () => {
+t('[SPARE-1] --interruptible is rejected for a job with --no-requeue', async () => {
   const { code, err } = await gridnodeAs(
     federation.site('a.example'),
     ['submit', '--interruptible', '-'],
@@ -139,15 +139,18 @@ t("[SPARE-5] a local job preempts a task through Slurm's preemption", async (ctx
   await verifyLedgers(federation)
 })
 
-t('[SPARE-5] health warns if GraceTime is shorter than the notice', async (ctx) => {
-  if (!cluster) return ctx.skip('needs Slurm: apt install slurm-wlm munge')
-  const { client } = federation.site('s.example')
-  const warning = async (): Promise<string | undefined> => {
-    const { findings } = await client.get<HealthResponse>('/v1/health')
-    return findings.find(({ check }) => check === 'preemption')?.text
-  }
-  assert.equal(await warning(), undefined)
-  await cluster.command(['scontrol', 'update', 'PartitionName=spare', 'GraceTime=5'])
-  await gridnodeAs(federation.site('s.example'), ['reload'], { user: 'root', folder })
-  assert.match(await eventually(warning), /GraceTime of partition spare is 5s.* 13s/)
-})
+t(
+  "[SPARE-5] health warns if Slurm's GraceTime is shorter than the promised preemption notice",
+  async (ctx) => {
+    if (!cluster) return ctx.skip('needs Slurm: apt install slurm-wlm munge')
+    const { client } = federation.site('s.example')
+    const warning = async (): Promise<string | undefined> => {
+      const { findings } = await client.get<HealthResponse>('/v1/health')
+      return findings.find(({ check }) => check === 'preemption')?.text
+    }
+    assert.equal(await warning(), undefined)
+    await cluster.command(['scontrol', 'update', 'PartitionName=spare', 'GraceTime=5'])
+    await gridnodeAs(federation.site('s.example'), ['reload'], { user: 'root', folder })
+    assert.match(await eventually(warning), /GraceTime of partition spare is 5s.* 13s/)
+  },
+)

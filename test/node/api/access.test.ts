@@ -331,7 +331,7 @@ async function measure(ctx: Context, others: Others): Promise<string[]> {
   return rows
 }
 
-t('each route allows exactly the callers of its row', async (ctx) => {
+t('each route allows exactly the callers that the access matrix lists for it', async (ctx) => {
   const rows = await measure(ctx, 'summary')
   assert.equal(
     rows.filter((row) => !matrix.includes(row)),

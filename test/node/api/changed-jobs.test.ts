@@ -33,23 +33,26 @@ function scene() {
   return { parts, change, ask, looks: () => looks }
 }
 
-t("reports changes to the user's own jobs immediately, and others after a delay", async () => {
-  const { change, ask, looks } = scene()
-  assert.equal(await ask(''), { at: '7.0' }, 'the first request returns immediately')
-  const waiting = ask('7.0')
-  change('of ada')
-  assert.equal(await waiting, { at: '7.1', jobs: { own: ['of ada'], others: [] } })
-  assert.equal(looks(), 0)
-  change('of bob')
-  assert.equal(await ask('7.1'), { at: '7.2', jobs: { own: [], others: ['of bob'] } })
-  assert.equal(looks(), 5)
-  const mixed = await ask('7.1', { onLook: () => change('of ada') })
-  assert.equal([mixed.jobs?.own, looks()], [['of ada'], 6])
-  const unseen = await ask('7.1', { others: 'none' })
-  assert.equal(unseen.jobs, { own: ['of ada'], others: [] })
-})
+t(
+  "reports changes to the user's own jobs immediately, and to other users' jobs after a delay",
+  async () => {
+    const { change, ask, looks } = scene()
+    assert.equal(await ask(''), { at: '7.0' }, 'the first request returns immediately')
+    const waiting = ask('7.0')
+    change('of ada')
+    assert.equal(await waiting, { at: '7.1', jobs: { own: ['of ada'], others: [] } })
+    assert.equal(looks(), 0)
+    change('of bob')
+    assert.equal(await ask('7.1'), { at: '7.2', jobs: { own: [], others: ['of bob'] } })
+    assert.equal(looks(), 5)
+    const mixed = await ask('7.1', { onLook: () => change('of ada') })
+    assert.equal([mixed.jobs?.own, looks()], [['of ada'], 6])
+    const unseen = await ask('7.1', { others: 'none' })
+    assert.equal(unseen.jobs, { own: ['of ada'], others: [] })
+  },
+)
 
-t('staggers the responses to concurrent pages, but does not delay owners', async () => {
+t("responses to concurrent polls are staggered, and a job's owner is notified first", async () => {
   const { parts, change } = scene()
   change('of ada')
   const { signal } = new AbortController()
@@ -69,10 +72,13 @@ t('staggers the responses to concurrent pages, but does not delay owners', async
   assert.equal(own, [0, 400, 800, 1_000])
 })
 
-t('a page with an outdated position gets no job list, so it reloads everything', async () => {
-  const { change, ask } = scene()
-  assert.equal(await ask('6.0'), { at: '7.0' }, 'the position is from before the restart')
-  for (let at = 0; at < 300; at++) change(`job ${at}`)
-  assert.equal(await ask('7.3'), { at: '7.300' }, 'more jobs have changed than are retained')
-  assert.equal((await ask('7.299')).jobs, { own: [], others: ['job 299'] })
-})
+t(
+  'a poll with an outdated cursor gets no list of changed jobs, so the page reloads everything',
+  async () => {
+    const { change, ask } = scene()
+    assert.equal(await ask('6.0'), { at: '7.0' }, 'the position is from before the restart')
+    for (let at = 0; at < 300; at++) change(`job ${at}`)
+    assert.equal(await ask('7.3'), { at: '7.300' }, 'more jobs have changed than are retained')
+    assert.equal((await ask('7.299')).jobs, { own: [], others: ['job 299'] })
+  },
+)

@@ -4,7 +4,7 @@ import { endpoints } from '../../../node/api/endpoints/table.ts'
 import { filesBelow, read as readFile } from '../../docs/pages.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('endpoints')
+const t = suite('local API endpoints')
 
 /**
  * `pathParam` is the value of the path's variable segment. Query parameters follow the path in

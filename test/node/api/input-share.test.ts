@@ -50,41 +50,44 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
   await submitWith(ada, fileOf(500))
 })
 
-t('[SHARE-3] inputs that replace those of a job count toward the share', async (ctx) => {
-  const federation = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }],
-    set: { 'staging.spool_max': '"10MiB"' },
-  })
-  const site = federation.site('a.example')
-  const user = newUser('ada')
-  const work = (kibibytes: number) => {
-    const path = join(ctx.tmp(), 'data')
-    writeFileSync(path, randomBytes(kibibytes * 1_024))
-    return { user, script: 'true', inputs: [{ path, name: 'data' }], options: { hold: true } }
-  }
-  await submit(site, work(10))
-  const job = await submit(site, { ...work(10), inherits: true })
-  const alter = async (kibibytes: number) => {
-    const prepared = await prepare(work(kibibytes))
-    await prepared.upload(site)
-    const { treeHash, sizeBytes } = prepared.snapshot
-    const change = { inputs: treeHash, inputs_bytes: sizeBytes }
-    const body = {
-      verb: 'alter',
-      home: 'a.example',
-      via: 'a.example',
-      job,
-      user: user.name,
-      key: toHex(user.key.publicKey),
-      at: Date.now(),
-      nonce: toHex(randomBytes(16)),
-      change,
+t(
+  "[SHARE-3] inputs that replace a job's inputs count toward the user's share of the spool",
+  async (ctx) => {
+    const federation = await openFederation(ctx, {
+      sites: [{ name: 'a.example', cores: 1 }],
+      set: { 'staging.spool_max': '"10MiB"' },
+    })
+    const site = federation.site('a.example')
+    const user = newUser('ada')
+    const work = (kibibytes: number) => {
+      const path = join(ctx.tmp(), 'data')
+      writeFileSync(path, randomBytes(kibibytes * 1_024))
+      return { user, script: 'true', inputs: [{ path, name: 'data' }], options: { hold: true } }
     }
-    const { note } = seal('request', body, { name: userSignerName(user.name), key: user.key })
-    return site.client.post('/v1/ask', { site: 'a.example', note, args: {} })
-  }
-  await alter(8_000)
-  await assert.rejects(alter(1_800), /ada has other unfinished jobs/)
-  await assert.rejects(submit(site, work(1_800)), /ada has other unfinished jobs/)
-  await alter(100)
-})
+    await submit(site, work(10))
+    const job = await submit(site, { ...work(10), inherits: true })
+    const alter = async (kibibytes: number) => {
+      const prepared = await prepare(work(kibibytes))
+      await prepared.upload(site)
+      const { treeHash, sizeBytes } = prepared.snapshot
+      const change = { inputs: treeHash, inputs_bytes: sizeBytes }
+      const body = {
+        verb: 'alter',
+        home: 'a.example',
+        via: 'a.example',
+        job,
+        user: user.name,
+        key: toHex(user.key.publicKey),
+        at: Date.now(),
+        nonce: toHex(randomBytes(16)),
+        change,
+      }
+      const { note } = seal('request', body, { name: userSignerName(user.name), key: user.key })
+      return site.client.post('/v1/ask', { site: 'a.example', note, args: {} })
+    }
+    await alter(8_000)
+    await assert.rejects(alter(1_800), /ada has other unfinished jobs/)
+    await assert.rejects(submit(site, work(1_800)), /ada has other unfinished jobs/)
+    await alter(100)
+  },
+)

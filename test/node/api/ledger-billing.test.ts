@@ -12,7 +12,7 @@ import { threeSites } from '../../cli/accounting/three-sites.ts'
 import { assert, suite } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
 
-const t = suite('billing')
+const t = suite('billing between sites')
 
 function billing(section: object) {
   const text = [
@@ -51,7 +51,7 @@ t('the first matching rule selects the scheduler account', () => {
   assert.throws(() => billing({ scheduler_accounts: ['* * * = --wrap'] }), /expected an account/)
 })
 
-t('payments cover the oldest charges, and a debt is overdue after its due day', () => {
+t('payments cover the oldest charges first, and a debt is overdue after its due date', () => {
   const [january, february] = [Date.UTC(2026, 0, 5), Date.UTC(2026, 1, 5)]
   const charges = [
     { epochMs: january, amount: 10n },
@@ -79,7 +79,7 @@ function upgradedSite() {
   return a
 }
 
-t('overdue debts follow the payment term', () => {
+t('a debt becomes overdue when the configured payment_term has passed', () => {
   const { tables, name: site } = upgradedSite()
   const self = { site, billing: billing({ payment_term: '14d' }) }
   assert.equal(overdueDebts(tables, self, Date.UTC(2025, 6, 14, 23)), [])
@@ -93,18 +93,21 @@ t('overdue debts follow the payment term', () => {
   ])
 })
 
-t('charges from before an upgrade come from the ledger, in both directions', async () => {
-  const a = upgradedSite()
-  const charges = await uncountedCharges({
-    tables: a.tables,
-    store: readingStore(a) as Store,
-    self: { site: a.name },
-  })
-  assert.equal(
-    charges.map(({ month, home, site, amount }) => [month, home, site, amount]),
-    [
-      ['2025-06', 'a.example', 'b.example', 300_000n],
-      ['2025-06', 'c.example', 'a.example', 200_000n],
-    ],
-  )
-})
+t(
+  'charges from before a gridnode upgrade are read from the ledger, both owed and earned',
+  async () => {
+    const a = upgradedSite()
+    const charges = await uncountedCharges({
+      tables: a.tables,
+      store: readingStore(a) as Store,
+      self: { site: a.name },
+    })
+    assert.equal(
+      charges.map(({ month, home, site, amount }) => [month, home, site, amount]),
+      [
+        ['2025-06', 'a.example', 'b.example', 300_000n],
+        ['2025-06', 'c.example', 'a.example', 200_000n],
+      ],
+    )
+  },
+)

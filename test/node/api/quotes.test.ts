@@ -57,21 +57,27 @@ function quotes(
 
 const { document } = jobWith({})
 
-t('a cached quote is found by its parameters, regardless of begin time and data', async () => {
-  const node = quotes()
-  const other: JobDocument = {
-    ...document,
-    nonce: 'ff'.repeat(16),
-    begin_ms: 7,
-    inputs_bytes: 1,
-    environment: [],
-  }
-  assert.refused(await node.cached(quoteKey(other, {}), undefined), 'not_found')
-  const answer = await node.request(document, {})
-  assert.equal(await node.cached(quoteKey(other, {}), undefined), answer)
-  assert.refused(await node.cached(quoteKey({ ...document, cores: 2 }, {}), undefined), 'not_found')
-  assert.refused(await node.cached(quoteKey(document, { sites_max: 1 }), undefined), 'not_found')
-})
+t(
+  'a cached quote matches a job that differs only in begin time, inputs or environment',
+  async () => {
+    const node = quotes()
+    const other: JobDocument = {
+      ...document,
+      nonce: 'ff'.repeat(16),
+      begin_ms: 7,
+      inputs_bytes: 1,
+      environment: [],
+    }
+    assert.refused(await node.cached(quoteKey(other, {}), undefined), 'not_found')
+    const answer = await node.request(document, {})
+    assert.equal(await node.cached(quoteKey(other, {}), undefined), answer)
+    assert.refused(
+      await node.cached(quoteKey({ ...document, cores: 2 }, {}), undefined),
+      'not_found',
+    )
+    assert.refused(await node.cached(quoteKey(document, { sites_max: 1 }), undefined), 'not_found')
+  },
+)
 
 t('a different deadline expression does not match a cached quote', async () => {
   const node = quotes()
@@ -104,22 +110,25 @@ t('rejects an invalid job without contacting any site', async () => {
   assert.equal(node.asked, [])
 })
 
-t('[RENT-5] a series counts as one quote, and --take gets the table that was shown', async () => {
-  const now = Date.now()
-  const node = quotes(now + 4 * 3_600_000)
-  const job = { document, constraints: {}, times: undefined, pieces: undefined }
-  const range = { earliestEpochMs: now, latestEpochMs: now + 86_400_000, machines: [] }
-  const search = (take?: number) => node.requestRental(job, { ...range, take })
-  const shown = await search()
-  assert.equal(node.asked.length, 2)
-  assert.equal(await search(9), shown)
-  assert.equal([await search(1), node.asked.length], [shown, 2])
-  // The table is used once, and one that was not shown is not retained.
-  for (let count = 3; count < 60; count++) assert.ok((await search(1)).ok)
-  assert.equal(node.asked.length, 2 + 2 * 57)
-  assert.refused(await search(), 'busy')
-  assert.refused(
-    await node.requestRental(job, { ...range, latestEpochMs: 1, take: 1 }),
-    'malformed',
-  )
-})
+t(
+  '[RENT-5] a rental search counts as one quote, and --take reuses the plans that were shown',
+  async () => {
+    const now = Date.now()
+    const node = quotes(now + 4 * 3_600_000)
+    const job = { document, constraints: {}, times: undefined, pieces: undefined }
+    const range = { earliestEpochMs: now, latestEpochMs: now + 86_400_000, machines: [] }
+    const search = (take?: number) => node.requestRental(job, { ...range, take })
+    const shown = await search()
+    assert.equal(node.asked.length, 2)
+    assert.equal(await search(9), shown)
+    assert.equal([await search(1), node.asked.length], [shown, 2])
+    // The table is used once, and one that was not shown is not retained.
+    for (let count = 3; count < 60; count++) assert.ok((await search(1)).ok)
+    assert.equal(node.asked.length, 2 + 2 * 57)
+    assert.refused(await search(), 'busy')
+    assert.refused(
+      await node.requestRental(job, { ...range, latestEpochMs: 1, take: 1 }),
+      'malformed',
+    )
+  },
+)

@@ -5,7 +5,7 @@ import type { QuotedSite } from '../../../protocol/api/quotes.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('series of quotes')
+const t = suite('search for rental start times')
 
 const now = Date.UTC(2030, 0, 18, 12, 0, 20)
 const at = (minute: number): number => now - 20_000 + minute * 60_000
@@ -52,17 +52,20 @@ async function search(from: number, until: number, roundAt: (minute: number) => 
   return { quote, rounds, lines, minutes: rounds.map(([minute]) => minute) }
 }
 
-t('[RENT-5] follows the smallest next start, and drops dominated plans', async () => {
-  const script: Record<number, Round> = {
-    10: { plans: { 'b+c': 320 }, sites: [bid('b', 120), bid('c', 30)] },
-    30: { plans: { 'b+c': 320, c: 400 }, sites: [bid('b', 120), bid('c')] },
-    120: { plans: { b: 128, c: 400 }, sites: [bid('b', 601), bid('c')] },
-  }
-  const { lines, minutes, quote } = await search(10, 600, (minute) => script[minute]!)
-  assert.equal(minutes, [10, 30, 120])
-  assert.equal(lines, ['1 b+c 10 320', '2 c 30 400', '3 b 120 128'])
-  assert.equal(quote.resumeEpochMs, undefined)
-})
+t(
+  '[RENT-5] each round tries the earliest next start that a site offers, and drops dominated plans',
+  async () => {
+    const script: Record<number, Round> = {
+      10: { plans: { 'b+c': 320 }, sites: [bid('b', 120), bid('c', 30)] },
+      30: { plans: { 'b+c': 320, c: 400 }, sites: [bid('b', 120), bid('c')] },
+      120: { plans: { b: 128, c: 400 }, sites: [bid('b', 601), bid('c')] },
+    }
+    const { lines, minutes, quote } = await search(10, 600, (minute) => script[minute]!)
+    assert.equal(minutes, [10, 30, 120])
+    assert.equal(lines, ['1 b+c 10 320', '2 c 30 400', '3 b 120 128'])
+    assert.equal(quote.resumeEpochMs, undefined)
+  },
+)
 
 t('[RENT-5] stops after 16 rounds, and reports how far it searched', async () => {
   const { minutes, quote } = await search(10, 600, (minute) => ({ sites: [bid('b', minute + 1)] }))
@@ -71,13 +74,13 @@ t('[RENT-5] stops after 16 rounds, and reports how far it searched', async () =>
   assert.equal(stuck.minutes, [10])
 })
 
-t('the earliest start leaves a minute to book it', async () => {
+t('the earliest start offered leaves the user at least a minute to book it', async () => {
   const round = (): Round => ({ plans: { b: 5 }, sites: [bid('b')] })
   assert.equal((await search(0, 600, round)).lines, ['1 b 2 5'])
   assert.equal((await search(0, 1, round)).minutes, [0])
 })
 
-t('an unresponsive site is called once, and is still reported', async () => {
+t('an unresponsive site is queried only in the first round, and is still reported', async () => {
   const silent: QuotedSite = { site: 'c', verdict: 'silent' }
   const excluded: QuotedSite = { site: 'c', verdict: 'unfit', reason: 'placement' }
   const { rounds, quote } = await search(10, 600, (minute) => ({

@@ -21,7 +21,7 @@ import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { call, newIdentity, openSite, send } from './revoked-callers.ts'
 import type { Client, Site, Via } from './revoked-callers.ts'
 
-const t = suite('revocation')
+const t = suite('revocation of keys and logins')
 const operator = newIdentity('olga')
 let site: Site
 let isEndless = false
@@ -164,7 +164,7 @@ t('[GATE-7] revocation aborts the streams of every route, for every caller', asy
 })
 
 t(
-  '[NAME-6] revocation aborts downloads, and permanently cancels tickets and sessions',
+  "[NAME-6] revocation aborts a browser's downloads, and permanently voids its download URLs and session",
   async (ctx) => {
     await forEachRevocation(browsers, async (client, revoke, owner) => {
       const [started, pending] = [await ticketsOf(client), await ticketsOf(client)]
@@ -197,46 +197,52 @@ t('[NAME-6] a link from gridnode open is revoked with the key that requested it'
   })
 })
 
-t("[NAME-6] an administrator's link ends with its user, or if its issuer is revoked", async () => {
-  const issue = async (via: Via, user: string): Promise<string> =>
-    (await call<NewLink>(via, 'POST /v1/links', { user, role: 'user' })).link.split('=')[1]!
-  for (const how of ['users remove', 'users erase'] as const) {
-    const owner = await newUser()
-    const code = await issue(site.admin, owner.user)
-    await revocations[how](owner)
-    await assert.rejects(site.openBrowser(newIdentity(owner.user), code), /no_login/)
-  }
-  for (const kind of ["an administrator's login", "an administrator's browser"] as const) {
-    const [logout, create] = callers[kind]
-    for (const how of [...ofAnyKey, logout]) {
+t(
+  '[NAME-6] a login link from an administrator is voided if its user is removed or its issuer revoked',
+  async () => {
+    const issue = async (via: Via, user: string): Promise<string> =>
+      (await call<NewLink>(via, 'POST /v1/links', { user, role: 'user' })).link.split('=')[1]!
+    for (const how of ['users remove', 'users erase'] as const) {
       const owner = await newUser()
-      const issuer = await create(owner)
-      const code = await issue(issuer.via, 'guest')
-      await revocations[how](owner, issuer)
-      const opened = site.openBrowser(newIdentity('guest'), code)
-      // The link is valid for days, and the administrator's login for hours.
-      await (how === logout ? opened : assert.rejects(opened, /no_login/))
+      const code = await issue(site.admin, owner.user)
+      await revocations[how](owner)
+      await assert.rejects(site.openBrowser(newIdentity(owner.user), code), /no_login/)
     }
-  }
-})
+    for (const kind of ["an administrator's login", "an administrator's browser"] as const) {
+      const [logout, create] = callers[kind]
+      for (const how of [...ofAnyKey, logout]) {
+        const owner = await newUser()
+        const issuer = await create(owner)
+        const code = await issue(issuer.via, 'guest')
+        await revocations[how](owner, issuer)
+        const opened = site.openBrowser(newIdentity('guest'), code)
+        // The link is valid for days, and the administrator's login for hours.
+        await (how === logout ? opened : assert.rejects(opened, /no_login/))
+      }
+    }
+  },
+)
 
-t('[PEER-2] an invitation ends if its issuer is revoked, but not at a logout', async () => {
-  const invite = async (via: Via): Promise<string> =>
-    (await call<InviteResponse>(via, 'POST /v1/invites', { valid_seconds: 600 })).id
-  const kept = [await invite(site.admin)]
-  for (const kind of ["an administrator's login", "an administrator's browser"] as const) {
-    const [logout, create] = callers[kind]
-    for (const how of [...ofAnyKey, logout]) {
-      const owner = await newUser()
-      const issuer = await create(owner)
-      const id = await invite(issuer.via)
-      await revocations[how](owner, issuer)
-      if (how === logout) kept.push(id)
+t(
+  "[PEER-2] an invitation is voided if its issuer's key is revoked, but not by a logout",
+  async () => {
+    const invite = async (via: Via): Promise<string> =>
+      (await call<InviteResponse>(via, 'POST /v1/invites', { valid_seconds: 600 })).id
+    const kept = [await invite(site.admin)]
+    for (const kind of ["an administrator's login", "an administrator's browser"] as const) {
+      const [logout, create] = callers[kind]
+      for (const how of [...ofAnyKey, logout]) {
+        const owner = await newUser()
+        const issuer = await create(owner)
+        const id = await invite(issuer.via)
+        await revocations[how](owner, issuer)
+        if (how === logout) kept.push(id)
+      }
     }
-  }
-  const { invites } = await call<InvitesResponse>(site.admin, 'GET /v1/invites')
-  assert.equal(invites.map(({ id }) => id).toSorted(), kept.toSorted())
-})
+    const { invites } = await call<InvitesResponse>(site.admin, 'GET /v1/invites')
+    assert.equal(invites.map(({ id }) => id).toSorted(), kept.toSorted())
+  },
+)
 
 t("[GATE-7] revocation closes a session's WebSocket", async (ctx) => {
   const others = kinds.filter((kind) => !browsers.includes(kind))
@@ -267,26 +273,32 @@ t("[GATE-7] revocation closes a session's WebSocket", async (ctx) => {
   })
 })
 
-t('[NAME-5] a browser whose key was revoked needs a new key, unlike after Log out', async () => {
-  const owner = await newUser()
-  const client = await browser(owner)
-  await revocations['Log out'](owner, client)
-  await site.openBrowser(client, await site.link(owner))
-  await revocations['account keys remove'](owner, client)
-  const code = await site.link(owner)
-  await assert.rejects(site.openBrowser(client, code), /other_person/)
-  await site.openBrowser(newIdentity(owner.user), code)
-})
+t(
+  '[NAME-5] a browser can reuse its key after Log out, but not after the key is revoked',
+  async () => {
+    const owner = await newUser()
+    const client = await browser(owner)
+    await revocations['Log out'](owner, client)
+    await site.openBrowser(client, await site.link(owner))
+    await revocations['account keys remove'](owner, client)
+    const code = await site.link(owner)
+    await assert.rejects(site.openBrowser(client, code), /other_person/)
+    await site.openBrowser(newIdentity(owner.user), code)
+  },
+)
 
-t("[NAME-6] a stream ends when an administrator's browser becomes a user's", async (ctx) => {
-  const owner = await newUser()
-  const client = await browser(asAdmin(owner), { admin: 1 })
-  const [stream] = (await openStreams(ctx, client.via, ['GET /v1/acts'])).values()
-  const tickets = await ticketsOf(client)
-  await site.openBrowser(client, await site.link(owner))
-  await eventually(() => stream!.socket.destroyed)
-  assert.equal([...(await openStreams(ctx, site.anonymous, tickets)).keys()], [])
-})
+t(
+  "[NAME-6] an administrator's stream is closed when the same browser logs in as an ordinary user",
+  async (ctx) => {
+    const owner = await newUser()
+    const client = await browser(asAdmin(owner), { admin: 1 })
+    const [stream] = (await openStreams(ctx, client.via, ['GET /v1/acts'])).values()
+    const tickets = await ticketsOf(client)
+    await site.openBrowser(client, await site.link(owner))
+    await eventually(() => stream!.socket.destroyed)
+    assert.equal([...(await openStreams(ctx, site.anonymous, tickets)).keys()], [])
+  },
+)
 
 t("[NAME-5] an operator's key has no privileges after its revocation", async () => {
   const olga = await site.local(operator)
@@ -299,38 +311,41 @@ t("[NAME-5] an operator's key has no privileges after its revocation", async () 
   await Promise.all(useRights().map((refused) => assert.rejects(refused, /not_admin/)))
 })
 
-t("[GATE-6] one user's stalled uploads and tickets leave capacity for others", async (ctx) => {
-  const [greedy, other] = [await newUser(), await newUser()]
-  const [token, page] = [await site.token(greedy, 'proxy'), await browser(greedy)]
-  const chunk = Buffer.alloc(limits.chunkBytes)
-  const path = `/v1/chunks/${sha256Hex(chunk)}`
-  let refusals = 0
-  const uploads = Array.from({ length: 40 }, () => {
-    const headers = { ...token.via('PUT', path).headers, 'content-length': chunk.length }
-    const upload = request({
-      ...token.via('PUT', path),
-      method: 'PUT',
-      path,
-      headers,
-      agent: false,
+t(
+  "[GATE-6] one user's stalled uploads and download tickets leave capacity for other users",
+  async (ctx) => {
+    const [greedy, other] = [await newUser(), await newUser()]
+    const [token, page] = [await site.token(greedy, 'proxy'), await browser(greedy)]
+    const chunk = Buffer.alloc(limits.chunkBytes)
+    const path = `/v1/chunks/${sha256Hex(chunk)}`
+    let refusals = 0
+    const uploads = Array.from({ length: 40 }, () => {
+      const headers = { ...token.via('PUT', path).headers, 'content-length': chunk.length }
+      const upload = request({
+        ...token.via('PUT', path),
+        method: 'PUT',
+        path,
+        headers,
+        agent: false,
+      })
+      ctx.after(() => upload.destroy())
+      upload.on('response', () => refusals++).on('error', () => {})
+      return upload
     })
-    ctx.after(() => upload.destroy())
-    upload.on('response', () => refusals++).on('error', () => {})
-    return upload
-  })
-  for (const upload of uploads) await new Promise((sent) => upload.write(chunk.subarray(1), sent))
-  await eventually(() => refusals >= 8)
-  await call((await site.token(other, 'proxy')).via, `PUT ${path}`, chunk.toString())
+    for (const upload of uploads) await new Promise((sent) => upload.write(chunk.subarray(1), sent))
+    await eventually(() => refusals >= 8)
+    await call((await site.token(other, 'proxy')).via, `PUT ${path}`, chunk.toString())
 
-  const ticket = ({ via }: Client) => call(via, 'POST /v1/ticket', { path: '/v1/view/jobs/csv' })
-  await assert.rejects(
-    (async () => {
-      for (let count = 0; count < 1_000; count++) await ticket(page)
-    })(),
-    /busy/,
-  )
-  await ticket(await browser(other))
-})
+    const ticket = ({ via }: Client) => call(via, 'POST /v1/ticket', { path: '/v1/view/jobs/csv' })
+    await assert.rejects(
+      (async () => {
+        for (let count = 0; count < 1_000; count++) await ticket(page)
+      })(),
+      /busy/,
+    )
+    await ticket(await browser(other))
+  },
+)
 
 t('[LOGIN-5] a login cannot create a key that outlives it', async () => {
   const owner = await newUser()
@@ -354,35 +369,38 @@ t('[LOGIN-5] a login cannot create a key that outlives it', async () => {
   assert.equal(expiryOf(page), expiryOf(admin))
 })
 
-t('[TOKEN-5] the key of a browser adds no key and no token at the socket', async () => {
+t("[TOKEN-5] a browser's key cannot add keys or tokens through the local socket", async () => {
   const key = site.signing(await browser(await newUser()), 'socket')
   await assert.rejects(site.login(key), /browser/)
   await assert.rejects(site.token(key, 'gateway'), /browser/)
   await assert.rejects(browser(key), /browser/)
 })
 
-t('[NAME-6] a key from sign-on ends on every path once the config denies its role', async () => {
-  const rules = { 'sign_on.method': '"proxy"', 'sign_on.require_account': 'false' }
-  await site.reload({ ...rules, 'sign_on.users': '["*"]', 'sign_on.admins': '["sso-cat"]' })
-  const signOn = async (name: string) =>
-    site.openBrowser(newIdentity(name), await site.signOn(name))
-  const [ada, eve, cat] = [
-    await signOn('sso-ada'),
-    await signOn('sso-eve'),
-    await signOn('sso-cat'),
-  ]
-  const { link } = await call<NewLink>(cat.via, 'POST /v1/links', { user: 'guest', role: 'user' })
-  const [late, code] = [newIdentity('sso-eve'), await site.signOn('sso-eve')]
-  await site.reload({ 'sign_on.users': '["*", "-sso-eve"]', 'sign_on.admins': '[]' })
-  await assert.rejects(site.openBrowser(late, code), /no_login/)
-  // A request that another member forwards is checked in the same way.
-  const request = (client: typeof late) => site.ask(site.signing(client, 'socket'), {})
-  await request(ada)
-  for (const ended of [eve, cat, late]) await assert.rejects(request(ended), /unproven/)
-  await assert.rejects(site.openBrowser(newIdentity('guest'), link.split('=')[1]!), /no_login/)
-})
+t(
+  '[NAME-6] a key from single sign-on is rejected everywhere once the config denies its role',
+  async () => {
+    const rules = { 'sign_on.method': '"proxy"', 'sign_on.require_account': 'false' }
+    await site.reload({ ...rules, 'sign_on.users': '["*"]', 'sign_on.admins': '["sso-cat"]' })
+    const signOn = async (name: string) =>
+      site.openBrowser(newIdentity(name), await site.signOn(name))
+    const [ada, eve, cat] = [
+      await signOn('sso-ada'),
+      await signOn('sso-eve'),
+      await signOn('sso-cat'),
+    ]
+    const { link } = await call<NewLink>(cat.via, 'POST /v1/links', { user: 'guest', role: 'user' })
+    const [late, code] = [newIdentity('sso-eve'), await site.signOn('sso-eve')]
+    await site.reload({ 'sign_on.users': '["*", "-sso-eve"]', 'sign_on.admins': '[]' })
+    await assert.rejects(site.openBrowser(late, code), /no_login/)
+    // A request that another member forwards is checked in the same way.
+    const request = (client: typeof late) => site.ask(site.signing(client, 'socket'), {})
+    await request(ada)
+    for (const ended of [eve, cat, late]) await assert.rejects(request(ended), /unproven/)
+    await assert.rejects(site.openBrowser(newIdentity('guest'), link.split('=')[1]!), /no_login/)
+  },
+)
 
-t('[NAME-5] a submission that is in progress does not survive a revocation', async (ctx) => {
+t('[NAME-5] a submission in progress is rejected if its key is revoked meanwhile', async (ctx) => {
   const service = createServer().listen(0, '127.0.0.1')
   ctx.after(() => service.close().closeAllConnections())
   await once(service, 'listening')
@@ -398,15 +416,18 @@ t('[NAME-5] a submission that is in progress does not survive a revocation', asy
   })
 })
 
-t('[DATA-9] altered inputs cannot contain the list that authorizes tickets', async () => {
-  const owner = await newUser()
-  const job = await site.submit(owner, { inherits: 1 })
-  const { via } = owner
-  const alter = async (path: string) => {
-    const files = [{ path, sizeBytes: 0, chunks: [] }]
-    const { treeHash: tree } = await call<{ treeHash: string }>(via, 'POST /v1/trees', { files })
-    return site.ask(owner, { verb: 'alter', job, change: { inputs: tree, inputs_bytes: 1_000 } })
-  }
-  await alter('input')
-  await assert.rejects(alter(inheritedListPath), /inherited.json/)
-})
+t(
+  '[DATA-9] alter rejects inputs that contain inherited.json, which authorizes access to remote data',
+  async () => {
+    const owner = await newUser()
+    const job = await site.submit(owner, { inherits: 1 })
+    const { via } = owner
+    const alter = async (path: string) => {
+      const files = [{ path, sizeBytes: 0, chunks: [] }]
+      const { treeHash: tree } = await call<{ treeHash: string }>(via, 'POST /v1/trees', { files })
+      return site.ask(owner, { verb: 'alter', job, change: { inputs: tree, inputs_bytes: 1_000 } })
+    }
+    await alter('input')
+    await assert.rejects(alter(inheritedListPath), /inherited.json/)
+  },
+)

@@ -9,7 +9,7 @@ import { manifestOf, packTree } from '../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('uploads')
+const t = suite('input uploads to the spool')
 const ada = { user: 'ada', key: 'a1' }
 const adaLaptop = { user: 'ada', key: 'a2' }
 const eve = { user: 'eve', key: 'e1' }
@@ -38,7 +38,7 @@ async function open(ctx: Context) {
   return { uploads, time, addJob, put, putTree }
 }
 
-t("[GATE-3] a hash gives no access to another key's chunk or tree", async (ctx) => {
+t('[GATE-3] knowing a hash gives no access to data that another key uploaded', async (ctx) => {
   const { uploads, addJob, put, putTree } = await open(ctx)
   const file = Buffer.from('private')
   const [hash, tree] = [await put(ada, file), await putTree(ada, file)]
@@ -63,38 +63,44 @@ t("[GATE-3] a hash gives no access to another key's chunk or tree", async (ctx) 
   assert.equal(await uploads.checkInputs(eve, tree), undefined)
 })
 
-t("[GATE-3] a user's chunks without a job fill at most a tenth of the spool", async (ctx) => {
-  const { uploads, time, put, putTree } = await open(ctx)
-  const chunk = (fill: number) => Buffer.alloc(4_000, fill)
-  const parallel = await Promise.allSettled([1, 2, 3].map((fill) => put(ada, chunk(fill))))
-  assert.equal(
-    parallel.map(({ status }) => status),
-    ['fulfilled', 'fulfilled', 'rejected'],
-  )
-  await put(ada, chunk(1))
-  assert.equal(uploads.bytesFree(adaLaptop), 2_000)
-  await assert.rejects(put(adaLaptop, chunk(3)), /a tenth of staging.spool_max/)
-  assert.equal(await uploads.missing(undefined, [sha256Hex(chunk(3))]), [sha256Hex(chunk(3))])
-  await put(eve, chunk(4))
+t(
+  "[GATE-3] a user's uploads that no job uses may fill at most a tenth of the spool",
+  async (ctx) => {
+    const { uploads, time, put, putTree } = await open(ctx)
+    const chunk = (fill: number) => Buffer.alloc(4_000, fill)
+    const parallel = await Promise.allSettled([1, 2, 3].map((fill) => put(ada, chunk(fill))))
+    assert.equal(
+      parallel.map(({ status }) => status),
+      ['fulfilled', 'fulfilled', 'rejected'],
+    )
+    await put(ada, chunk(1))
+    assert.equal(uploads.bytesFree(adaLaptop), 2_000)
+    await assert.rejects(put(adaLaptop, chunk(3)), /a tenth of staging.spool_max/)
+    assert.equal(await uploads.missing(undefined, [sha256Hex(chunk(3))]), [sha256Hex(chunk(3))])
+    await put(eve, chunk(4))
 
-  await uploads.noteUsed(ada, await putTree(ada, chunk(1)))
-  assert.equal(uploads.bytesFree(ada), 6_000)
+    await uploads.noteUsed(ada, await putTree(ada, chunk(1)))
+    assert.equal(uploads.bytesFree(ada), 6_000)
 
-  // A lookup keeps a chunk in the store, so it must also keep it in the count.
-  time.ms += graceMsDefault / 2
-  await uploads.missing(ada, [sha256Hex(chunk(2))])
-  time.ms += graceMsDefault / 2
-  assert.equal([uploads.bytesFree(ada), uploads.bytesFree(eve)], [6_000, 10_000])
-  time.ms += graceMsDefault / 2
-  assert.equal(uploads.bytesFree(ada), 10_000)
-})
+    // A lookup keeps a chunk in the store, so it must also keep it in the count.
+    time.ms += graceMsDefault / 2
+    await uploads.missing(ada, [sha256Hex(chunk(2))])
+    time.ms += graceMsDefault / 2
+    assert.equal([uploads.bytesFree(ada), uploads.bytesFree(eve)], [6_000, 10_000])
+    time.ms += graceMsDefault / 2
+    assert.equal(uploads.bytesFree(ada), 10_000)
+  },
+)
 
-t('no caller is offered more than the space that jobs leave in the spool', async (ctx) => {
-  const chunks = await openSpool(ctx, { bytesMax: spoolBytes })
-  const uploads = openUploads({ tables: new Map() as Tables, chunks })
-  const bytes = Buffer.alloc(95_000)
-  await uploads.put(undefined, sha256Hex(bytes), bytes)
-  assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [spoolBytes, 10_000])
-  await chunks.retain('job', [sha256Hex(bytes)])
-  assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [5_000, 5_000])
-})
+t(
+  'the free upload space reported to a caller excludes the spool space that jobs use',
+  async (ctx) => {
+    const chunks = await openSpool(ctx, { bytesMax: spoolBytes })
+    const uploads = openUploads({ tables: new Map() as Tables, chunks })
+    const bytes = Buffer.alloc(95_000)
+    await uploads.put(undefined, sha256Hex(bytes), bytes)
+    assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [spoolBytes, 10_000])
+    await chunks.retain('job', [sha256Hex(bytes)])
+    assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [5_000, 5_000])
+  },
+)

@@ -30,7 +30,7 @@ function faults(text: string): string {
   return error.message
 }
 
-const t = suite('config')
+const t = suite('config file')
 
 t('has a default for every key except the name and the addresses', () => {
   const config = read(smallest)
@@ -389,25 +389,33 @@ t('rejects values that contradict each other', () => {
   assert.match(faults(`${smallest}[attributes]\nx = 2026-01-01\n`), 'got a date')
 })
 
-t("only a project's authority sets its allowance, which needs a hard limit if shared", () => {
-  const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
-  const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
-  const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!.projects.get(
-    'climate',
-  )!
-  assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
-  assert.match(
-    faults(climate(`${people}beyond = "warn"`)),
-    'is not allowed for a project with users of other sites',
-  )
-  for (const key of ['gets = "9 cr a year"', 'each = "2 cr"', 'over = "2 cr"', 'beyond = "slow"']) {
+t(
+  "only a project's authority sets its allowance, which must be enforced if other sites' users share it",
+  () => {
+    const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
+    const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
+    const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!.projects.get(
+      'climate',
+    )!
+    assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
     assert.match(
-      faults(climate(`of = "a.example"\n${key}`)),
-      "only the project's authority can set this key",
+      faults(climate(`${people}beyond = "warn"`)),
+      'is not allowed for a project with users of other sites',
     )
-  }
-  assert.equal(read(`${smallest}[people]\nown_work = 0.5`).people?.ownWorkPermille, 500)
-})
+    for (const key of [
+      'gets = "9 cr a year"',
+      'each = "2 cr"',
+      'over = "2 cr"',
+      'beyond = "slow"',
+    ]) {
+      assert.match(
+        faults(climate(`of = "a.example"\n${key}`)),
+        "only the project's authority can set this key",
+      )
+    }
+    assert.equal(read(`${smallest}[people]\nown_work = 0.5`).people?.ownWorkPermille, 500)
+  },
+)
 
 t("the manual's examples can be appended to the file that init writes", () => {
   const written = configText(choices, machine)

@@ -5,13 +5,13 @@ import { parseConfig, type Config } from '../../../node/config/config.ts'
 import { settingsOf } from '../../../node/config/settings.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('config of data')
+const t = suite('[data] section of the config')
 
 const head = '[site]\nname = "a.example"\n[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n'
 const read = (text: string): Config =>
   parseConfig(head + text, 'gridnode.toml', { cores: 1, memoryBytes: 2 ** 30 })
 
-t('permits no origin by default, normalizes origins and reloads every key', () => {
+t('allows no server by default, normalizes server URLs, and can reload every key', () => {
   assert.equal(read('').data.from, [])
   const text = `[data]
 from = ["public", "HTTP://Store.example:80/"]
@@ -48,7 +48,7 @@ t('rejects invalid values without repeating a password', () => {
   }
 })
 
-t('[PRICE-9] rows with bytes_min precede the others', () => {
+t('[PRICE-9] price rows with bytes_min are ordered before the other rows', () => {
   const { rows } = read('[price.all]\n[price.heavy]\nbytes_min = "10GiB"').prices
   assert.equal(
     rows.map(({ name, bytes_min }) => [name, bytes_min]),

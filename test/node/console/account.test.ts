@@ -90,7 +90,7 @@ t('a browser can revoke keys, but cannot add any', async () => {
 
 const address = { site: 'a.example' as SiteName, key: 'ab'.repeat(32), addresses: ['a.example:7'] }
 
-t('[TOKEN-1] the page generates tokens in the format of the command', async () => {
+t('[TOKEN-1] the console generates tokens in the same format as the command line', async () => {
   const { token, loginKey } = await newToken(address, 'ada')
   const [secret, login] = [decodeToken(token), decodeLoginKey(loginKey)]
   assert.ok(secret.ok && login.ok)
@@ -104,7 +104,7 @@ t('[TOKEN-1] the page generates tokens in the format of the command', async () =
   assert.ok((await curlExample(address))?.includes(` ${curlPin(address.key)} https://a.example:7/`))
 })
 
-t('[TOKEN-5] a browser creates only its own short-lived tokens', async () => {
+t('[TOKEN-5] a browser can create only short-lived tokens, and only for its own user', async () => {
   const pair = keyPairFromSeed(randomBytes(32))
   const key = toHex(pair.publicKey)
   const node = {

@@ -13,7 +13,7 @@ const [credit, other] = ledgerExamples().filter(({ kind }) => kind.startsWith('c
 const first = credit!.note
 const second = first.replace(/"limit":"\d+"/, '"limit":"7"')
 
-t('shows the signed notes of the evidence verbatim', () => {
+t('shows the signed statements in evidence of misbehavior verbatim', () => {
   assert.equal(other, undefined)
   assert.equal(signedTexts(encodeEvidence({ kind: 'double_number', first, second })), [
     { name: 'first', text: first },
@@ -26,7 +26,7 @@ t('shows the signed notes of the evidence verbatim', () => {
   })
 })
 
-t('compares statements field by field, but not other notes', () => {
+t('compares two ledger statements field by field, but not two checkpoints', () => {
   const limit = /"limit":"(\d+)"/.exec(first)![1]
   assert.equal(differences(first, second), [{ field: 'limit', first: limit, second: '7' }])
   assert.equal(differences(first, first), [])

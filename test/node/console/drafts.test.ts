@@ -23,7 +23,7 @@ import { promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 import { dependenciesOf } from '../api/submit/draft-dependencies.ts'
 
-const t = suite('console drafts')
+const t = suite('job parsing in the submit form')
 const now = { year: 2026, month: 11, day: 20, hour: 14, minute: 0, second: 0 }
 const earlier = [{ id: '3f2a91c0b7d4' }]
 const around = {
@@ -92,50 +92,53 @@ t('reports errors by line or field, and blocks the submission', () => {
   assert.match(read('#!/bin/sh\n', { args: "'" }).faults[0]!.words, 'quote')
 })
 
-t('restores an earlier job as its script and its separate options', () => {
-  const script = '#!/bin/sh\n#GRID --cores 2 --out a\n./a "$1"\n'
-  const options = [
-    { name: 'array', value: '1-4,9%2' },
-    { name: 'cores', value: '3' },
-    { name: 'licences', value: 'matlab:2,ansys:1' },
-    { name: 'priority', value: '7' },
-    { name: 'notify', value: 'end,fail' },
-    { name: 'notify-to', value: 'ada@a.example' },
-    { name: 'env', value: 'A=b c' },
-    { name: 'budget', value: '5.50' },
-    { name: 'allocation', value: 'physics-2026' },
-    { name: 'sites-max', value: '2' },
-    { name: 'at-most', value: 'task=1.00,core-hour=0.50' },
-    { name: 'start-within', value: '10m' },
-  ]
-  const { document: first, wishes } = read(script, { options, args: 'x\\ y' }).job!
-  const document = shaped(jobDocumentShape, first)
-  assert.ok(document.ok)
-  const changed = shaped(changeShape, wishes)
-  assert.ok(changed.ok)
-  const budget = 5_500_000n as Microcredits
-  const altered = alteredIn({ ...changed.value, budget, deadline_ms: 0 })
-  const wished = { ...document.value, budget: 1n as Microcredits, ...altered }
-  const again = resubmissionDraft(wished, read(script).job)
-  assert.equal([again.script, again.args, again.leftOut], [script, "'x y'", undefined])
-  const second = read(again.script, again).job
-  assert.equal([second?.document, second?.wishes], [first, wishes])
-  assert.equal(again.options, options)
+t(
+  'a resubmitted job fills the form with its script and the options given outside the script',
+  () => {
+    const script = '#!/bin/sh\n#GRID --cores 2 --out a\n./a "$1"\n'
+    const options = [
+      { name: 'array', value: '1-4,9%2' },
+      { name: 'cores', value: '3' },
+      { name: 'licences', value: 'matlab:2,ansys:1' },
+      { name: 'priority', value: '7' },
+      { name: 'notify', value: 'end,fail' },
+      { name: 'notify-to', value: 'ada@a.example' },
+      { name: 'env', value: 'A=b c' },
+      { name: 'budget', value: '5.50' },
+      { name: 'allocation', value: 'physics-2026' },
+      { name: 'sites-max', value: '2' },
+      { name: 'at-most', value: 'task=1.00,core-hour=0.50' },
+      { name: 'start-within', value: '10m' },
+    ]
+    const { document: first, wishes } = read(script, { options, args: 'x\\ y' }).job!
+    const document = shaped(jobDocumentShape, first)
+    assert.ok(document.ok)
+    const changed = shaped(changeShape, wishes)
+    assert.ok(changed.ok)
+    const budget = 5_500_000n as Microcredits
+    const altered = alteredIn({ ...changed.value, budget, deadline_ms: 0 })
+    const wished = { ...document.value, budget: 1n as Microcredits, ...altered }
+    const again = resubmissionDraft(wished, read(script).job)
+    assert.equal([again.script, again.args, again.leftOut], [script, "'x y'", undefined])
+    const second = read(again.script, again).job
+    assert.equal([second?.document, second?.wishes], [first, wishes])
+    assert.equal(again.options, options)
 
-  const timed = '#!/bin/sh\n#SBATCH --begin=16:00\n./a\n'
-  const late = resubmissionDraft(
-    {
-      ...wished,
-      script: timed,
-      begin_ms: 1,
-      deadline_ms: 2,
-      rerun: 0,
-      after: [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }],
-    },
-    read(timed).job,
-  )
-  assert.equal(late.leftOut, ['dependencies', 'deadline', 'rerun setting'])
-})
+    const timed = '#!/bin/sh\n#SBATCH --begin=16:00\n./a\n'
+    const late = resubmissionDraft(
+      {
+        ...wished,
+        script: timed,
+        begin_ms: 1,
+        deadline_ms: 2,
+        rerun: 0,
+        after: [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }],
+      },
+      read(timed).job,
+    )
+    assert.equal(late.leftOut, ['dependencies', 'deadline', 'rerun setting'])
+  },
+)
 
 t('formats the maximum cost and the expected start for the page', () => {
   const site = { site: 'b.example', cost: '6420000', slots: 1, queued: 0, speedPermille: 1_000 }
@@ -172,7 +175,7 @@ t('formats the maximum cost and the expected start for the page', () => {
   )
 })
 
-t('dropped files get the names that the script expects', () => {
+t('files dropped on the form get the input names that the script expects', () => {
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const dropped = {
     files: [file('set 1/a'), file('set 1/b/c'), file('d.csv')],
@@ -193,7 +196,7 @@ t('dropped files get the names that the script expects', () => {
   assert.equal(missing, ['more'])
 })
 
-t('a draft exported as a command reaches gridnode with its arguments intact', () => {
+t('a form exported as a shell command passes its arguments to gridnode intact', () => {
   const script = '#!/bin/sh\n#GRID --in data\necho "$HOME" `id` $1 \\ !!\nEND'
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const written = {

@@ -16,7 +16,7 @@ import { parseNote, signNote } from '../../../protocol/base/note.ts'
 import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('entry verification in the browser')
+const t = suite('ledger entry verification in the browser')
 
 const keyOf = (name: string, seed: number) => ({
   name,
@@ -75,7 +75,7 @@ t('lists the checks that a valid entry passes', () => {
   assert.equal(holds(own), [true, true])
 })
 
-t('detects a wrong text, key, index or head', () => {
+t('detects an altered entry, or a wrong signing key, index or inclusion proof', () => {
   assert.equal(holds(proof, `${note} `), [false])
   const changed = note.replace('"n":1', '"n":2')
   assert.equal(holds({ ...proof, note: changed }, changed), [false, false, false])

@@ -5,7 +5,7 @@ import { entrySummary } from '../../../node/console/page/accounting/entry-summar
 import type { LedgerEntryRow } from '../../../protocol/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('fields of an entry')
+const t = suite('ledger entry display in the console')
 
 const [one, other] = ['1e83', '9a4c'].map((start) => start.repeat(16)) as [string, string]
 const entry = (kind: string, body: LedgerEntryRow['body']): LedgerEntryRow => ({
@@ -18,7 +18,7 @@ const entry = (kind: string, body: LedgerEntryRow['body']): LedgerEntryRow => ({
   body,
 })
 
-t('lists keys individually, and omits an empty list', () => {
+t('lists each public key as its own field, and omits an empty list', () => {
   const genesis = entry('genesis', { from: 'a', root: one, keys: { log: other }, closes: [] })
   assert.equal(fieldsOf(genesis), [
     ['root', one],

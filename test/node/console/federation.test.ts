@@ -13,7 +13,7 @@ import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('federation')
+const t = suite('federation view of the console')
 
 const peer = (site: string, more: Partial<PeerRow> = {}): PeerRow => ({
   site,
@@ -37,7 +37,7 @@ const pair: LedgerSummary['pairs'][number] = {
   claimedByUs: '0',
 }
 
-t('each site has a row with its link, its offer, its account and its payments', () => {
+t("each site's row shows its connection state, free cores, price, debt and traded amount", () => {
   const rows = federationRows({
     peers: [
       peer('c', { state: 'down', offerAgeSeconds: 7_275 }),
@@ -67,7 +67,7 @@ t('each site has a row with its link, its offer, its account and its payments', 
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })
 
-t("credit in use is the debt plus the holds, minus the other site's debt", () => {
+t("credit in use is the debt plus the reserved credit, minus the other site's debt", () => {
   assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }), {
     who: 'they',
     percent: 50,
@@ -105,12 +105,15 @@ t('the diagram shows the 24 largest sites in name order, and counts the others',
   assert.equal(federationMap('a', sites.slice(0, 24), false).others, undefined)
 })
 
-t("a line's width reflects the amount, and its arrow points to the creditor", () => {
-  const rows = [site(1, { balance: -1n }), site(0), site(10, { balance: 1n })]
-  const [none, ...paid] = federationMap('a', rows, true).places
-  assert.equal([none!.width, ...paid.map(({ width }) => width)], [1.5, 2.55, 12])
-  assert.equal(none!.arrow, '')
-  const pointsRight = paid.map(({ arrow }) => /l(-?)\d/.exec(arrow)?.[1] === '')
-  assert.equal(pointsRight, [true, false])
-  assert.ok(federationMap('a', [site(0)], false).places.every(({ width }) => width === 1.5))
-})
+t(
+  "in the diagram, a line's width reflects the traded amount, and its arrow points to the creditor",
+  () => {
+    const rows = [site(1, { balance: -1n }), site(0), site(10, { balance: 1n })]
+    const [none, ...paid] = federationMap('a', rows, true).places
+    assert.equal([none!.width, ...paid.map(({ width }) => width)], [1.5, 2.55, 12])
+    assert.equal(none!.arrow, '')
+    const pointsRight = paid.map(({ arrow }) => /l(-?)\d/.exec(arrow)?.[1] === '')
+    assert.equal(pointsRight, [true, false])
+    assert.ok(federationMap('a', [site(0)], false).places.every(({ width }) => width === 1.5))
+  },
+)

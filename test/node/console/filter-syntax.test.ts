@@ -36,7 +36,7 @@ t('an unknown state is reported as an error and omitted from the request', () =>
   assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
 })
 
-t('a menu changes only its own filter term', () => {
+t('a filter menu replaces only its own field:value term', () => {
   assert.equal(
     [
       withFilterValue('x state:failed -state:done', 'state', 'held'),

@@ -22,15 +22,18 @@ t('task counts get thousands separators, and times are shown in local time', () 
   )
 })
 
-t('a message refers to a page instead of a command, and preserves the case of names', () => {
-  assert.equal(
-    [
-      "there is proof that it misbehaved; run 'gridnode evidence'",
-      "b.example is retired; run 'gridnode federation'",
-    ].map(message),
-    [
-      'There is proof that it misbehaved; see Audit > Evidence',
-      "b.example is retired; run 'gridnode federation'",
-    ],
-  )
-})
+t(
+  'a message names a console page instead of a command, and a leading site name stays lower case',
+  () => {
+    assert.equal(
+      [
+        "there is proof that it misbehaved; run 'gridnode evidence'",
+        "b.example is retired; run 'gridnode federation'",
+      ].map(message),
+      [
+        'There is proof that it misbehaved; see Audit > Evidence',
+        "b.example is retired; run 'gridnode federation'",
+      ],
+    )
+  },
+)

@@ -26,7 +26,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('job actions in the console')
 
-t('a browser signs the same notes as the command line', async () => {
+t("a browser's signed requests have the same encoding as those of the command line", async () => {
   const pair = (await crypto.subtle.generateKey('Ed25519', false, [
     'sign',
     'verify',

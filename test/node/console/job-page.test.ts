@@ -46,7 +46,7 @@ t('a job is shown as running only while a task runs', () => {
   assert.equal(reasonText(jobWith({ done: 9 }, { state: 'done', note: '9 of 9 tasks done' })), '')
 })
 
-t('the first offer to resubmit addresses the cause if the tasks share one', () => {
+t('if all failed tasks have the same cause, the first resubmit button corrects that cause', () => {
   const offersFor = (...taskRows: TaskRow[]) =>
     resubmitOffers(jobWith({ failed: taskRows.length }, { taskRows })).map((offer) => {
       const { tasks, memory, walltime } = offer.query(taskRows)
@@ -91,7 +91,7 @@ t('a preemption appears in the task row, and in the history with its charge', ()
   )
 })
 
-t('hints name the fields of the form instead of options', () => {
+t('hints name the fields of the form instead of command-line options', () => {
   assert.match(inFormTerms(exitCodeAdvice(127)!), /^(?!.*--).*“Container image”/)
   assert.equal(
     inFormTerms('raise the budget (gridnode alter 3f2a --budget 12)'),

@@ -55,7 +55,7 @@ function asks(order: LedgerAction | undefined): unknown {
   return body
 }
 
-t('each command that the daemon suggests has a button that sends the same request', () => {
+t('each ledger command that the daemon suggests has a button that sends the same request', () => {
   const of = (todo: string, row = claim): unknown => asks(ledgerActionFor(row, todo))
   assert.equal(of(`accept ${id}`), { verb: 'accept', hold: id, amount: '400000' })
   // The contested amount is the part that was not reported.

@@ -20,7 +20,7 @@ import { openFirefox, type Firefox } from './rig/firefox.ts'
 import { openAccount, openSshServer, type Account } from './rig/ssh-server.ts'
 import { answers, openWebServer } from './rig/web-server.ts'
 
-const t = suite('console listeners')
+const t = suite('console behind a proxy or ssh')
 
 /** Returns what `gridnode open` prints in an ssh session. */
 async function openByShell(
@@ -127,7 +127,7 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
 }
 
 t(
-  'the page, login, live log and results work through nginx with two sites, and ssh',
+  'the page, login, live log and results work through one nginx for two sites, and through ssh',
   async (ctx) => {
     const account = openAccount(ctx)
     // That account owns the daemons and all their files.

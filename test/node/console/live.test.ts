@@ -3,7 +3,7 @@
 import { ageMaxMs, restMs, whileVisible } from '../../../node/console/page/shared/while-visible.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('live pages')
+const t = suite('automatic refresh of console pages')
 
 t('a page immediately refreshes the data that shows a changed job', () => {
   const now = { own: ['3db7aa'], others: ['41bbcc'] }
@@ -37,7 +37,7 @@ t('a page immediately refreshes the data that shows a changed job', () => {
   )
 })
 
-t('polls for changes pause longer while jobs keep changing', () => {
+t('the pause between polls for changes is longer while jobs keep changing', () => {
   assert.equal([restMs(5), restMs(20_000)], [2_000, 1_000])
 })
 

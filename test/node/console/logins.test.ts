@@ -147,7 +147,7 @@ t('[NAME-6] a sign-on code becomes invalid when its user is removed', async () =
   assert.accepted(await logins.open(session(kept)))
 })
 
-t("a link remains valid after another user's browser has tried it", async () => {
+t("a login link remains valid after another user's browser has tried it", async () => {
   const { logins, keys } = open()
   assert.ok((await logins.begin(login(), false)).ok)
   keys.set(toHex(browser.publicKey), { user: 'bob' })
@@ -192,7 +192,7 @@ t("a restart does not revive an idle administrator's login", async () => {
   assert.equal([...keys.keys()], ['user'])
 })
 
-t('rejects a login note with the wrong site, time, key or role', async () => {
+t('rejects a signed login request with the wrong site, time, key or role', async () => {
   const { logins } = open()
   for (const [change, reason] of [
     [{ site: 'b.example' }, 'malformed'],

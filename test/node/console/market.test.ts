@@ -19,7 +19,7 @@ import {
 import type { OwnPoint } from '../../../protocol/api/console.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('prices and load')
+const t = suite('price and load charts')
 const [hour, day] = [3_600_000, 86_400_000]
 
 const point = (epochMs: number, loadPermille: number, coreHour: string) => ({
@@ -94,7 +94,7 @@ t('a chart ends with the current offer, and its axis fits the data', () => {
   )
 })
 
-t("the CSV file has a row for each sample, with this site's won and lost calls", () => {
+t('the CSV file has a row for each sample, with the auctions that this site won and lost', () => {
   const sites = [
     { site: 'a', points: [point(0, 250, '1500000')] },
     { site: '=b', points: [point(0, 0, '2000000')] },
@@ -107,7 +107,7 @@ t("the CSV file has a row for each sample, with this site's won and lost calls",
   ])
 })
 
-t('calls won are scaled to ten, and periods without a decided call are omitted', () => {
+t('auctions won are shown out of ten, and periods without a decided auction are omitted', () => {
   assert.equal(
     wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0), ownPoint(30, 2, 0)], 10),
     [

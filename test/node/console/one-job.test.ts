@@ -53,27 +53,30 @@ t('log text omits color sequences, and shows the last state of an overwritten li
   assert.equal(textOf(withNewer(half, 3, bytesOf('1mred'))), 'red')
 })
 
-t('the page buffers 5 MB of a long output, and can reload either end', () => {
-  const line = `${'x'.repeat(99)}\n`
-  const piece = bytesOf(line.repeat(2_500))
-  const size = 40 * piece.length
-  const from = 24 * piece.length + 50
-  let log = withNewer(noText, from, piece.subarray(50))
-  assert.equal(startOf(log) % 100, 0, 'the buffer starts with a whole line')
-  for (let at = 25 * piece.length; at < size; at += piece.length) log = withNewer(log, at, piece)
-  assert.ok(endOf(log) === size && endOf(log) - startOf(log) <= bufferBytesMax)
-  while (startOf(log) > 0) {
-    const to = startOf(log)
-    const begin = Math.max(0, to - piece.length)
-    log = withOlder(log, begin, bytesOf(line.repeat((to - begin) / 100)))
-    assert.ok(startOf(log) < to && endOf(log) - startOf(log) <= bufferBytesMax)
-  }
-  const end = endOf(log)
-  assert.ok(end < size, 'the newest text was evicted')
-  log = withNewer(log, end, piece)
-  assert.equal(endOf(log), end + piece.length)
-  assert.ok(textOf(log) === line.repeat((endOf(log) - startOf(log)) / 100))
-})
+t(
+  'the page buffers at most 5 MB of a long output, and can reload evicted text at either end',
+  () => {
+    const line = `${'x'.repeat(99)}\n`
+    const piece = bytesOf(line.repeat(2_500))
+    const size = 40 * piece.length
+    const from = 24 * piece.length + 50
+    let log = withNewer(noText, from, piece.subarray(50))
+    assert.equal(startOf(log) % 100, 0, 'the buffer starts with a whole line')
+    for (let at = 25 * piece.length; at < size; at += piece.length) log = withNewer(log, at, piece)
+    assert.ok(endOf(log) === size && endOf(log) - startOf(log) <= bufferBytesMax)
+    while (startOf(log) > 0) {
+      const to = startOf(log)
+      const begin = Math.max(0, to - piece.length)
+      log = withOlder(log, begin, bytesOf(line.repeat((to - begin) / 100)))
+      assert.ok(startOf(log) < to && endOf(log) - startOf(log) <= bufferBytesMax)
+    }
+    const end = endOf(log)
+    assert.ok(end < size, 'the newest text was evicted')
+    log = withNewer(log, end, piece)
+    assert.equal(endOf(log), end + piece.length)
+    assert.ok(textOf(log) === line.repeat((endOf(log) - startOf(log)) / 100))
+  },
+)
 
 t('the log search is literal and case-insensitive', () => {
   const { blocks } = withNewer(noText, 0, bytesOf('Error (1)\nno error\n'))
@@ -102,7 +105,7 @@ t('links each task to the previous and the next failed task', () => {
   assert.equal(stepsFrom(many, 3).label, 'failed 1 of the first 2')
 })
 
-t("the end notification summarizes a job's outcome in one line", () => {
+t("the notification at a job's end summarizes its outcome in one line", () => {
   const job = {
     job: '3f2a91c0b7d4',
     name: 'sweep',

@@ -11,7 +11,7 @@ import { assert, suite } from '../../harness.ts'
 import { federation, submitJob, view } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('jobs of other users')
+const t = suite("other users' jobs in the console")
 
 const contents = [
   'GET /v1/view/jobs/:id/log',

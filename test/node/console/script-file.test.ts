@@ -45,7 +45,7 @@ function draftOf(script: string, options: Readonly<Record<string, string>> = {})
   )
 }
 
-t('a program in a project folder runs in that folder with its interpreter', async () => {
+t('a program in a dropped folder runs in that folder with its interpreter', async () => {
   const project = droppedOf({
     'study/lib/fit.py': 'pass\n',
     'study/my plot.R': '\uFEFFx <- 1\r\n',
@@ -73,7 +73,7 @@ t('a program in a project folder runs in that folder with its interpreter', asyn
   assert.equal(draftOf(script).job?.document['outputs'], ['**/**'])
 })
 
-t('shell and batch scripts from Windows go into the editor', async () => {
+t('dropped shell and batch scripts in Windows text formats open in the editor', async () => {
   const all = droppedOf({
     'a.sh': '\uFEFFecho a\r\necho b\r\n',
     'b.py': '#SBATCH -c 2\r\nprint(1)\r\n',
@@ -100,63 +100,69 @@ t('a walltime may have spelled-out units, such as "2 hours"', () => {
   assert.equal(seconds, [7_200, 172_800, 5_400, 2_700, undefined])
 })
 
-t('a reload keeps the draft of each user, and blocks submission until files are added', () => {
-  const stored = new Map<string, string>()
-  const storage = {
-    getItem: (key: string) => stored.get(key) ?? null,
-    setItem: (key: string, value: string) => void stored.set(key, value),
-    removeItem: (key: string) => void stored.delete(key),
-  }
-  const typed = { ...emptyForm, script: 'true\n', options: { cores: '2' } }
-  saveForm(storage, 'ada', { ...typed, dropped: droppedOf({ 'data/a': 'a' }) })
-  const loaded = loadForm(storage, 'ada')
-  assert.equal([loaded, loadForm(storage, 'bob')], [{ ...typed, lost: ['data'] }, emptyForm])
+t(
+  "a page reload restores each user's form, and blocks submission until the files are added again",
+  () => {
+    const stored = new Map<string, string>()
+    const storage = {
+      getItem: (key: string) => stored.get(key) ?? null,
+      setItem: (key: string, value: string) => void stored.set(key, value),
+      removeItem: (key: string) => void stored.delete(key),
+    }
+    const typed = { ...emptyForm, script: 'true\n', options: { cores: '2' } }
+    saveForm(storage, 'ada', { ...typed, dropped: droppedOf({ 'data/a': 'a' }) })
+    const loaded = loadForm(storage, 'ada')
+    assert.equal([loaded, loadForm(storage, 'bob')], [{ ...typed, lost: ['data'] }, emptyForm])
 
-  const ready = {
-    form: typed,
-    draft: draftOf('true\n'),
-    isOffline: false,
-    isAsking: false,
-    missing: [],
-  }
-  const reasons = [
-    {},
-    { form: loaded },
-    { form: emptyForm },
-    { form: emptyForm, isAsking: true },
-    { draft: undefined, isOffline: true },
-    { draft: draftOf('true\n', { cores: 'many' }) },
-    { draft: draftOf('#!/bin/sh\n#GRID --cores many\n') },
-    { missing: ['ref.fa'] },
-  ].map((part) => blockerOf({ ...ready, ...part }, (option) => option))
-  assert.equal(reasons, [
-    undefined,
-    'Add the input files again, or choose to submit without them.',
-    'Add a script or a project folder first.',
-    'Choose the file to run.',
-    'The site is not responding; retrying.',
-    'Correct the field “cores”.',
-    'Correct line 2 of the script.',
-    'Add the input ref.fa.',
-  ])
-})
+    const ready = {
+      form: typed,
+      draft: draftOf('true\n'),
+      isOffline: false,
+      isAsking: false,
+      missing: [],
+    }
+    const reasons = [
+      {},
+      { form: loaded },
+      { form: emptyForm },
+      { form: emptyForm, isAsking: true },
+      { draft: undefined, isOffline: true },
+      { draft: draftOf('true\n', { cores: 'many' }) },
+      { draft: draftOf('#!/bin/sh\n#GRID --cores many\n') },
+      { missing: ['ref.fa'] },
+    ].map((part) => blockerOf({ ...ready, ...part }, (option) => option))
+    assert.equal(reasons, [
+      undefined,
+      'Add the input files again, or choose to submit without them.',
+      'Add a script or a project folder first.',
+      'Choose the file to run.',
+      'The site is not responding; retrying.',
+      'Correct the field “cores”.',
+      'Correct line 2 of the script.',
+      'Add the input ref.fa.',
+    ])
+  },
+)
 
-t('plans and templates are labeled', () => {
-  const plan = (atMost: string, doneEpochMs: number) => ({
-    number: 1,
-    sites: [],
-    startsEpochMs: 0,
-    atMost,
-    doneEpochMs,
-  })
-  const plans = [plan('9', 7), plan('10', 5), plan('30', 5)]
-  assert.equal(
-    plans.map((one) => planMarks(one, plans)),
-    [['Cheapest'], ['Fastest'], []],
-  )
-  assert.equal(otherCostText('4000000', '1000000'), '1.00 cr (75 % less)')
-  assert.equal(
-    templateDescription('#!/bin/sh\n#GRID -c 2\n# Aligns reads.\nbwa\n# no\n'),
-    'Aligns reads.',
-  )
-})
+t(
+  'the cheapest and fastest plans are marked, and a template is described by its first comment',
+  () => {
+    const plan = (atMost: string, doneEpochMs: number) => ({
+      number: 1,
+      sites: [],
+      startsEpochMs: 0,
+      atMost,
+      doneEpochMs,
+    })
+    const plans = [plan('9', 7), plan('10', 5), plan('30', 5)]
+    assert.equal(
+      plans.map((one) => planMarks(one, plans)),
+      [['Cheapest'], ['Fastest'], []],
+    )
+    assert.equal(otherCostText('4000000', '1000000'), '1.00 cr (75 % less)')
+    assert.equal(
+      templateDescription('#!/bin/sh\n#GRID -c 2\n# Aligns reads.\nbwa\n# no\n'),
+      'Aligns reads.',
+    )
+  },
+)

@@ -3,7 +3,7 @@
 import { searchTarget } from '../../../node/console/page/shared/search-target.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('navigation by search')
+const t = suite('console search box')
 
 t('a search matches pages, job ids and sites, and otherwise job names', () => {
   const pages = ['jobs', 'submit', 'sites', 'money']

@@ -23,40 +23,43 @@ import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { pointsText } from '../../../protocol/api/scheduling-text.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('site pages')
+const t = suite('administrator pages of the console')
 
-t('the list shows the record of a site, and its own page explains the score', () => {
-  const counts = { tasks: 12, finished: 117, lost: 0 }
-  const row = { site: 'b', standing: 502, ...counts, accepted: '12400000', refused: '0' }
-  assert.equal(
-    [
-      row,
-      { ...row, lost: 3, refused: '300000' },
-      { ...row, finished: 0 },
-      { ...row, standing: 0 },
-    ].map(recordText),
-    [
-      '117 tasks, none lost',
-      '120 tasks, 3 lost, 0.30 cr deducted',
-      'No recent tasks',
-      'Proven misbehavior',
-    ],
-  )
-  assert.equal(
-    reliabilityText(row),
-    'Since the accounts were last reconciled, it ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
-      'Its score is 502 of 1000, which is not a success rate: a new site starts at 500, and the ' +
-      'score rises with the value of its accepted work.',
-  )
-  assert.match(reliabilityText({ ...row, refused: '300000' }), 'after 0.30 cr was deducted')
-  assert.match(reliabilityText({ ...row, standing: 0 }), 'evidence that this site misbehaved')
-  assert.match(
-    reliabilityText({ ...row, standing: 500, tasks: 0 }),
-    'none since the accounts were last reconciled',
-  )
-})
+t(
+  "the site list shows each site's finished and lost tasks, and a site's page explains its score",
+  () => {
+    const counts = { tasks: 12, finished: 117, lost: 0 }
+    const row = { site: 'b', standing: 502, ...counts, accepted: '12400000', refused: '0' }
+    assert.equal(
+      [
+        row,
+        { ...row, lost: 3, refused: '300000' },
+        { ...row, finished: 0 },
+        { ...row, standing: 0 },
+      ].map(recordText),
+      [
+        '117 tasks, none lost',
+        '120 tasks, 3 lost, 0.30 cr deducted',
+        'No recent tasks',
+        'Proven misbehavior',
+      ],
+    )
+    assert.equal(
+      reliabilityText(row),
+      'Since the accounts were last reconciled, it ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
+        'Its score is 502 of 1000, which is not a success rate: a new site starts at 500, and the ' +
+        'score rises with the value of its accepted work.',
+    )
+    assert.match(reliabilityText({ ...row, refused: '300000' }), 'after 0.30 cr was deducted')
+    assert.match(reliabilityText({ ...row, standing: 0 }), 'evidence that this site misbehaved')
+    assert.match(
+      reliabilityText({ ...row, standing: 500, tasks: 0 }),
+      'none since the accounts were last reconciled',
+    )
+  },
+)
 
-t('the headline distinguishes a healthy, a drained and a faulty site', () => {
+t('the health headline distinguishes a healthy, a drained and a faulty site', () => {
   const drained = { check: 'drained', severity: 'info' } as Finding
   const config = { check: 'config_file', severity: 'warning' } as Finding
   assert.equal(
@@ -73,7 +76,7 @@ t('the headline distinguishes a healthy, a drained and a faulty site', () => {
   )
 })
 
-t('a route is shown only while there is a link', () => {
+t("a peer's route, such as relay or tunnel, is shown only while the peer is connected", () => {
   assert.equal(
     [
       routeText({ state: 'up', route: 'relay', via: 'hub' }),
@@ -123,7 +126,7 @@ t('a site that accepts guests only from a later time is not shown as drained', (
   )
 })
 
-t('the members page lists the sites that run another version', () => {
+t('the members page lists the sites that run another gridnode version', () => {
   assert.equal(
     [{ gridnode_version: '0.3.0' }, {}].map((attributes) => versionOf({ attributes })),
     ['0.3.0', 'before 0.2.0'],
@@ -144,7 +147,7 @@ t('the members page lists the sites that run another version', () => {
   assert.equal(describeMembers(undefined, [old, old]), 'This site and 2 others are members.')
 })
 
-t("today's summary starts at midnight UTC, and states that", () => {
+t("today's summary states that it starts at midnight UTC", () => {
   const today = {
     fromEpochMs: Date.now() - (Date.now() % 86_400_000),
     earned: '41200000',

@@ -5,7 +5,7 @@ import { millionths } from '../../../node/console/page/shared/format.ts'
 import { rowsCsv, sortedRows, type Valued } from '../../../node/console/page/shared/sorted-rows.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('sorted rows')
+const t = suite('table sorting and CSV export')
 
 const rows = [
   { site: 'n10', owes: 9_000_000n },

@@ -49,26 +49,32 @@ t('a job whose response was lost is resent with its original signature', async (
   assert.equal([await press('d'), sent.at(-1)], ['ok', 'd6'], 'the first version did not arrive')
 })
 
-t('a response belongs to the draft that was sent, and an unreachable site is retried', async () => {
-  const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
-  const answer: DraftResponse = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
-  const stop = new AbortController()
-  const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
-  let asked = 0
-  const read = await parseDraft(of, {
-    ...way,
-    ask: async () => {
-      if (++asked < 3) throw new Error('connection lost')
-      return answer
-    },
-  })
-  assert.equal([asked, read?.draft], [3, answer])
-  assert.ok(isOf(read, of) && !isOf(undefined, of))
-  for (const part of [{ script: '#!/bin/bash\n' }, { args: 'x' }, { options: { cores: '2' } }]) {
-    assert.ok(!isOf(read, { ...of, ...part }), JSON.stringify(part))
-  }
-  const refused = await parseDraft(of, { ...way, ask: () => Promise.reject(new Error('site: no')) })
-  assert.equal(refused?.draft.faults, [{ line: 0, words: 'site: no' }])
-  stop.abort()
-  assert.equal(await parseDraft(of, { ...way, ask: async () => answer }), undefined)
-})
+t(
+  'a validation result applies only to the form content that was sent, and lost requests are retried',
+  async () => {
+    const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
+    const answer: DraftResponse = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
+    const stop = new AbortController()
+    const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
+    let asked = 0
+    const read = await parseDraft(of, {
+      ...way,
+      ask: async () => {
+        if (++asked < 3) throw new Error('connection lost')
+        return answer
+      },
+    })
+    assert.equal([asked, read?.draft], [3, answer])
+    assert.ok(isOf(read, of) && !isOf(undefined, of))
+    for (const part of [{ script: '#!/bin/bash\n' }, { args: 'x' }, { options: { cores: '2' } }]) {
+      assert.ok(!isOf(read, { ...of, ...part }), JSON.stringify(part))
+    }
+    const refused = await parseDraft(of, {
+      ...way,
+      ask: () => Promise.reject(new Error('site: no')),
+    })
+    assert.equal(refused?.draft.faults, [{ line: 0, words: 'site: no' }])
+    stop.abort()
+    assert.equal(await parseDraft(of, { ...way, ask: async () => answer }), undefined)
+  },
+)

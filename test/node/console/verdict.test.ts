@@ -4,7 +4,7 @@ import { verdictOf } from '../../../node/console/page/accounting/verdict.ts'
 import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('verdicts')
+const t = suite('ledger verification result in the console')
 
 function headline(verdict: VerifyReport['verdict'], members: readonly string[]): string {
   const logs = [

@@ -60,7 +60,7 @@ t('only anonymous files from public servers are keyed by checksum alone', () => 
   assert.equal(new Set(names).size, names.length)
 })
 
-t('[DATA-14] a secret that may select the content limits the entry to its job', () => {
+t('[DATA-14] a file whose content may depend on a secret is cached only for its own job', () => {
   const url = 'https://a.test/get'
   const name = (more: object, nonce: string) =>
     sourceCacheName(
@@ -74,20 +74,23 @@ t('[DATA-14] a secret that may select the content limits the entry to its job', 
   assert.equal(name({ secret: 's3-secret-1' }, '2'), name({ secret: 's3-secret-0' }, '1'))
 })
 
-t('an entry is filled once, is read-only, and is refilled after a purge', async (ctx) => {
-  const { get, counters, directory, list } = await open(ctx)
-  assert.equal(fs.existsSync(directory), false)
-  const { path, isHit } = await get('a')
-  assert.equal([isHit, (await get('a')).isHit], [false, true])
-  const modes = [path, dirname(path), directory].map((one) => fs.statSync(one).mode & 0o777)
-  assert.equal(modes, [0o444, 0o700, 0o711])
-  assert.equal(counters.all(), { cache_misses: 1, cache_hits: 1, cache_hit_bytes: 100 })
-  assert.equal(list('partial'), [])
-  fs.rmSync(directory, { recursive: true })
-  assert.equal((await get('a', { owner: 'one' })).isHit, false)
-})
+t(
+  'an entry is downloaded once, is read-only, and is downloaded again if the cache is deleted',
+  async (ctx) => {
+    const { get, counters, directory, list } = await open(ctx)
+    assert.equal(fs.existsSync(directory), false)
+    const { path, isHit } = await get('a')
+    assert.equal([isHit, (await get('a')).isHit], [false, true])
+    const modes = [path, dirname(path), directory].map((one) => fs.statSync(one).mode & 0o777)
+    assert.equal(modes, [0o444, 0o700, 0o711])
+    assert.equal(counters.all(), { cache_misses: 1, cache_hits: 1, cache_hit_bytes: 100 })
+    assert.equal(list('partial'), [])
+    fs.rmSync(directory, { recursive: true })
+    assert.equal((await get('a', { owner: 'one' })).isHit, false)
+  },
+)
 
-t('the least recently used entry without an owner is evicted', async (ctx) => {
+t('the least recently used entry that is not in use is evicted', async (ctx) => {
   const { cache, get, has, limit } = await open(ctx)
   await get('a', { owner: 'one' })
   await get('b')
@@ -104,7 +107,7 @@ t('the least recently used entry without an owner is evicted', async (ctx) => {
   assert.equal(has('abcd'), '')
 })
 
-t('owners, the order of use and the eviction time survive a restart', async (ctx) => {
+t('the users of entries, the LRU order and the eviction time survive a restart', async (ctx) => {
   const first = await open(ctx)
   await first.get('a', { owner: 'one' })
   for (const label of 'xbc') await first.get(label)
@@ -121,26 +124,29 @@ t('owners, the order of use and the eviction time survive a restart', async (ctx
   assert.equal(has('abde'), 'ae')
 })
 
-t('callers share a fill, which outlives the caller that started it', async (ctx) => {
-  const { get, counters } = await open(ctx)
-  const [leader, proceed] = [new AbortController(), Promise.withResolvers<void>()]
-  const fill: CacheRequest['fill'] = async (path, signal, onBytes) => {
-    await proceed.promise
-    signal.throwIfAborted()
-    onBytes(7)
-    fs.writeFileSync(path, 'shared')
-  }
-  const progress: number[] = []
-  const first = get('a', { fill, signal: leader.signal })
-  const second = get('a', { onBytes: (bytes) => progress.push(bytes) })
-  leader.abort(new Error('cancelled'))
-  await assert.rejects(first, /cancelled/)
-  proceed.resolve()
-  assert.equal(fs.readFileSync((await second).path, 'utf8'), 'shared')
-  assert.equal([progress, counters.all()], [[7], { cache_misses: 1 }])
-})
+t(
+  'concurrent callers share one download, which continues if the first caller cancels',
+  async (ctx) => {
+    const { get, counters } = await open(ctx)
+    const [leader, proceed] = [new AbortController(), Promise.withResolvers<void>()]
+    const fill: CacheRequest['fill'] = async (path, signal, onBytes) => {
+      await proceed.promise
+      signal.throwIfAborted()
+      onBytes(7)
+      fs.writeFileSync(path, 'shared')
+    }
+    const progress: number[] = []
+    const first = get('a', { fill, signal: leader.signal })
+    const second = get('a', { onBytes: (bytes) => progress.push(bytes) })
+    leader.abort(new Error('cancelled'))
+    await assert.rejects(first, /cancelled/)
+    proceed.resolve()
+    assert.equal(fs.readFileSync((await second).path, 'utf8'), 'shared')
+    assert.equal([progress, counters.all()], [[7], { cache_misses: 1 }])
+  },
+)
 
-t('a failed fill fails only the callers with the same source', async (ctx) => {
+t('a failed download fails only the callers that use the same source', async (ctx) => {
   const { get } = await open(ctx)
   const fill = () => Promise.reject(new DataError('gone', '404'))
   const requests = [{ fill, fillKey: 'bad' }, { fillKey: 'bad' }, { fillKey: 'good' }]
@@ -151,7 +157,7 @@ t('a failed fill fails only the callers with the same source', async (ctx) => {
   )
 })
 
-t('an interrupted fill is kept for a day, or until its space is needed', async (ctx) => {
+t('a partial download is kept for a day, or until its space is needed', async (ctx) => {
   const first = await open(ctx)
   const fill: CacheRequest['fill'] = async (path) => {
     fs.writeFileSync(path, 'half')
@@ -170,30 +176,33 @@ t('an interrupted fill is kept for a day, or until its space is needed', async (
   assert.equal([list('partial').length, list('files').length], [0, 2])
 })
 
-t('[FAILOVER-11] a new leader keeps the entries and resumes no fill', async (ctx) => {
-  ctx.after(() => setGeneration(undefined))
-  setGeneration(1)
-  const first = await open(ctx)
-  await first.get('a')
-  let oldPath = ''
-  const fill: CacheRequest['fill'] = async (path) => {
-    fs.writeFileSync((oldPath = path), 'half')
-    throw new DataError('unavailable', 'cut')
-  }
-  await assert.rejects(first.get('b', { fill }), /cut/)
-  await first.cache.close()
-  setGeneration(2)
-  const { get, list } = await open(ctx, first.directory)
-  assert.equal(list('partial'), [])
-  await get('a', { fill: () => assert.fail('the entry is cached') })
-  const { path } = await get('b', {
-    async fill(one) {
-      assert.ok(one !== oldPath)
-      fs.appendFileSync(one, 'whole')
-    },
-  })
-  assert.equal(fs.readFileSync(path, 'utf8'), 'whole')
-})
+t(
+  '[FAILOVER-11] after a failover, complete entries are kept and partial downloads are discarded',
+  async (ctx) => {
+    ctx.after(() => setGeneration(undefined))
+    setGeneration(1)
+    const first = await open(ctx)
+    await first.get('a')
+    let oldPath = ''
+    const fill: CacheRequest['fill'] = async (path) => {
+      fs.writeFileSync((oldPath = path), 'half')
+      throw new DataError('unavailable', 'cut')
+    }
+    await assert.rejects(first.get('b', { fill }), /cut/)
+    await first.cache.close()
+    setGeneration(2)
+    const { get, list } = await open(ctx, first.directory)
+    assert.equal(list('partial'), [])
+    await get('a', { fill: () => assert.fail('the entry is cached') })
+    const { path } = await get('b', {
+      async fill(one) {
+        assert.ok(one !== oldPath)
+        fs.appendFileSync(one, 'whole')
+      },
+    })
+    assert.equal(fs.readFileSync(path, 'utf8'), 'whole')
+  },
+)
 
 const fillImage: CacheRequest['fill'] = async (path) => {
   fs.mkdirSync(join(path, 'usr'), { recursive: true })
@@ -203,21 +212,24 @@ const fillImage: CacheRequest['fill'] = async (path) => {
   fs.chmodSync(join(path, 'usr'), 0o555)
 }
 
-t('a directory gets a secret name and its actual size, and can be evicted', async (ctx) => {
-  const first = await open(ctx, undefined, { bytes: 2 ** 20 })
-  await assert.rejects(first.get('i', { fill: fillImage }), /exceeds/)
-  const { path } = await first.get('i', { fill: fillImage, sizeBytes: 2 ** 20 })
-  assert.match(basename(path), /\.[0-9a-f]{32}$/)
-  assert.equal(fs.statSync(dirname(path)).mode & 0o777, 0o711)
-  await syncImages(first.directory, ctx.signal)
-  const { cache, get, list, limit } = await open(ctx, first.directory, first.limit)
-  assert.equal(await get('i'), { path, isHit: true })
-  assert.ok(cache.usage().bytes > 50_000 && cache.usage().bytes < 70_000)
-  limit.bytes = 1
-  await cache.trim()
-  assert.equal(['images', 'trash', 'partial', 'unsynced'].flatMap(list), [])
-  assert.ok(list('').includes('kept-since'))
-})
+t(
+  'a cached directory has an unguessable name, counts with its actual size, and can be evicted',
+  async (ctx) => {
+    const first = await open(ctx, undefined, { bytes: 2 ** 20 })
+    await assert.rejects(first.get('i', { fill: fillImage }), /exceeds/)
+    const { path } = await first.get('i', { fill: fillImage, sizeBytes: 2 ** 20 })
+    assert.match(basename(path), /\.[0-9a-f]{32}$/)
+    assert.equal(fs.statSync(dirname(path)).mode & 0o777, 0o711)
+    await syncImages(first.directory, ctx.signal)
+    const { cache, get, list, limit } = await open(ctx, first.directory, first.limit)
+    assert.equal(await get('i'), { path, isHit: true })
+    assert.ok(cache.usage().bytes > 50_000 && cache.usage().bytes < 70_000)
+    limit.bytes = 1
+    await cache.trim()
+    assert.equal(['images', 'trash', 'partial', 'unsynced'].flatMap(list), [])
+    assert.ok(list('').includes('kept-since'))
+  },
+)
 
 t('a directory that was not synced before a reboot is discarded', async (ctx) => {
   const first = await open(ctx, undefined, { bytes: 2 ** 20 })
@@ -228,7 +240,7 @@ t('a directory that was not synced before a reboot is discarded', async (ctx) =>
   await eventually(() => [...list('images'), ...list('trash')].length === 0)
 })
 
-t('a tree that is deeper than the limit for paths is rejected and removed', async (ctx) => {
+t('a directory tree that exceeds the maximum path length is rejected and removed', async (ctx) => {
   const { get, list } = await open(ctx)
   const fill = async (path: string) =>
     void execFileSync('mkdir', ['-p', `${path}${`/${'d'.repeat(200)}`.repeat(50)}`])
@@ -236,7 +248,7 @@ t('a tree that is deeper than the limit for paths is rejected and removed', asyn
   assert.equal(list('partial'), [])
 })
 
-t('an adopted file is verified', async (ctx) => {
+t('a file copied into the cache is rejected if its size or SHA-256 is wrong', async (ctx) => {
   const { cache } = await open(ctx)
   const adopt = (content: string) =>
     adoptFile(cache, {
@@ -251,7 +263,7 @@ t('an adopted file is verified', async (ctx) => {
   assert.equal(fs.readFileSync((await adopt('good')).path, 'utf8'), 'good')
 })
 
-t('a fill stops at the reserve of free disk space', async (ctx) => {
+t('a download is aborted when free disk space falls to the reserve', async (ctx) => {
   const disk = ctx.tmp()
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=68m', 'tmpfs', disk], { stdio: 'ignore' })

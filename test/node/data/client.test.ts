@@ -17,7 +17,7 @@ import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { startScriptedServer } from './scripted-server.ts'
 
-const t = suite('data client')
+const t = suite('HTTP client for remote data')
 const denied = /does not allow this address/
 const portOf = (origin: string): number => Number(new URL(origin).port)
 let secure: FileServer
@@ -65,7 +65,7 @@ function fakeNetwork(names: Record<string, string[]>): Network & { dialed: unkno
 }
 
 t(
-  'a public name is reached at the checked address, and its certificate is verified',
+  'a public host name is contacted at the address that was checked, and its certificate is verified',
   async (ctx) => {
     const network = fakeNetwork({ localhost: ['11.0.0.1'], 'other.test': ['11.0.0.1'] })
     const get = open(ctx, { from: ['public'] }, { network })
@@ -96,7 +96,7 @@ t(
   },
 )
 
-t('the system network connects with TLS to the address from lookup', async () => {
+t('a TLS connection uses the address that the supplied DNS lookup returns', async () => {
   const socket = systemNetwork.connectTls({
     host: 'unresolvable.invalid',
     servername: 'localhost',
@@ -141,20 +141,23 @@ t('a redirect to an origin that is not allowed makes no connection', async (ctx)
   assert.equal(inner.connections(), 0)
 })
 
-t('five redirects are followed with the body, and secrets stay at their origin', async (ctx) => {
-  const other = await startScriptedServer(ctx, (request, response) => request.pipe(response))
-  const first = await startScriptedServer(ctx, ({ url = '' }, response) => {
-    const left = Number(url.slice(1))
-    response.writeHead(307, { location: left > 1 ? `/${left - 1}` : other.origin }).end()
-  })
-  const get = open(ctx, { from: [first.origin, other.origin] })
-  const body = { sizeBytes: 4, open: () => Readable.from(['data']) }
-  const secretHeaders = { authorization: 'Bearer x' }
-  assert.equal(await get(`${first.origin}/5`, { method: 'PUT', body, secretHeaders }), '200 data')
-  assert.ok(first.requests.every(({ headers }) => headers.authorization === 'Bearer x'))
-  assert.equal(other.requests[0]?.headers.authorization, undefined)
-  await assert.rejects(get(`${first.origin}/6`), /more than 5 redirects/)
-})
+t(
+  'five redirects are followed with the request body, and secrets are not sent to another origin',
+  async (ctx) => {
+    const other = await startScriptedServer(ctx, (request, response) => request.pipe(response))
+    const first = await startScriptedServer(ctx, ({ url = '' }, response) => {
+      const left = Number(url.slice(1))
+      response.writeHead(307, { location: left > 1 ? `/${left - 1}` : other.origin }).end()
+    })
+    const get = open(ctx, { from: [first.origin, other.origin] })
+    const body = { sizeBytes: 4, open: () => Readable.from(['data']) }
+    const secretHeaders = { authorization: 'Bearer x' }
+    assert.equal(await get(`${first.origin}/5`, { method: 'PUT', body, secretHeaders }), '200 data')
+    assert.ok(first.requests.every(({ headers }) => headers.authorization === 'Bearer x'))
+    assert.equal(other.requests[0]?.headers.authorization, undefined)
+    await assert.rejects(get(`${first.origin}/6`), /more than 5 redirects/)
+  },
+)
 
 t('timeouts and aborts end a request at each stage', async (ctx) => {
   const { origin } = await startScriptedServer(ctx, ({ url }, response) => {
@@ -180,28 +183,31 @@ t('timeouts and aborts end a request at each stage', async (ctx) => {
   await assert.rejects(open(ctx, { from: [origin] })(origin, { method: 'PUT', body }), /disk error/)
 })
 
-t('a proxy gets the checked address, and a name only if the site opts in', async (ctx) => {
-  const proxy = await startScriptedServer(ctx, () => {})
-  const targets: unknown[] = []
-  proxy.server.on('connect', ({ url }, socket: Socket) => {
-    targets.push(url)
-    const server = connect(portOf(secure.origin), '127.0.0.1').on('error', () => {})
-    socket.on('error', () => {}).once('close', () => server.destroy())
-    socket.write('HTTP/1.1 200 OK\r\n\r\n')
-    socket.pipe(server).pipe(socket)
-  })
-  const network = fakeNetwork({ localhost: ['2a00::1', '11.0.0.1'], 'inner.test': ['10.0.0.1'] })
-  const policy = { from: ['public'], proxy: proxy.origin, proxyResolves: false }
-  const get = open(ctx, policy, { network })
-  assert.equal(await get('https://localhost/name'), '200 localhost localhost')
-  await assert.rejects(get('https://unknown.test/'), /must set data.proxy_resolves/)
-  policy.proxyResolves = true
-  await assert.rejects(get('https://inner.test/'), denied)
-  await assert.rejects(get('https://10.0.0.1/'), denied)
-  await assert.rejects(get('https://intranet/'), /cannot resolve/)
-  await assert.rejects(get('https://unknown.test/'), /cannot verify the TLS certificate/)
-  assert.equal(targets, ['11.0.0.1:443', 'unknown.test:443'])
-})
+t(
+  'a proxy is sent the checked IP address, and the host name only if the site opts in',
+  async (ctx) => {
+    const proxy = await startScriptedServer(ctx, () => {})
+    const targets: unknown[] = []
+    proxy.server.on('connect', ({ url }, socket: Socket) => {
+      targets.push(url)
+      const server = connect(portOf(secure.origin), '127.0.0.1').on('error', () => {})
+      socket.on('error', () => {}).once('close', () => server.destroy())
+      socket.write('HTTP/1.1 200 OK\r\n\r\n')
+      socket.pipe(server).pipe(socket)
+    })
+    const network = fakeNetwork({ localhost: ['2a00::1', '11.0.0.1'], 'inner.test': ['10.0.0.1'] })
+    const policy = { from: ['public'], proxy: proxy.origin, proxyResolves: false }
+    const get = open(ctx, policy, { network })
+    assert.equal(await get('https://localhost/name'), '200 localhost localhost')
+    await assert.rejects(get('https://unknown.test/'), /must set data.proxy_resolves/)
+    policy.proxyResolves = true
+    await assert.rejects(get('https://inner.test/'), denied)
+    await assert.rejects(get('https://10.0.0.1/'), denied)
+    await assert.rejects(get('https://intranet/'), /cannot resolve/)
+    await assert.rejects(get('https://unknown.test/'), /cannot verify the TLS certificate/)
+    assert.equal(targets, ['11.0.0.1:443', 'unknown.test:443'])
+  },
+)
 
 t('tinyproxy forwards HTTP and tunnels HTTPS, with credentials', async (ctx) => {
   const plain = await startScriptedServer(ctx, ({ headers }, response) =>

@@ -10,7 +10,7 @@ import type { Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { startRange, startScriptedServer, type Handler } from './scripted-server.ts'
 
-const t = suite('data download')
+const t = suite('download of remote inputs')
 const mebibyte = 2 ** 20
 const large = Buffer.alloc(
   65 * mebibyte + 3,
@@ -49,7 +49,7 @@ t('a large file arrives over four concurrent connections', async (ctx) => {
   assert.equal([done, readdirSync(dirname(path))], [large.length, ['content']])
 })
 
-t('a transfer that is cut continues, and at most 1.1 of the file is sent', async (ctx) => {
+t("an interrupted transfer resumes, and at most 110% of the file's size is sent", async (ctx) => {
   let sent = 0
   const { fetch, requests } = await serve(ctx, large, (request, response, index) => {
     const part = startRange(request, response, large)
@@ -62,25 +62,28 @@ t('a transfer that is cut continues, and at most 1.1 of the file is sent', async
   assert.ok(sent <= 1.1 * large.length, `${sent / large.length} of the file was sent`)
 })
 
-t('a later call resumes, unless the URL differs or a reboot lost unsynced data', async (ctx) => {
-  const { fetch, path, ranges, origin } = await serve(ctx, medium, (request, response, index) => {
-    const part = startRange(request, response, medium)
-    if (index % 2 === 1) response.end(part)
-    else response.write(part.subarray(0, mebibyte), () => request.socket.end())
-  })
-  const pins = { sha256: sha256Hex(medium) }
-  const interrupt = () => assert.rejects(fetch(pins, { retryDelaysMs: [] }), /interrupted/)
-  await interrupt()
-  await fetch(pins)
-  assert.match(ranges()[1] ?? '', /^bytes=[1-9]/)
-  await interrupt()
-  await fetch({ ...pins, url: `${origin}/other` })
-  await interrupt()
-  const record = readFileSync(`${path}.progress`, 'utf8')
-  writeFileSync(`${path}.progress`, record.replace(/ \S+/, ' earlier-boot'))
-  await fetch(pins)
-  assert.equal(ranges().slice(2), [undefined, undefined, undefined, undefined])
-})
+t(
+  'a repeated download resumes, unless the URL differs or a reboot lost unsynced data',
+  async (ctx) => {
+    const { fetch, path, ranges, origin } = await serve(ctx, medium, (request, response, index) => {
+      const part = startRange(request, response, medium)
+      if (index % 2 === 1) response.end(part)
+      else response.write(part.subarray(0, mebibyte), () => request.socket.end())
+    })
+    const pins = { sha256: sha256Hex(medium) }
+    const interrupt = () => assert.rejects(fetch(pins, { retryDelaysMs: [] }), /interrupted/)
+    await interrupt()
+    await fetch(pins)
+    assert.match(ranges()[1] ?? '', /^bytes=[1-9]/)
+    await interrupt()
+    await fetch({ ...pins, url: `${origin}/other` })
+    await interrupt()
+    const record = readFileSync(`${path}.progress`, 'utf8')
+    writeFileSync(`${path}.progress`, record.replace(/ \S+/, ' earlier-boot'))
+    await fetch(pins)
+    assert.equal(ranges().slice(2), [undefined, undefined, undefined, undefined])
+  },
+)
 
 t('a server that ignores ranges sends the file over one connection', async (ctx) => {
   const { fetch, requests } = await serve(ctx, large, (request, response, index) => {
@@ -93,40 +96,46 @@ t('a server that ignores ranges sends the file over one connection', async (ctx)
   assert.equal(requests.length, 2)
 })
 
-t('a part of a file is extracted from any form of response', async (ctx) => {
-  const handlers: Handler[] = [
-    (request, response) => response.end(startRange(request, response, small)),
-    (request, response) => response.end(startRange(request, response, small, { status: 200 })),
-    (_, response) => response.setHeader('etag', '"1"').end(small),
-  ]
-  for (const handle of handlers) {
-    const { fetch } = await serve(ctx, small, handle)
-    for (const offset of [0, 100, 950]) {
-      assert.ok(
-        (await fetch({ offset, size_bytes: 50 })).equals(small.subarray(offset, offset + 50)),
-      )
+t(
+  'a byte range is extracted correctly whether or not the server honors the Range header',
+  async (ctx) => {
+    const handlers: Handler[] = [
+      (request, response) => response.end(startRange(request, response, small)),
+      (request, response) => response.end(startRange(request, response, small, { status: 200 })),
+      (_, response) => response.setHeader('etag', '"1"').end(small),
+    ]
+    for (const handle of handlers) {
+      const { fetch } = await serve(ctx, small, handle)
+      for (const offset of [0, 100, 950]) {
+        assert.ok(
+          (await fetch({ offset, size_bytes: 50 })).equals(small.subarray(offset, offset + 50)),
+        )
+      }
     }
-  }
-  assert.equal((await (await serve(ctx, Buffer.alloc(0))).fetch()).length, 0)
-})
+    assert.equal((await (await serve(ctx, Buffer.alloc(0))).fetch()).length, 0)
+  },
+)
 
-t('a changed source is detected in each response', async (ctx) => {
-  const { fetch } = await serve(ctx, small)
-  const error = await assert.rejects(fetch({ etag: '"0"' }), /has changed/)
-  assert.equal(
-    sourceErrorText(error as DataError, { path: 'ref.fa', site: 'b.example' }),
-    'ref.fa has changed since the job was submitted; submit it again',
-  )
-  await assert.rejects(fetch({ size_bytes: 999 }), /has changed/)
-  await assert.rejects(fetch({ size_bytes: 0 }), /has changed/)
-  await assert.rejects(fetch({ sha256: sha256Hex('other') }), /^has the SHA-256 \w+…, not \w+…$/)
-  const later = await serve(ctx, large, (request, response, index) =>
-    response.end(startRange(request, response, large, { etag: index === 2 ? '"2"' : '"1"' })),
-  )
-  await assert.rejects(later.fetch(), /has changed/)
-})
+t(
+  'a changed ETag, size or checksum fails the download, even in a later range response',
+  async (ctx) => {
+    const { fetch } = await serve(ctx, small)
+    const error = await assert.rejects(fetch({ etag: '"0"' }), /has changed/)
+    assert.equal(
+      sourceErrorText(error as DataError, { path: 'ref.fa', site: 'b.example' }),
+      'ref.fa has changed since the job was submitted; submit it again',
+    )
+    await assert.rejects(fetch({ size_bytes: 999 }), /has changed/)
+    await assert.rejects(fetch({ size_bytes: 0 }), /has changed/)
+    await assert.rejects(fetch({ sha256: sha256Hex('other') }), /^has the SHA-256 \w+…, not \w+…$/)
+    const later = await serve(ctx, large, (request, response, index) =>
+      response.end(startRange(request, response, large, { etag: index === 2 ? '"2"' : '"1"' })),
+    )
+    await assert.rejects(later.fetch(), /has changed/)
+  },
+)
 
-t('no byte beyond the size is written', async (ctx) => {
+t('no byte beyond the declared file size is written', async (ctx) => {
   const { fetch, path } = await serve(ctx, small, (_, response) => {
     response.setHeader('etag', '"1"').write(medium)
   })
@@ -134,22 +143,25 @@ t('no byte beyond the size is written', async (ctx) => {
   assert.ok(readFileSync(path).length <= small.length)
 })
 
-t('only temporary errors are retried, and only the status is quoted', async (ctx) => {
-  const cases = [
-    [404, 'gone', '404 Not Found', 1],
-    [403, 'denied', '403 Forbidden', 1],
-    [503, 'unavailable', '503 Service Unavailable', 3],
-  ] as const
-  for (const [status, ...expected] of cases) {
-    const { fetch, requests } = await serve(ctx, small, (_, response) =>
-      response.writeHead(status, 'private').end('private'),
-    )
-    const { code, message } = (await assert.rejects(fetch(), /./)) as DataError
-    assert.equal([code, message, requests.length], expected)
-  }
-})
+t(
+  'only temporary errors are retried, and the error message quotes only the HTTP status',
+  async (ctx) => {
+    const cases = [
+      [404, 'gone', '404 Not Found', 1],
+      [403, 'denied', '403 Forbidden', 1],
+      [503, 'unavailable', '503 Service Unavailable', 3],
+    ] as const
+    for (const [status, ...expected] of cases) {
+      const { fetch, requests } = await serve(ctx, small, (_, response) =>
+        response.writeHead(status, 'private').end('private'),
+      )
+      const { code, message } = (await assert.rejects(fetch(), /./)) as DataError
+      assert.equal([code, message, requests.length], expected)
+    }
+  },
+)
 
-t('a rejected ticket is renewed once', async (ctx) => {
+t('a download credential that the server rejects is renewed once', async (ctx) => {
   const { fetch, origin, requests } = await serve(ctx, small, (request, response) =>
     request.headers.authorization === 'new'
       ? response.end(startRange(request, response, small))

@@ -4,10 +4,10 @@ import { isPublicAddress, originAccess } from '../../../node/data/guard.ts'
 import { environmentProxy } from '../../../node/data/proxy.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('data guard')
+const t = suite('address filter for remote data')
 const words = (text: string): string[] => text.trim().split(/\s+/)
 
-t('special addresses are not public, in any IPv6 form', () => {
+t('special-purpose IP addresses are not public, in any IPv6 notation', () => {
   const ipv4 = words(`0.0.0.0 0.1.2.3 10.255.255.255 100.64.0.0 100.127.255.255 127.0.0.1
     168.63.129.16 169.254.169.254 172.16.0.0 172.31.255.255 192.0.0.170 192.0.2.1 192.88.99.1
     192.168.1.1 198.19.255.255 198.51.100.1 203.0.113.1 224.0.0.1 240.0.0.1 255.255.255.255`)
@@ -20,7 +20,7 @@ t('special addresses are not public, in any IPv6 form', () => {
   assert.equal(passed, [])
 })
 
-t('the neighbors of special networks are public', () => {
+t('addresses just outside special-purpose networks are public', () => {
   const all = words(`1.0.0.0 9.255.255.255 11.0.0.0 100.63.255.255 100.128.0.0 172.15.255.255
     172.32.0.0 223.255.255.255 ::ffff:11.0.0.1 64:ff9b::b00:1 2002:b00:1:: 2001:200::1 2A00::1`)
   assert.equal(
@@ -29,18 +29,21 @@ t('the neighbors of special networks are public', () => {
   )
 })
 
-t('excluded networks cover every form, and an invalid one denies everything', () => {
-  const excluded = ['11.1.0.0/16', '2a00:1::/32', '12.0.0.1']
-  const denied = words(
-    '11.1.2.3 ::ffff:11.1.2.3 64:ff9b::b01:203 2002:b01:203:: 2a00:1::5 12.0.0.1',
-  )
-  assert.equal(
-    denied.filter((one) => isPublicAddress(one, excluded)),
-    [],
-  )
-  assert.ok(['11.2.0.0', '2a00:2::', '12.0.0.2'].every((one) => isPublicAddress(one, excluded)))
-  assert.equal(isPublicAddress('11.2.0.0', ['10.0.0.0/33']), false)
-})
+t(
+  'an excluded network is denied in every address notation, and an invalid one denies all addresses',
+  () => {
+    const excluded = ['11.1.0.0/16', '2a00:1::/32', '12.0.0.1']
+    const denied = words(
+      '11.1.2.3 ::ffff:11.1.2.3 64:ff9b::b01:203 2002:b01:203:: 2a00:1::5 12.0.0.1',
+    )
+    assert.equal(
+      denied.filter((one) => isPublicAddress(one, excluded)),
+      [],
+    )
+    assert.ok(['11.2.0.0', '2a00:2::', '12.0.0.2'].every((one) => isPublicAddress(one, excluded)))
+    assert.equal(isPublicAddress('11.2.0.0', ['10.0.0.0/33']), false)
+  },
+)
 
 t('"public" allows only HTTPS on port 443, and other origins must match exactly', () => {
   const policy = { from: ['public', 'http://store.test:9000'], never: [] }

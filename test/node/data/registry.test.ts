@@ -13,7 +13,7 @@ import { assert, suite } from '../../harness.ts'
 import { startRegistry, type Registry } from '../../real/data/registry.ts'
 import { startTokenService, type TokenService } from '../../real/data/token-service.ts'
 
-const t = suite('registry')
+const t = suite('container image registry client')
 const login = { username: 'ada', password: 'correct-horse' }
 const loginEnv = { APPTAINER_DOCKER_USERNAME: 'ada', APPTAINER_DOCKER_PASSWORD: login.password }
 const signal = new AbortController().signal
@@ -41,7 +41,7 @@ const failure = (promise: Promise<unknown>): Promise<string> =>
     (error: Error) => error.message,
   )
 
-t("references get Docker's defaults", () => {
+t("image references are completed with Docker's defaults", () => {
   const digest = `sha256:${'a'.repeat(64)}`
   const parts = (text: string): string => {
     const { registry: host, origin, repository, version } = parseImageReference(`docker://${text}`)
@@ -66,12 +66,15 @@ t('a public image needs no secret, even if the user has a login', async () => {
   assert.equal((await resolve(`public/tool@sha256:${image.digest}`)).image, image)
 })
 
-t('a private image has a secret, and its hosts do not need the token service', async () => {
-  const { image, secret, origins, notes } = await resolve('lab/tool:1', loginEnv)
-  assert.equal([origins, notes], [[registry.origin], []])
-  assert.equal(secret?.kind === 'registry' && secret.realm, `${tokens.origin}/token`)
-  assert.equal(image.platforms[0]!.layers[0]!.secret, secret?.name)
-})
+t(
+  "a private image needs a secret, and host sites need no access to the registry's token service",
+  async () => {
+    const { image, secret, origins, notes } = await resolve('lab/tool:1', loginEnv)
+    assert.equal([origins, notes], [[registry.origin], []])
+    assert.equal(secret?.kind === 'registry' && secret.realm, `${tokens.origin}/token`)
+    assert.equal(image.platforms[0]!.layers[0]!.secret, secret?.name)
+  },
+)
 
 t('a wrong tag, repository or login each produces a specific message', async () => {
   const wrong = { ...loginEnv, APPTAINER_DOCKER_PASSWORD: 'wrong' }
@@ -81,19 +84,25 @@ t('a wrong tag, repository or login each produces a specific message', async () 
   assert.match(await failure(resolve('lab/tool:1', wrong)), /rejects the login of ada from APPT/)
 })
 
-t('hosts receive the password of a registry without tokens only with consent', async (ctx) => {
-  const basic = await startRegistry(ctx, login)
-  const url = basic.push(root, 'lab/tool:1')
-  assert.match(
-    await failure(resolveImage({ client, env: loginEnv, signal }, url)),
-    /hosts would receive your password/,
-  )
-  const env = { ...loginEnv, GRIDNODE_SHARE_LOGIN: basic.host }
-  assert.match((await resolveImage({ client, env, signal }, url)).notes[0]!, /receive the password/)
-  assert.ok(revealsPassword(btoa(login.password), login))
-})
+t(
+  "if a registry has no token service, hosts receive the user's password only with consent",
+  async (ctx) => {
+    const basic = await startRegistry(ctx, login)
+    const url = basic.push(root, 'lab/tool:1')
+    assert.match(
+      await failure(resolveImage({ client, env: loginEnv, signal }, url)),
+      /hosts would receive your password/,
+    )
+    const env = { ...loginEnv, GRIDNODE_SHARE_LOGIN: basic.host }
+    assert.match(
+      (await resolveImage({ client, env, signal }, url)).notes[0]!,
+      /receive the password/,
+    )
+    assert.ok(revealsPassword(btoa(login.password), login))
+  },
+)
 
-t('an index yields one verified platform for each Linux architecture', async () => {
+t('a multi-platform image yields one verified manifest for each Linux architecture', async () => {
   const blob = (mediaType: string, text: string) => ({
     mediaType,
     digest: `sha256:${sha256Hex(text)}`,
@@ -129,7 +138,7 @@ t('an index yields one verified platform for each Linux architecture', async () 
   assert.match(await failure(from(`${manifest} `)), /does not match sha256:/)
 })
 
-t('the most specific login of the first file applies', (ctx) => {
+t('the most specific registry login in the first matching auth file is used', (ctx) => {
   const HOME = ctx.tmp()
   const write = (directory: string, name: string, users: Record<string, string>): void => {
     const auths = Object.entries(users).map(([key, user]) => [key, { auth: btoa(`${user}:p:w`) }])
@@ -146,7 +155,7 @@ t('the most specific login of the first file applies', (ctx) => {
   assert.equal(found('a')?.password, 'p:w')
 })
 
-t('an authentication challenge is accepted only with an HTTP token service', () => {
+t('a Bearer challenge is accepted only if its realm is an HTTP or HTTPS URL', () => {
   assert.equal(parseChallenge('Bearer service=s,realm="https://t.example/a,b",scope="x"'), {
     kind: 'bearer',
     realm: 'https://t.example/a,b',

@@ -12,7 +12,7 @@ import {
 } from '../../../node/data/s3.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('s3')
+const t = suite('S3 client')
 const signal = new AbortController().signal
 const prefix = { bucket: 'lab', key: 'a' }
 
@@ -51,7 +51,7 @@ t('a signature covers the method and the object, and lasts 15 minutes', () => {
   assert.equal(all[0]!.get('X-Amz-Expires'), '900')
 })
 
-t('a listing follows its pages, decodes entities and skips directory markers', async () => {
+t('a listing reads all pages, decodes XML entities and skips directory markers', async () => {
   const page = (key: string, rest = ''): string =>
     `<ListBucketResult>${rest}<Contents><Key>a/</Key></Contents><Contents><Key>${key}</Key>` +
     '<ETag>&#34;e&quot;</ETag><Size>3</Size></Contents></ListBucketResult>'

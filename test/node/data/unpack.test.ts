@@ -143,7 +143,7 @@ t('clears setuid bits, makes all files readable, and does not follow links', asy
   assert.equal([readdirSync(outside), statSync(outside).mode & 0o777], [[], 0o700])
 })
 
-t('an image may exceed the estimate, but not the cache', async (ctx) => {
+t('an unpacked image may exceed its estimated size, but not the cache size', async (ctx) => {
   const root = busyboxRoot(ctx, { zeros: '' })
   truncateSync(join(root, 'zeros'), 40 * mib)
   const [large, small] = [await openRig(ctx), await openRig(ctx, 30 * mib)]

@@ -14,7 +14,7 @@ import { startFileServer } from '../../real/data/file-server.ts'
 import { openSpool } from '../staging/sites.ts'
 import { startScriptedServer } from './scripted-server.ts'
 
-const t = suite('data upload')
+const t = suite('upload of outputs to remote storage')
 const limits = { singleBytesMax: 4, partBytesMin: 4, retryMs: 1 }
 
 /** Returns the error message, or '' on success. */
@@ -88,39 +88,42 @@ t('an error in the body of the final response aborts a multipart upload', async 
   assert.equal(requests.at(-1)?.method, 'DELETE')
 })
 
-t('outputs bypass the spool and its limit, and no link leads out of the directory', async (ctx) => {
-  const [outside, top] = [ctx.tmp(), ctx.tmp()]
-  const store = await openSpool(ctx, { directory: join(top, 'chunks'), bytesMax: 2 ** 20 })
-  const workspace = await openWorkspace({ spool: join(top, 'jobs'), store })
-  ctx.after(() => workspace.close())
-  const directory = workspace.directory('t' as TrancheId, 0)
-  mkdirSync(join(directory, 'out'), { recursive: true })
-  for (const parent of [outside, join(directory, 'out')])
-    writeFileSync(join(parent, 'file'), parent)
-  symlinkSync('out/file', join(directory, 'inner'))
-  symlinkSync(join(outside, 'file'), join(directory, 'outer'))
-  const patterns = parseOutputPatterns(['**', 'absent'])
-  assert.ok(patterns.ok)
-  const contents: Record<string, string> = {}
-  const send: SendFiles = async (files) => {
-    for (const file of files) {
-      await using handle = await file.open()
-      contents[file.path] = await handle.readFile('utf8')
+t(
+  'uploaded outputs bypass the spool and its limit, and no symlink escapes the task directory',
+  async (ctx) => {
+    const [outside, top] = [ctx.tmp(), ctx.tmp()]
+    const store = await openSpool(ctx, { directory: join(top, 'chunks'), bytesMax: 2 ** 20 })
+    const workspace = await openWorkspace({ spool: join(top, 'jobs'), store })
+    ctx.after(() => workspace.close())
+    const directory = workspace.directory('t' as TrancheId, 0)
+    mkdirSync(join(directory, 'out'), { recursive: true })
+    for (const parent of [outside, join(directory, 'out')])
+      writeFileSync(join(parent, 'file'), parent)
+    symlinkSync('out/file', join(directory, 'inner'))
+    symlinkSync(join(outside, 'file'), join(directory, 'outer'))
+    const patterns = parseOutputPatterns(['**', 'absent'])
+    assert.ok(patterns.ok)
+    const contents: Record<string, string> = {}
+    const send: SendFiles = async (files) => {
+      for (const file of files) {
+        await using handle = await file.open()
+        contents[file.path] = await handle.readFile('utf8')
+      }
+      await rename(join(directory, 'out'), join(directory, 'moved'))
+      await symlink(outside, join(directory, 'out'))
+      for (const file of files) assert.equal(await file.open().catch(() => 'failed'), 'failed')
     }
-    await rename(join(directory, 'out'), join(directory, 'moved'))
-    await symlink(outside, join(directory, 'out'))
-    for (const file of files) assert.equal(await file.open().catch(() => 'failed'), 'failed')
-  }
-  const { manifest, missing, problems } = await workspace.collect(directory, patterns.value, {
-    owner: 'test',
-    bytesMax: 1,
-    streams: true,
-    external: send,
-  })
-  assert.equal(contents, { inner: join(directory, 'out'), 'out/file': join(directory, 'out') })
-  assert.equal([manifest.files, missing, readdirSync(outside)], [[], ['absent'], ['file']])
-  assert.equal(
-    problems.map(({ path, reason }) => [path, reason]),
-    [['outer', 'link']],
-  )
-})
+    const { manifest, missing, problems } = await workspace.collect(directory, patterns.value, {
+      owner: 'test',
+      bytesMax: 1,
+      streams: true,
+      external: send,
+    })
+    assert.equal(contents, { inner: join(directory, 'out'), 'out/file': join(directory, 'out') })
+    assert.equal([manifest.files, missing, readdirSync(outside)], [[], ['absent'], ['file']])
+    assert.equal(
+      problems.map(({ path, reason }) => [path, reason]),
+      [['outer', 'link']],
+    )
+  },
+)

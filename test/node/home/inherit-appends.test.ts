@@ -6,7 +6,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('joined appends')
+const t = suite("merging parents' appends for dependent jobs")
 type Version = string | undefined
 
 /** The submitted version, the version that each task received and what it appended, the result. */
@@ -73,7 +73,7 @@ const cases: readonly (readonly [Version, readonly (readonly [Version, string])[
 ]
 
 t(
-  '[INHERIT-7] each appended line occurs once, whichever version its task received',
+  '[INHERIT-7] each appended line occurs once, whichever version of the file its task received',
   async (ctx) => {
     const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
     const tree = async (text: Version) => ({
@@ -101,26 +101,36 @@ t(
   },
 )
 
-t('[INHERIT-7] a parent may have been rescanned after the job was submitted', async (ctx) => {
-  const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
-  const tree = async (text: string, seconds: number) => {
-    const file = await storeGeneratedFile(store, 'log', Buffer.from(text))
-    return { files: [{ ...file, modifiedEpochUs: seconds * 1e6 }], directories: [] }
-  }
-  const joinedOver = async (submittedSeconds: number) => {
-    const appends = openAppends(store)
-    for (const [text, added, seconds] of [
-      ['id\n', '1\n', 1],
-      ['id\n', '2\n', 1],
-      ['id\n2\n', '3\n', 3],
-    ] as const) {
-      const [given, left] = [await tree(text, seconds), await tree(text + added, seconds + 1)]
-      appends.add({ job: '1'.repeat(12) as JobId, outputs: [], past: [], sent: given, given, left })
+t(
+  "[INHERIT-7] appends are merged even if a parent's inputs were rescanned after the job's submission",
+  async (ctx) => {
+    const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
+    const tree = async (text: string, seconds: number) => {
+      const file = await storeGeneratedFile(store, 'log', Buffer.from(text))
+      return { files: [{ ...file, modifiedEpochUs: seconds * 1e6 }], directories: [] }
     }
-    const [joined] = await appends.over(await tree('id\n', submittedSeconds))
-    return joined && Buffer.from((await store.read(joined.file.chunks[0]!))!).toString()
-  }
-  assert.equal(await joinedOver(1), 'id\n1\n2\n3\n')
-  // The owner has truncated the file since.
-  assert.equal(await joinedOver(9), undefined)
-})
+    const joinedOver = async (submittedSeconds: number) => {
+      const appends = openAppends(store)
+      for (const [text, added, seconds] of [
+        ['id\n', '1\n', 1],
+        ['id\n', '2\n', 1],
+        ['id\n2\n', '3\n', 3],
+      ] as const) {
+        const [given, left] = [await tree(text, seconds), await tree(text + added, seconds + 1)]
+        appends.add({
+          job: '1'.repeat(12) as JobId,
+          outputs: [],
+          past: [],
+          sent: given,
+          given,
+          left,
+        })
+      }
+      const [joined] = await appends.over(await tree('id\n', submittedSeconds))
+      return joined && Buffer.from((await store.read(joined.file.chunks[0]!))!).toString()
+    }
+    assert.equal(await joinedOver(1), 'id\n1\n2\n3\n')
+    // The owner has truncated the file since.
+    assert.equal(await joinedOver(9), undefined)
+  },
+)

@@ -20,7 +20,7 @@ import {
 import { assert, suite, type Context } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('inherited sources')
+const t = suite('remote files inherited from parent jobs')
 const [first, second, third, fourth] = ['1', '2', '3', '4'].map((id) => id.padStart(12, '0')) as [
   JobId,
   JobId,
@@ -100,50 +100,59 @@ async function openHome(ctx: Context) {
   }
 }
 
-t('uploads become sources, and pass through a job that has only links to them', async (ctx) => {
-  const home = await openHome(ctx)
-  await home.submit(
-    first,
-    { data, array: 1, tasks: '0-1', outputs: ['*.bam'] },
-    { 'a b.bam': 'old' },
-  )
-  await home.finish(first, 0, uploads({ 'a b.bam': 'new', 'same.bam': '0', undeclared: 'x' }))
-  await home.finish(first, 1, uploads({ 'same.bam': '1' }))
-  await home.submit(second, {}, { 'a b.bam': 'old' }, first)
-  const merged = await home.merge(second)
-  assert.equal([...merged.files.keys()], [inheritedListPath])
-  assert.equal(merged.sources, [
-    'a b.bam https://store.example/out/0/a%20b.bam inherited',
-    'same.bam https://store.example/out/0/same.bam inherited',
-    'same.bam.gridnode-1 https://store.example/out/1/same.bam inherited',
-  ])
-  const needs = documentNow(viewOf(home.parts.loop.tables), second)?.data
-  assert.equal([needs?.origins, needs?.source_bytes], [['https://store.example'], 5])
+t(
+  "a parent's uploaded outputs become remote inputs of its child, and of that child's dependents",
+  async (ctx) => {
+    const home = await openHome(ctx)
+    await home.submit(
+      first,
+      { data, array: 1, tasks: '0-1', outputs: ['*.bam'] },
+      { 'a b.bam': 'old' },
+    )
+    await home.finish(first, 0, uploads({ 'a b.bam': 'new', 'same.bam': '0', undeclared: 'x' }))
+    await home.finish(first, 1, uploads({ 'same.bam': '1' }))
+    await home.submit(second, {}, { 'a b.bam': 'old' }, first)
+    const merged = await home.merge(second)
+    assert.equal([...merged.files.keys()], [inheritedListPath])
+    assert.equal(merged.sources, [
+      'a b.bam https://store.example/out/0/a%20b.bam inherited',
+      'same.bam https://store.example/out/0/same.bam inherited',
+      'same.bam.gridnode-1 https://store.example/out/1/same.bam inherited',
+    ])
+    const needs = documentNow(viewOf(home.parts.loop.tables), second)?.data
+    assert.equal([needs?.origins, needs?.source_bytes], [['https://store.example'], 5])
 
-  await home.finish(second, 0, { 'same.bam': 'replaced' })
-  await releaseInputs(home.parts, second)
-  await home.parts.store.gc()
-  await home.submit(third, {}, {}, second)
-  const next = await home.merge(third)
-  assert.equal(next.sources, [merged.sources[0], merged.sources[2]])
-  assert.equal(next.files.get('same.bam'), sha256Hex('replaced'))
-})
+    await home.finish(second, 0, { 'same.bam': 'replaced' })
+    await releaseInputs(home.parts, second)
+    await home.parts.store.gc()
+    await home.submit(third, {}, {}, second)
+    const next = await home.merge(third)
+    assert.equal(next.sources, [merged.sources[0], merged.sources[2]])
+    assert.equal(next.files.get('same.bam'), sha256Hex('replaced'))
+  },
+)
 
-t("[INHERIT-6] a job keeps its own data list, and ignores a parent's or a host's", async (ctx) => {
-  const home = await openHome(ctx)
-  await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
-  await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
-  await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
-  await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
-  assert.equal(
-    [...(await home.merge(second)).files],
-    [
-      [dataListPath, sha256Hex('own')],
-      ['read-only', sha256Hex('x')],
-    ],
-  )
-  assert.equal((await home.merge(third)).files.size, 0)
-  await home.finish(first, 0, uploads({ '../other': 'x' }))
-  await home.submit(fourth, {}, {}, first)
-  assert.match(await home.merge(fourth).then(() => '', String), /true: .*invalid or duplicate path/)
-})
+t(
+  '[INHERIT-6] a job uses its own list of remote inputs, and ignores one from a parent or a host',
+  async (ctx) => {
+    const home = await openHome(ctx)
+    await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })
+    await home.finish(first, 0, { [dataListPath]: 'forged', [inheritedListPath]: 'forged' })
+    await home.submit(second, {}, { [dataListPath]: 'own', 'read-only': 'x' }, first)
+    await home.submit(third, {}, { [inheritedListPath]: 'forged' }, first)
+    assert.equal(
+      [...(await home.merge(second)).files],
+      [
+        [dataListPath, sha256Hex('own')],
+        ['read-only', sha256Hex('x')],
+      ],
+    )
+    assert.equal((await home.merge(third)).files.size, 0)
+    await home.finish(first, 0, uploads({ '../other': 'x' }))
+    await home.submit(fourth, {}, {}, first)
+    assert.match(
+      await home.merge(fourth).then(() => '', String),
+      /true: .*invalid or duplicate path/,
+    )
+  },
+)

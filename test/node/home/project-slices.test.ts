@@ -17,7 +17,7 @@ import { assert, suite } from '../../harness.ts'
 import { federation, submitJob } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('project requests')
+const t = suite("requests to a project's authority site")
 const [authority, home] = ['a.example', 'b.example'] as SiteName[]
 
 type Request = (question: string) => Promise<string>
@@ -76,7 +76,7 @@ const limited: Project = {
 }
 
 t(
-  '[SLICE-1] a home receives all project data, or only the users for the original request',
+  '[SLICE-1] the authority returns users and limits, but only users for the legacy request format',
   async () => {
     const { slices } = opened(authority!, limited)
     const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
@@ -92,7 +92,7 @@ t(
 )
 
 t(
-  '[SLICE-1] a home falls back to the original request if the newer one is unsupported',
+  '[SLICE-1] a home falls back to the legacy request format if the authority rejects the current one',
   async () => {
     const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
       question.startsWith('gridnode/project\n')
@@ -104,19 +104,22 @@ t(
   },
 )
 
-t('a request is repeated after one minute if it failed, and otherwise after ten', async () => {
-  let questions = 0
-  const { heard, pass } = opened(home!, { people: [], of: authority! }, async () => {
-    if (++questions === 1) throw new Error('no connection')
-    return encode({ known: 1, people: ['bob'] })
-  })
-  const after: number[] = []
-  for (const ms of [0, 59_000, 1_000, 599_000, 1_000]) {
-    await pass(ms)
-    after.push(questions)
-  }
-  assert.equal([after, heard.length], [[1, 1, 2, 2, 3], 2])
-})
+t(
+  'a request is repeated after one minute if it failed, and otherwise after ten minutes',
+  async () => {
+    let questions = 0
+    const { heard, pass } = opened(home!, { people: [], of: authority! }, async () => {
+      if (++questions === 1) throw new Error('no connection')
+      return encode({ known: 1, people: ['bob'] })
+    })
+    const after: number[] = []
+    for (const ms of [0, 59_000, 1_000, 599_000, 1_000]) {
+      await pass(ms)
+      after.push(questions)
+    }
+    assert.equal([after, heard.length], [[1, 1, 2, 2, 3], 2])
+  },
+)
 
 t(
   '[SLICE-2] a home requests less if the cost of its most expensive task was not granted',

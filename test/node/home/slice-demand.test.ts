@@ -17,7 +17,7 @@ import {
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('slice demand')
+const t = suite('project credit that a home requests')
 
 t('[SLICE-1] a home requests the maximum cost of its most expensive pending task', async () => {
   const climate = { people: [], of: 'site-b.example' as SiteName }
@@ -105,37 +105,40 @@ t('[SLICE-1] no credit is requested for tasks that are pending for another reaso
   assert.equal(await wanted(), 0n, "the amount exceeds the project's maximum")
 })
 
-t('[SLICE-1] credit is requested for the rest of a job whose first tasks used it up', async () => {
-  const climate = { people: [], of: 'site-a.example' as SiteName }
-  const people = { people: new Map(), projects: new Map([['climate', climate]]) }
-  const [world, authority, home, host] = federation(3, [{}, { people }])
-  pass(world, untilHeardMs)
-  const policy = { witnesses: [host!.name], quorum: 1, authorities: [authority!.name] }
-  dispatch(world, authority!, { kind: 'policyRequested', request: 'p', policy })
-  carry(world)
-  const cap = 1_000n + 60_000n
-  dispatch(world, authority!, {
-    kind: 'grantRequested',
-    request: 'g',
-    grant: {
-      grantee: home!.name,
-      name: 'climate',
-      amount: microcredits(cap * 2n),
-      starts: world.nowMs,
-      until: world.nowMs + 86_400_000,
-    },
-  })
-  carry(world)
-  const job = jobWith({
-    project: 'climate',
-    place: 'remote',
-    inputs: '',
-    inputs_bytes: 0,
-    tasks: '1-3',
-    array: 1,
-    sites: [host!.name],
-  })
-  submitJob(world, home!, job)
-  assert.equal(rangesSize(view(home!).get('jobs', job.id)!.waiting), 1)
-  assert.equal(await sliceDemand(home!.name, home!.tables, 'climate'), cap)
-})
+t(
+  "[SLICE-1] more credit is requested when a job's first tasks have used up the granted credit",
+  async () => {
+    const climate = { people: [], of: 'site-a.example' as SiteName }
+    const people = { people: new Map(), projects: new Map([['climate', climate]]) }
+    const [world, authority, home, host] = federation(3, [{}, { people }])
+    pass(world, untilHeardMs)
+    const policy = { witnesses: [host!.name], quorum: 1, authorities: [authority!.name] }
+    dispatch(world, authority!, { kind: 'policyRequested', request: 'p', policy })
+    carry(world)
+    const cap = 1_000n + 60_000n
+    dispatch(world, authority!, {
+      kind: 'grantRequested',
+      request: 'g',
+      grant: {
+        grantee: home!.name,
+        name: 'climate',
+        amount: microcredits(cap * 2n),
+        starts: world.nowMs,
+        until: world.nowMs + 86_400_000,
+      },
+    })
+    carry(world)
+    const job = jobWith({
+      project: 'climate',
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      tasks: '1-3',
+      array: 1,
+      sites: [host!.name],
+    })
+    submitJob(world, home!, job)
+    assert.equal(rangesSize(view(home!).get('jobs', job.id)!.waiting), 1)
+    assert.equal(await sliceDemand(home!.name, home!.tables, 'climate'), cap)
+  },
+)

@@ -25,7 +25,7 @@ import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('tickets')
+const t = suite('storage access tickets for hosts')
 const [home, host] = ['a.example', 'b.example'] as [SiteName, SiteName]
 const [job, child] = ['1'.repeat(12), '2'.repeat(12)] as [JobId, JobId]
 const tranche = { id: 'a'.repeat(16) as TrancheId, home }
@@ -127,7 +127,7 @@ async function openHome(ctx: Context, tasks = 3) {
   return { tables, state, put, storeList, start, tickets, submit, finish, read, secrets }
 }
 
-t('the secrets file is private, and exists only while its job is open', async (ctx) => {
+t("a job's secrets file is private, and exists only until the job ends", async (ctx) => {
   const { submit, finish, secrets, start, put, read } = await openHome(ctx)
   await submit([s3], { accepts: false })
   assert.equal(readdirSync(secrets), [])
@@ -162,19 +162,22 @@ t("one user's secrets cannot fill the data directory", async (ctx) => {
   assert.equal(await submit(large), 'admitted')
 })
 
-t('a job is rejected if the home could not issue its tickets', async (ctx) => {
-  const { submit } = await openHome(ctx)
-  assert.match(await submit([]), /lab\/0 needs credentials/)
-  assert.match(await submit([{ ...s3, origin: 'https://other.example' }]), /needs credentials/)
-  const login = { name: 'r', origin, repository: 'a', username: 'u', password: 'p' }
-  assert.match(
-    await submit([s3, { kind: 'registry', ...login, realm: 'http://127.0.0.1:1/token' }]),
-    /add http:\/\/127.0.0.1:1 to data.from/,
-  )
-})
+t(
+  'a job is rejected if the home lacks the credentials or permission to issue its tickets',
+  async (ctx) => {
+    const { submit } = await openHome(ctx)
+    assert.match(await submit([]), /lab\/0 needs credentials/)
+    assert.match(await submit([{ ...s3, origin: 'https://other.example' }]), /needs credentials/)
+    const login = { name: 'r', origin, repository: 'a', username: 'u', password: 'p' }
+    assert.match(
+      await submit([s3, { kind: 'registry', ...login, realm: 'http://127.0.0.1:1/token' }]),
+      /add http:\/\/127.0.0.1:1 to data.from/,
+    )
+  },
+)
 
 t(
-  "only the tranche's host can read, only its tasks' inputs, and only under a lease",
+  "read tickets are issued only to the tranche's host, for its tasks' inputs, during its lease",
   async (ctx) => {
     const { submit, read, state, put } = await openHome(ctx)
     await submit([s3])
@@ -193,7 +196,7 @@ t(
   },
 )
 
-t("a host writes only below its unfinished tasks' directories", async (ctx) => {
+t('a host gets write tickets only below the directories of its unfinished tasks', async (ctx) => {
   const { submit, tickets, put } = await openHome(ctx)
   await submit([s3])
   const write = (change: Partial<OutputWrite>) =>
@@ -238,15 +241,18 @@ t('long tickets are spread over several responses', async (ctx) => {
   assert.equal(state.requests, 2)
 })
 
-t('after a restore, the denial states that the credentials were lost', async (ctx) => {
-  const after = await openHome(ctx)
-  after.put('jobs', job, { id: job, state: { kind: 'open' } })
-  await after.submit([])
-  assert.match(await after.read(0), /^denied: .* backup.* submit the job again$/)
-})
+t(
+  'after a restore from backup, a ticket is denied with a message that the credentials were lost',
+  async (ctx) => {
+    const after = await openHome(ctx)
+    after.put('jobs', job, { id: job, state: { kind: 'open' } })
+    await after.submit([])
+    assert.match(await after.read(0), /^denied: .* backup.* submit the job again$/)
+  },
+)
 
 t(
-  "a child of the same owner reads its parent's uploads after the parent has finished",
+  "a dependent job of the same owner can read its parent's uploads after the parent has finished",
   async (ctx) => {
     const { submit, finish, put, storeList, read, secrets } = await openHome(ctx)
     await submit([s3])

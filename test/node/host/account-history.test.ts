@@ -6,7 +6,7 @@ import { openStore } from '../../../node/store/level.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('account history')
+const t = suite('history of pool account assignments')
 
 t(
   '[ACCOUNT-7] finds the user by account and time or by job, within the retention period',

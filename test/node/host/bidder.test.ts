@@ -13,7 +13,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
-const t = suite('bidder')
+const t = suite('external pricing program')
 
 /** The output of `gridnode help bidder`. */
 const manual = helpPages['bidder']!.text
@@ -70,7 +70,7 @@ function open(ctx: Context, path: string, hangsMs = 600_000) {
   return { bidder, heard, log }
 }
 
-t('the pricing program reads one line per call, and responds with one line', async (ctx) => {
+t('the pricing program reads one line per bid request, and responds with one line', async (ctx) => {
   const copy = join(ctx.tmp(), 'lines')
   const { bidder, heard } = open(
     ctx,

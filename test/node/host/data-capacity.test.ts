@@ -6,24 +6,27 @@ import { openDataObserver } from '../../../node/host/data-capacity.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('data capacity')
+const t = suite("host's data settings")
 
-t('reports a missing path, an unknown home and a cache that exceeds its disk', async (ctx) => {
-  const datasets = new Map([
-    ['genomes', { path: ctx.tmp(), homes: ['a.example', 'b.exmaple'] }],
-    ['proteins', { path: '/nonexistent/proteins', homes: [] }],
-  ])
-  const config = { data: { images: 'none', datasets } } as unknown as Config
-  const driver = { kind: 'embedded', abilities: { seenAt: true } } as Driver
-  const observer = openDataObserver({ config }, driver, (site) => site === 'a.example')
-  const capacity = await observer.capacity({ bytesMax: 2 ** 40, diskBytes: 2 ** 30 })
-  assert.equal([capacity.cacheBytesMax, capacity.missingDatasets], [2 ** 30, ['proteins']])
-  assert.equal(capacity.problems, [
-    'data set proteins is not offered: /nonexistent/proteins does not exist',
-    'dataset.genomes.homes names b.exmaple, which is not a member',
-    'data.cache_max exceeds its file system of 1 GiB',
-  ])
-})
+t(
+  'reports a missing data set path, an unknown home site and a cache larger than its disk',
+  async (ctx) => {
+    const datasets = new Map([
+      ['genomes', { path: ctx.tmp(), homes: ['a.example', 'b.exmaple'] }],
+      ['proteins', { path: '/nonexistent/proteins', homes: [] }],
+    ])
+    const config = { data: { images: 'none', datasets } } as unknown as Config
+    const driver = { kind: 'embedded', abilities: { seenAt: true } } as Driver
+    const observer = openDataObserver({ config }, driver, (site) => site === 'a.example')
+    const capacity = await observer.capacity({ bytesMax: 2 ** 40, diskBytes: 2 ** 30 })
+    assert.equal([capacity.cacheBytesMax, capacity.missingDatasets], [2 ** 30, ['proteins']])
+    assert.equal(capacity.problems, [
+      'data set proteins is not offered: /nonexistent/proteins does not exist',
+      'dataset.genomes.homes names b.exmaple, which is not a member',
+      'data.cache_max exceeds its file system of 1 GiB',
+    ])
+  },
+)
 
 t('[IMAGE-6] a Kubernetes site offers pulled images, and data sets on its volume', async (ctx) => {
   const [volume, elsewhere] = [ctx.tmp(), ctx.tmp()]

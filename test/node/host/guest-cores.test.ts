@@ -96,16 +96,19 @@ driverSuite(
 
 const t = suite('guest core limit')
 
-t('[GUEST-3] an array runs alongside a long task, and local jobs are not counted', async (ctx) => {
-  const { open, pass } = site(ctx)
-  const driver = await open()
-  const [long, array, { guest: _, ...own }] = [guest(1, 600), guest(5, 2), guest(2, 600, 4)]
-  for (const one of [own, long, array]) assert.accepted(await driver.submit(one, never))
-  assert.equal(await shown(driver, array), 'running running running queued queued')
-  await pass(driver, 2)
-  assert.equal(await shown(driver, array), 'exited exited exited running running')
-  assert.equal(await shown(driver, long), 'running')
-})
+t(
+  '[GUEST-3] a guest array runs alongside a long guest task, and local jobs do not count toward the limit',
+  async (ctx) => {
+    const { open, pass } = site(ctx)
+    const driver = await open()
+    const [long, array, { guest: _, ...own }] = [guest(1, 600), guest(5, 2), guest(2, 600, 4)]
+    for (const one of [own, long, array]) assert.accepted(await driver.submit(one, never))
+    assert.equal(await shown(driver, array), 'running running running queued queued')
+    await pass(driver, 2)
+    assert.equal(await shown(driver, array), 'exited exited exited running running')
+    assert.equal(await shown(driver, long), 'running')
+  },
+)
 
 t('waiting tasks can be held, released and cancelled', async (ctx) => {
   const { state, open, pass } = site(ctx)
@@ -129,7 +132,7 @@ t('waiting tasks can be held, released and cancelled', async (ctx) => {
 })
 
 t(
-  'waiting tasks are returned if the limit is lowered or the scheduler rejects them',
+  'waiting tasks are returned to their home if the limit is lowered or the scheduler rejects them',
   async (ctx) => {
     const { state, cluster, open, pass } = site(ctx)
     state.others = [['submitted before the limit', 1]]
@@ -152,7 +155,7 @@ t(
 )
 
 t(
-  '[GUEST-3] the limit holds and each task runs once, despite restarts and lost responses',
+  '[GUEST-3] the limit is never exceeded and each task runs once, despite restarts and lost responses',
   async (ctx) => {
     const { state, cluster, open } = site(ctx)
     const random = seededRandom(seed, 'guest cores')

@@ -143,65 +143,71 @@ t(
   },
 )
 
-t('[CLAIM-7] a backlog of removals delays the staging of its own home only', async () => {
-  for (const tasks of [1, backlogTasksMax / 2]) {
-    const logger = { error: () => undefined } as unknown as Logger
-    const removals = openRemovals(openLanes(2, logger))
-    const count = backlogTasksMax / Math.max(tasks, trancheTasksMin)
-    const disk = Promise.withResolvers<void>()
-    const remove = (id: number): void =>
-      removals.run({ id: String(id), home: 'a', tasks }, () => disk.promise)
-    const started: string[] = []
-    const admit = (home: string, id: string): void =>
-      removals.admit(home, id, () => started.push(id))
-    // A repeated request counts once.
-    for (let id = 1; id < count; id++) [id, id].forEach(remove)
-    admit('a', 'below the limit')
-    remove(count)
-    admit('a', 'at the limit')
-    admit('b', 'of another home')
-    assert.equal(started, ['below the limit', 'of another home'])
-    if (tasks === 1) disk.resolve()
-    else disk.reject(new Error('the disk has failed'))
-    await eventually(() => started.includes('at the limit'))
-  }
-})
+t(
+  '[CLAIM-7] a backlog of directory removals delays staging only for the home that caused it',
+  async () => {
+    for (const tasks of [1, backlogTasksMax / 2]) {
+      const logger = { error: () => undefined } as unknown as Logger
+      const removals = openRemovals(openLanes(2, logger))
+      const count = backlogTasksMax / Math.max(tasks, trancheTasksMin)
+      const disk = Promise.withResolvers<void>()
+      const remove = (id: number): void =>
+        removals.run({ id: String(id), home: 'a', tasks }, () => disk.promise)
+      const started: string[] = []
+      const admit = (home: string, id: string): void =>
+        removals.admit(home, id, () => started.push(id))
+      // A repeated request counts once.
+      for (let id = 1; id < count; id++) [id, id].forEach(remove)
+      admit('a', 'below the limit')
+      remove(count)
+      admit('a', 'at the limit')
+      admit('b', 'of another home')
+      assert.equal(started, ['below the limit', 'of another home'])
+      if (tasks === 1) disk.resolve()
+      else disk.reject(new Error('the disk has failed'))
+      await eventually(() => started.includes('at the limit'))
+    }
+  },
+)
 
-t('[RUN-9] a fault of the job directory is a temporary refusal', async (ctx) => {
-  const { store } = await openSite(ctx)
-  const [spool, freeBytesMin] = [ctx.tmp(), Number.MAX_SAFE_INTEGER]
-  const workspace = await openWorkspace({ spool, store, freeBytesMin })
-  ctx.after(() => workspace.close())
-  const [id, contract] = ['a1'.repeat(8) as TrancheId, 'c0'.repeat(8) as ContractId]
-  const document = { inputs: '', script: '#!/bin/sh\n', args: [], environment: [] }
-  const tables = new Map<string, Map<string, unknown>>([
-    ['hostTranches', new Map([[id, { id, contract, home: 'home.example', tasks: [[1, 1]] }]])],
-    ['hostContracts', new Map([[contract, { id: contract }]])],
-    ['hostJobs', new Map([[contract, { document }]])],
-  ]) as Tables
-  const refusalWith = async (jobsSpace: HostParts['jobsSpace']) => {
-    const happened: unknown[] = []
-    const parts = {
-      loop: { tables, push: ({ detail = '' }) => happened.push(refusalMeaning(detail)) },
-      driver: {},
-      store,
-      workspace,
-      jobsSpace,
-      refreshCapacity: () => happened.push('refresh'),
-      logger: { warn() {} },
-    } as unknown as HostParts
-    await stageTranche(parts, id, ctx.signal)
-    return happened
-  }
-  assert.equal(await refusalWith(openJobsSpace(spool, freeBytesMin)), ['refresh', 'later'])
-  const jobsSpace = openJobsSpace(spool, 0)
-  assert.equal([await refusalWith(jobsSpace), readdirSync(spool)], [[undefined], []])
+t(
+  '[RUN-9] a tranche is refused only temporarily if the job directory is full or faulty',
+  async (ctx) => {
+    const { store } = await openSite(ctx)
+    const [spool, freeBytesMin] = [ctx.tmp(), Number.MAX_SAFE_INTEGER]
+    const workspace = await openWorkspace({ spool, store, freeBytesMin })
+    ctx.after(() => workspace.close())
+    const [id, contract] = ['a1'.repeat(8) as TrancheId, 'c0'.repeat(8) as ContractId]
+    const document = { inputs: '', script: '#!/bin/sh\n', args: [], environment: [] }
+    const tables = new Map<string, Map<string, unknown>>([
+      ['hostTranches', new Map([[id, { id, contract, home: 'home.example', tasks: [[1, 1]] }]])],
+      ['hostContracts', new Map([[contract, { id: contract }]])],
+      ['hostJobs', new Map([[contract, { document }]])],
+    ]) as Tables
+    const refusalWith = async (jobsSpace: HostParts['jobsSpace']) => {
+      const happened: unknown[] = []
+      const parts = {
+        loop: { tables, push: ({ detail = '' }) => happened.push(refusalMeaning(detail)) },
+        driver: {},
+        store,
+        workspace,
+        jobsSpace,
+        refreshCapacity: () => happened.push('refresh'),
+        logger: { warn() {} },
+      } as unknown as HostParts
+      await stageTranche(parts, id, ctx.signal)
+      return happened
+    }
+    assert.equal(await refusalWith(openJobsSpace(spool, freeBytesMin)), ['refresh', 'later'])
+    const jobsSpace = openJobsSpace(spool, 0)
+    assert.equal([await refusalWith(jobsSpace), readdirSync(spool)], [[undefined], []])
 
-  // Like an exhausted quota, this fails the write but does not show in the free space.
-  mkdirSync(join(spool, '.probe'))
-  assert.equal((await jobsSpace.check()).fault, undefined)
-  assert.equal(await refusalWith(jobsSpace), ['refresh', 'later'])
-  assert.match((await jobsSpace.check()).fault ?? '', '(staging.jobs) cannot be written')
-  rmdirSync(join(spool, '.probe'))
-  assert.equal((await jobsSpace.check()).fault, undefined)
-})
+    // Like an exhausted quota, this fails the write but does not show in the free space.
+    mkdirSync(join(spool, '.probe'))
+    assert.equal((await jobsSpace.check()).fault, undefined)
+    assert.equal(await refusalWith(jobsSpace), ['refresh', 'later'])
+    assert.match((await jobsSpace.check()).fault ?? '', '(staging.jobs) cannot be written')
+    rmdirSync(join(spool, '.probe'))
+    assert.equal((await jobsSpace.check()).fault, undefined)
+  },
+)

@@ -5,7 +5,7 @@ import { userInfo } from 'node:os'
 import { localAccount } from '../../../node/host/local-account.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('local accounts')
+const t = suite('local accounts that run jobs')
 const never = new AbortController().signal
 
 t(

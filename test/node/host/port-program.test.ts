@@ -31,23 +31,29 @@ const connect = (argv: readonly string[], task = 1) =>
   run(argv, { env: variablesOf(task), input: 'connect\ndata', timeoutMs: 600_000 })
 const forwarded = { code: 0, stdout: '\ngridnode-port ok\nDATA', stderr: '\ngridnode-port-end 4\n' }
 
-t("[PORT-2] only the listener's own task reaches it, at any address", async (ctx) => {
-  const hasIpv6 = networkInterfaces()['lo']?.some(({ address }) => address === '::1')
-  for (const address of ['0.0.0.0', '127.0.0.2', ...(hasIpv6 ? ['::', '::1'] : [])]) {
-    const command = portCommand(await listen(ctx, address), undefined, 1)
-    assert.equal((await connect(command, 2)).stdout, '\ngridnode-port foreign\n', address)
-    assert.equal(await connect(command), forwarded, address)
-  }
-})
+t(
+  '[PORT-2] a listening port is forwarded only for the task that owns it, at any bind address',
+  async (ctx) => {
+    const hasIpv6 = networkInterfaces()['lo']?.some(({ address }) => address === '::1')
+    for (const address of ['0.0.0.0', '127.0.0.2', ...(hasIpv6 ? ['::', '::1'] : [])]) {
+      const command = portCommand(await listen(ctx, address), undefined, 1)
+      assert.equal((await connect(command, 2)).stdout, '\ngridnode-port foreign\n', address)
+      assert.equal(await connect(command), forwarded, address)
+    }
+  },
+)
 
-t('[PORT-1] a half-close needs perl or Python, and otherwise fails the connection', async (ctx) => {
-  const without = async (...programs: string[]) => {
-    const command = portCommand(await listen(ctx, '127.0.0.1'), undefined, 1)
-    const hide = `type() { [[ " ${programs.join(' ')} " != *" $2 "* ]] && builtin type "$@"; }\n`
-    return connect(command.map((word) => (word.includes('\n') ? hide + word : word)))
-  }
-  assert.equal(await without('perl'), forwarded)
-  const { code, stderr } = await without('perl', 'python3', '/usr/libexec/platform-python')
-  assert.equal(code, 1)
-  assert.match(stderr, 'needs perl or python3')
-})
+t(
+  '[PORT-1] a half-close works with Perl or Python, and fails the connection if both are missing',
+  async (ctx) => {
+    const without = async (...programs: string[]) => {
+      const command = portCommand(await listen(ctx, '127.0.0.1'), undefined, 1)
+      const hide = `type() { [[ " ${programs.join(' ')} " != *" $2 "* ]] && builtin type "$@"; }\n`
+      return connect(command.map((word) => (word.includes('\n') ? hide + word : word)))
+    }
+    assert.equal(await without('perl'), forwarded)
+    const { code, stderr } = await without('perl', 'python3', '/usr/libexec/platform-python')
+    assert.equal(code, 1)
+    assert.match(stderr, 'needs perl or python3')
+  },
+)

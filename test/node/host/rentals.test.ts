@@ -47,16 +47,19 @@ function startMachine(ctx: Context, script: string, peers: string, agoSeconds: n
   return { child, file, seen }
 }
 
-t('[PEERS-3] the command starts when the list is complete', async (ctx) => {
-  const script = 'cat "$GRIDNODE_PEERS"; echo $((GRIDNODE_END - GRIDNODE_START)) $now; exit 3'
-  const { child, file, seen } = startMachine(ctx, script, incomplete, 0)
-  const exit = once(child, 'exit')
-  await eventually(() => spawnSync('pgrep', ['-g', `${child.pid}`, '-x', 'sleep']).status === 0)
-  writeFileSync(file, complete)
-  assert.equal((await exit)[0], 3)
-  await eventually(() => seen.out.endsWith('kept\n'))
-  assert.equal(seen, { out: `${complete}3600 kept\n`, err: '' })
-})
+t(
+  '[PEERS-3] the command starts once GRIDNODE_PEERS lists the addresses of all machines',
+  async (ctx) => {
+    const script = 'cat "$GRIDNODE_PEERS"; echo $((GRIDNODE_END - GRIDNODE_START)) $now; exit 3'
+    const { child, file, seen } = startMachine(ctx, script, incomplete, 0)
+    const exit = once(child, 'exit')
+    await eventually(() => spawnSync('pgrep', ['-g', `${child.pid}`, '-x', 'sleep']).status === 0)
+    writeFileSync(file, complete)
+    assert.equal((await exit)[0], 3)
+    await eventually(() => seen.out.endsWith('kept\n'))
+    assert.equal(seen, { out: `${complete}3600 kept\n`, err: '' })
+  },
+)
 
 t('[PEERS-3] after the deadline, the command starts without the missing addresses', async (ctx) => {
   const { seen } = startMachine(ctx, 'cat "$GRIDNODE_PEERS"', incomplete, 120)
@@ -67,13 +70,16 @@ t('[PEERS-3] after the deadline, the command starts without the missing addresse
   )
 })
 
-t('[RENT-15] the end warning is written to stderr when it is due', async (ctx) => {
-  const { seen } = startMachine(ctx, 'exec sleep 600', complete, 2_999)
-  await eventually(() => seen.err.endsWith('\n'))
-  assert.match(seen.err, /^gridnode: this rental ends within 10m, at \d\d:\d\d:\d\d UTC\. .*\n$/)
-})
+t(
+  "[RENT-15] the warning before a rental's end is written to stderr when it is due",
+  async (ctx) => {
+    const { seen } = startMachine(ctx, 'exec sleep 600', complete, 2_999)
+    await eventually(() => seen.err.endsWith('\n'))
+    assert.match(seen.err, /^gridnode: this rental ends within 10m, at \d\d:\d\d:\d\d UTC\. .*\n$/)
+  },
+)
 
-t('[RENT-15] a short rental is warned halfway through', () => {
+t('[RENT-15] a short rental gets its first end warning halfway through', () => {
   const times = (walltimeSeconds: number): number[] =>
     endWarnings({ startEpochMs: 0, walltimeSeconds }).map(({ epochMs }) => epochMs / 1_000)
   assert.equal([times(3_600), times(600), times(10)], [[3_000, 3_540], [300, 540], [5]])

@@ -65,7 +65,7 @@ t("unreferenced chunks are removed if the disk is smaller than the spool's limit
   assert.equal(await room.bytesFree(), 40 * 1024)
 })
 
-t('a stop does not wait until the discarded chunks are removed', async (ctx) => {
+t('a daemon shutdown does not wait until the discarded chunks are removed', async (ctx) => {
   let now = Date.now()
   const chunks = await openSpool(ctx, { graceMs: 1_000, now: () => now })
   await chunks.retain('result-1', [await put(chunks, 1, 10)])
@@ -77,34 +77,37 @@ t('a stop does not wait until the discarded chunks are removed', async (ctx) => 
   assert.equal(chunks.usage().chunks, 0)
 })
 
-t('owners without a record are released, unless a submission may be in progress', async (ctx) => {
-  const chunks = await openSpool(ctx, { bytesMax })
-  const hash = await put(chunks, 1, 10)
-  const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
-  const [tranche, past] = ['1111111111111111', '2222222222222222']
-  const tables: Tables = new Map([
-    [
-      'jobs',
-      new Map<string, unknown>([
-        [open!, { state: { kind: 'open' } }],
-        [over!, { state: { kind: 'ended' } }],
-      ]),
-    ],
-    ['hostTranches', new Map<string, unknown>([[tranche!, {}]])],
-  ])
-  const stay = [
-    `job-${open}`,
-    `job-${over}`,
-    `result-${open}-0`,
-    `result-${over}-7`,
-    `stage-${tranche}`,
-    `out-${tranche}-3`,
-    'somebody.else',
-  ]
-  const go = [`job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
-  for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
-  await releaseOrphans(tables, chunks)
-  assert.equal(new Set(await chunks.owners()), new Set([...stay, ...go]))
-  await releaseOrphans(tables, chunks, Date.now() + chunkGraceMs + 60_000)
-  assert.equal(new Set(await chunks.owners()), new Set(stay))
-})
+t(
+  'chunks of unknown jobs and tranches are released, unless a submission may be in progress',
+  async (ctx) => {
+    const chunks = await openSpool(ctx, { bytesMax })
+    const hash = await put(chunks, 1, 10)
+    const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
+    const [tranche, past] = ['1111111111111111', '2222222222222222']
+    const tables: Tables = new Map([
+      [
+        'jobs',
+        new Map<string, unknown>([
+          [open!, { state: { kind: 'open' } }],
+          [over!, { state: { kind: 'ended' } }],
+        ]),
+      ],
+      ['hostTranches', new Map<string, unknown>([[tranche!, {}]])],
+    ])
+    const stay = [
+      `job-${open}`,
+      `job-${over}`,
+      `result-${open}-0`,
+      `result-${over}-7`,
+      `stage-${tranche}`,
+      `out-${tranche}-3`,
+      'somebody.else',
+    ]
+    const go = [`job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
+    for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
+    await releaseOrphans(tables, chunks)
+    assert.equal(new Set(await chunks.owners()), new Set([...stay, ...go]))
+    await releaseOrphans(tables, chunks, Date.now() + chunkGraceMs + 60_000)
+    assert.equal(new Set(await chunks.owners()), new Set(stay))
+  },
+)

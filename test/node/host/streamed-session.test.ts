@@ -28,7 +28,7 @@ import {
 } from '../../../protocol/rules/jobs/session-frames.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
-const t = suite('streamed sessions')
+const t = suite('streamed exec and shell sessions')
 const home = 'a.example' as SiteName
 const tranche = '1'.repeat(16) as TrancheId
 const job = 'a'.repeat(12)
@@ -92,27 +92,30 @@ async function refusalOf(connection: Duplex, note: string, input: readonly Uint8
   return (await eventually(() => frames.find((frame) => frame.kind === 'refused'))).code
 }
 
-t('[STREAM-1] the home cannot add, repeat, omit or move input', async (ctx) => {
-  const connect = openHost(ctx)
-  const typed: SessionFrame = { kind: 'data', bytes: Buffer.from('x\n') }
-  const signed = (note: string, change = {}): Uint8Array =>
-    encodeFrame(typed, { ...firstPosition(note), key, ...change })
-  const cases: Record<string, (note: string) => Uint8Array[]> = {
-    unsigned: () => [encodeFrame(typed)],
-    'another key': (note) => [signed(note, { key: keyPairFromSeed(new Uint8Array(32).fill(8)) })],
-    'another session': () => [signed(requestFor('cat'))],
-    altered: (note) => [signed(note).fill(0x79, -2, -1)],
-    repeated: (note) => [signed(note), signed(note)],
-    omitted: (note) => [signed(note, { offset: signed(note).length })],
-  }
-  for (const [name, input] of Object.entries(cases)) {
-    const note = requestFor('cat')
-    assert.equal(await refusalOf(connect(), note, input(note)), 'bad_signature', name)
-    assert.equal(await refusalOf(connect(), note, []), 'conflict', 'a request is used once')
-  }
-})
+t(
+  '[STREAM-1] the relaying home cannot forge, repeat or omit input, or move it to another session',
+  async (ctx) => {
+    const connect = openHost(ctx)
+    const typed: SessionFrame = { kind: 'data', bytes: Buffer.from('x\n') }
+    const signed = (note: string, change = {}): Uint8Array =>
+      encodeFrame(typed, { ...firstPosition(note), key, ...change })
+    const cases: Record<string, (note: string) => Uint8Array[]> = {
+      unsigned: () => [encodeFrame(typed)],
+      'another key': (note) => [signed(note, { key: keyPairFromSeed(new Uint8Array(32).fill(8)) })],
+      'another session': () => [signed(requestFor('cat'))],
+      altered: (note) => [signed(note).fill(0x79, -2, -1)],
+      repeated: (note) => [signed(note), signed(note)],
+      omitted: (note) => [signed(note, { offset: signed(note).length })],
+    }
+    for (const [name, input] of Object.entries(cases)) {
+      const note = requestFor('cat')
+      assert.equal(await refusalOf(connect(), note, input(note)), 'bad_signature', name)
+      assert.equal(await refusalOf(connect(), note, []), 'conflict', 'a request is used once')
+    }
+  },
+)
 
-t('[STREAM-2] input beyond the window ends the session', async (ctx) => {
+t('[STREAM-2] input that exceeds the flow-control window terminates the session', async (ctx) => {
   const connect = openHost(ctx)
   const note = requestFor('exec sleep 600')
   const position = { ...firstPosition(note), key }
@@ -137,23 +140,29 @@ t('[STREAM-2] a slow reader delays the writer, and nothing is lost', async (ctx)
   assert.equal([(await text(stream)).length, session.exit()?.code], [input.length, 3])
 })
 
-t('[STREAM-3] standard error is separate, and shares the window', async (ctx) => {
-  const connect = openHost(ctx)
-  const size = 5 * windowBytes
-  const note = requestFor(`echo first; head -c ${size} /dev/zero >&2; echo last`)
-  const session = await startSession(connect(), { note, key }, new AbortController().signal)
-  const output = text(session.stream)
-  await eventually(() => session.errors.readableLength >= windowBytes)
-  assert.equal(session.exit(), undefined)
-  assert.equal([(await text(session.errors)).length, await output], [size, 'first\nlast\n'])
-})
+t(
+  '[STREAM-3] standard error is a separate stream that shares the flow-control window with stdout',
+  async (ctx) => {
+    const connect = openHost(ctx)
+    const size = 5 * windowBytes
+    const note = requestFor(`echo first; head -c ${size} /dev/zero >&2; echo last`)
+    const session = await startSession(connect(), { note, key }, new AbortController().signal)
+    const output = text(session.stream)
+    await eventually(() => session.errors.readableLength >= windowBytes)
+    assert.equal(session.exit(), undefined)
+    assert.equal([(await text(session.errors)).length, await output], [size, 'first\nlast\n'])
+  },
+)
 
-t('[STREAM-3] a version 0 client receives standard error as output', async (ctx) => {
-  const connect = openHost(ctx)
-  const note = requestFor('echo error >&2', { before: 0 })
-  const session = await startSession(connect(), { note, key }, new AbortController().signal)
-  assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
-})
+t(
+  '[STREAM-3] a client of session protocol version 0 receives standard error on standard output',
+  async (ctx) => {
+    const connect = openHost(ctx)
+    const note = requestFor('echo error >&2', { before: 0 })
+    const session = await startSession(connect(), { note, key }, new AbortController().signal)
+    assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
+  },
+)
 
 t('[STREAM-2] users who open their maximum of sessions leave some for other users', async (ctx) => {
   for (const [site, shares] of [

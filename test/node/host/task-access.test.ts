@@ -115,18 +115,21 @@ t('another user cannot enter a session by using its name', async (ctx) => {
   assert.equal((await ask(door, tasks.ada, anyJob))['kind'], 'refused')
 })
 
-t('a request starts its process only once, even after the host restarts', async (ctx) => {
-  const door = open(ctx)
-  const note = noteOf(tasks.ada, { command: ['true'] }, { at: clock.now() - 1_000 })
-  assert.match(String((await ask(door, tasks.ada, note))['detail']), 'try again')
-  const now = noteOf(tasks.ada, { command: ['true'] })
-  const first = await eventually(async () => {
-    const answer = await ask(door, tasks.ada, now)
-    return answer['over'] === 1 ? answer : undefined
-  })
-  assert.equal(first['code'], 0)
-  assert.match(String((await ask(door, tasks.ada, now))['detail']), 'has ended')
-})
+t(
+  'a replayed exec request never starts a second process, even after the host restarts',
+  async (ctx) => {
+    const door = open(ctx)
+    const note = noteOf(tasks.ada, { command: ['true'] }, { at: clock.now() - 1_000 })
+    assert.match(String((await ask(door, tasks.ada, note))['detail']), 'try again')
+    const now = noteOf(tasks.ada, { command: ['true'] })
+    const first = await eventually(async () => {
+      const answer = await ask(door, tasks.ada, now)
+      return answer['over'] === 1 ? answer : undefined
+    })
+    assert.equal(first['code'], 0)
+    assert.match(String((await ask(door, tasks.ada, now))['detail']), 'has ended')
+  },
+)
 
 t('a process is terminated as soon as its user disconnects', async (ctx) => {
   const door = open(ctx)
@@ -140,7 +143,7 @@ t('a process is terminated as soon as its user disconnects', async (ctx) => {
   await eventually(() => !existsSync(`/proc/${pid}`))
 })
 
-t("a session's terminal follows the size of the user's terminal", async (ctx) => {
+t("a session's terminal is resized with the user's terminal", async (ctx) => {
   const door = open(ctx)
   const command = ['sh', '-c', 'while stty size; do sleep 0.1; done']
   let seen = ''

@@ -51,56 +51,68 @@ const merged = (isHome: boolean, script = '') =>
     { login, isHome, isSandboxed: false },
   )
 
-t("[VAR-7] at another site the host's login overrides the submitter's shell", () => {
-  const { variables, defaults, fallbacks, modules } = merged(false)
-  assert.equal(Object.fromEntries(variables), {
-    PATH: '/scratch/ada/p/.venv/bin:/host/bin:/usr/bin',
-    MODULEPATH: '/host/modules',
-    SCRATCH: '/host/scratch',
-    WORK: '/host/w',
-    LICENSE: 'mine',
-    OMP_NUM_THREADS: '8',
-    SEED: '7',
-    VIRTUAL_ENV: '/scratch/ada/p/.venv',
-  })
-  assert.equal([[...defaults], modules], [[['ROCR_VISIBLE_DEVICES', '3']], ['bwa/1', 'gcc/9']])
-  assert.equal(
-    [...fallbacks],
-    [
-      ['PATH', ['/apps/bin']],
-      ['LD_LIBRARY_PATH', ['/apps/lib']],
-    ],
-  )
-})
+t(
+  "[VAR-7] at another site, the host's login environment overrides the submitter's variables",
+  () => {
+    const { variables, defaults, fallbacks, modules } = merged(false)
+    assert.equal(Object.fromEntries(variables), {
+      PATH: '/scratch/ada/p/.venv/bin:/host/bin:/usr/bin',
+      MODULEPATH: '/host/modules',
+      SCRATCH: '/host/scratch',
+      WORK: '/host/w',
+      LICENSE: 'mine',
+      OMP_NUM_THREADS: '8',
+      SEED: '7',
+      VIRTUAL_ENV: '/scratch/ada/p/.venv',
+    })
+    assert.equal([[...defaults], modules], [[['ROCR_VISIBLE_DEVICES', '3']], ['bwa/1', 'gcc/9']])
+    assert.equal(
+      [...fallbacks],
+      [
+        ['PATH', ['/apps/bin']],
+        ['LD_LIBRARY_PATH', ['/apps/lib']],
+      ],
+    )
+  },
+)
 
-t('[VAR-7] a variable that the script uses to find its directory keeps its value', () => {
-  assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
-})
+t(
+  "[VAR-7] a variable that the script uses to find its directory keeps the submitter's value",
+  () => {
+    assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
+  },
+)
 
-t("[VAR-7] at its home, a job inherits all shell variables except the allocation's", () => {
-  const { CUDA_VISIBLE_DEVICES: _gpus, ...expected } = Object.fromEntries(inherited)
-  assert.equal(Object.fromEntries(merged(true).variables), { ...expected, LICENSE: 'mine' })
-})
+t(
+  "[VAR-7] at its home, a job inherits all the submitter's variables except those the scheduler sets",
+  () => {
+    const { CUDA_VISIBLE_DEVICES: _gpus, ...expected } = Object.fromEntries(inherited)
+    assert.equal(Object.fromEntries(merged(true).variables), { ...expected, LICENSE: 'mine' })
+  },
+)
 
-t('[VAR-7] the allocation overrides a named variable, with a message', (ctx) => {
-  const cwd = ctx.tmp()
-  mkdirSync(join(cwd, '.gridnode'))
-  const script = '#!/bin/sh\necho "$ROCR_VISIBLE_DEVICES"\n'
-  for (const [name, text] of scriptFiles(script, merged(true))) {
-    writeFileSync(join(cwd, '.gridnode', name), text, { mode: 0o700 })
-  }
-  const printed = (env: Readonly<Record<string, string>>): string[] => {
-    const { stdout, stderr } = spawnSync('.gridnode/script', { cwd, env, encoding: 'utf8' })
-    return [stdout, stderr]
-  }
-  assert.equal(printed({}), ['3\n', ''])
-  assert.equal(printed({ ROCR_VISIBLE_DEVICES: '1' }), [
-    '1\n',
-    'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n',
-  ])
-})
+t(
+  "[VAR-7] a GPU variable that the scheduler sets overrides the user's explicit value, with a warning",
+  (ctx) => {
+    const cwd = ctx.tmp()
+    mkdirSync(join(cwd, '.gridnode'))
+    const script = '#!/bin/sh\necho "$ROCR_VISIBLE_DEVICES"\n'
+    for (const [name, text] of scriptFiles(script, merged(true))) {
+      writeFileSync(join(cwd, '.gridnode', name), text, { mode: 0o700 })
+    }
+    const printed = (env: Readonly<Record<string, string>>): string[] => {
+      const { stdout, stderr } = spawnSync('.gridnode/script', { cwd, env, encoding: 'utf8' })
+      return [stdout, stderr]
+    }
+    assert.equal(printed({}), ['3\n', ''])
+    assert.equal(printed({ ROCR_VISIBLE_DEVICES: '1' }), [
+      '1\n',
+      'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n',
+    ])
+  },
+)
 
-t('a command starts without a script only if it needs no setup', () => {
+t('a command runs without a wrapper script only if it needs no environment setup', () => {
   const job = { script: '#!/bin/sh\nexec "$@"\n', args: ['true'], environment: [] }
   const plain = taskEnvironmentOf(job, { login: new Map(), isHome: false, isSandboxed: false })
   const isBare = (more: Partial<JobDocument>, environment = plain): boolean =>
@@ -117,48 +129,54 @@ t('a command starts without a script only if it needs no setup', () => {
   )
 })
 
-t("a login provides no secrets, and a sandbox only the profile's site variables", async (ctx) => {
-  const home = ctx.tmp()
-  writeFileSync(
-    join(home, '.bash_profile'),
-    `echo welcome; module() { :; }; export -f module
+t(
+  "the host's login environment passes no secrets to a task, and only site variables to a sandbox",
+  async (ctx) => {
+    const home = ctx.tmp()
+    writeFileSync(
+      join(home, '.bash_profile'),
+      `echo welcome; module() { :; }; export -f module
 export MODULEPATH='/opt/a b' MY_SECRET=no EDITOR=ed PATH=/opt/bin:$PATH\n`,
-  )
-  const base = { HOME: home, PATH: '/daemon:/usr/bin:/bin' }
-  for (const isSandboxed of [false, true]) {
-    const found = await loginEnvironment({ isSandboxed, base })
-    assert.equal(
-      ['MODULEPATH', 'MY_SECRET', 'EDITOR', 'HOME'].map((name) => found.get(name)),
-      ['/opt/a b', undefined, isSandboxed ? undefined : 'ed', undefined],
     )
-    assert.ok(found.has('BASH_FUNC_module%%'), 'the function')
-    assert.match(found.get('PATH') ?? '', /^\/opt\/bin:(.*:)?\/daemon:\/usr\/bin:/)
-  }
-  const without = await loginEnvironment({ isSandboxed: false, base: { PATH: '/nowhere' } })
-  assert.equal([...without], [['PATH', '/nowhere']])
-})
+    const base = { HOME: home, PATH: '/daemon:/usr/bin:/bin' }
+    for (const isSandboxed of [false, true]) {
+      const found = await loginEnvironment({ isSandboxed, base })
+      assert.equal(
+        ['MODULEPATH', 'MY_SECRET', 'EDITOR', 'HOME'].map((name) => found.get(name)),
+        ['/opt/a b', undefined, isSandboxed ? undefined : 'ed', undefined],
+      )
+      assert.ok(found.has('BASH_FUNC_module%%'), 'the function')
+      assert.match(found.get('PATH') ?? '', /^\/opt\/bin:(.*:)?\/daemon:\/usr\/bin:/)
+    }
+    const without = await loginEnvironment({ isSandboxed: false, base: { PATH: '/nowhere' } })
+    assert.equal([...without], [['PATH', '/nowhere']])
+  },
+)
 
-t("[IMAGE-5] an image gets neither the host's software nor the submitter's", () => {
-  const sizes = { common_bytes: 0, task_bytes_max: 0, source_bytes: 0 }
-  const image = { name: 'tiny', archs: [] }
-  const job = {
-    environment: encodeVariables({ named, inherited }),
-    dialect: 'slurm',
-    script: '',
-    seen_at: '/scratch/ada/p',
-    data: { list: sha256Hex(''), ...sizes, origins: [], datasets: [], image },
-  } as const
-  for (const isHome of [true, false]) {
-    const environment = taskEnvironmentOf(job, { login, isHome, isSandboxed: false })
-    assert.equal(Object.fromEntries(environment.variables), {
-      WORK: '/w',
-      VIRTUAL_ENV: '/scratch/ada/p/.venv',
-      OMP_NUM_THREADS: '8',
-      SEED: '7',
-      LICENSE: 'mine',
-    })
-    assert.equal([...environment.fallbacks], [['PATH', ['/scratch/ada/p/.venv/bin']]])
-    assert.equal(environment.modules, [])
-    assert.ok(!scriptFiles('', environment).get('script')!.includes('/usr/bin/env'))
-  }
-})
+t(
+  "[IMAGE-5] a task in an image inherits no software paths or modules of the host or submitter's site",
+  () => {
+    const sizes = { common_bytes: 0, task_bytes_max: 0, source_bytes: 0 }
+    const image = { name: 'tiny', archs: [] }
+    const job = {
+      environment: encodeVariables({ named, inherited }),
+      dialect: 'slurm',
+      script: '',
+      seen_at: '/scratch/ada/p',
+      data: { list: sha256Hex(''), ...sizes, origins: [], datasets: [], image },
+    } as const
+    for (const isHome of [true, false]) {
+      const environment = taskEnvironmentOf(job, { login, isHome, isSandboxed: false })
+      assert.equal(Object.fromEntries(environment.variables), {
+        WORK: '/w',
+        VIRTUAL_ENV: '/scratch/ada/p/.venv',
+        OMP_NUM_THREADS: '8',
+        SEED: '7',
+        LICENSE: 'mine',
+      })
+      assert.equal([...environment.fallbacks], [['PATH', ['/scratch/ada/p/.venv/bin']]])
+      assert.equal(environment.modules, [])
+      assert.ok(!scriptFiles('', environment).get('script')!.includes('/usr/bin/env'))
+    }
+  },
+)

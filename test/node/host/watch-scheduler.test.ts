@@ -85,7 +85,7 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
   return { callsIn, cluster, watch, hint: () => hint() }
 }
 
-t('one long task causes two queries of each kind per minute', async (ctx) => {
+t('one long task causes two job queries and two capacity queries per minute', async (ctx) => {
   const { callsIn } = await watching(ctx, '')
   assert.equal(await callsIn(30), [3, 1])
   assert.equal(await callsIn(3_600), [120, 120])
@@ -98,7 +98,7 @@ t('the poll interval and the capacity interval are configurable', async (ctx) =>
 })
 
 t(
-  'a hint triggers an immediate poll, and the capacity is read twice after a task ends',
+  'a change notification triggers an immediate poll, and capacity is read twice after a task ends',
   async (ctx) => {
     const site = await watching(ctx, 'poll_interval = "10m"\ncapacity_interval = "10m"\n')
     await site.callsIn(7_000)
@@ -109,7 +109,7 @@ t(
   },
 )
 
-t('a steady stream of hints does not postpone the poll', async (ctx) => {
+t('a steady stream of change notifications does not postpone the poll', async (ctx) => {
   const site = await watching(ctx, '')
   await site.callsIn(60)
   let queries = 0
@@ -120,17 +120,20 @@ t('a steady stream of hints does not postpone the poll', async (ctx) => {
   assert.ok(queries >= 15 && queries <= 25, `${queries} queries in one second`)
 })
 
-t('a stream of submissions does not cause one slow query each', async (ctx) => {
-  const { callsIn, cluster, watch } = await watching(ctx, '', 100)
-  await callsIn(60)
-  const before = cluster.asked.query
-  for (let submissions = 0; submissions < 80; submissions++) {
-    watch.pollWhenRested()
-    await callsIn(0.25)
-  }
-  const queries = cluster.asked.query - before
-  assert.ok(queries >= 8 && queries <= 14, `${queries} queries for 80 submissions in 20 s`)
-})
+t(
+  'a burst of submissions shares slow scheduler queries instead of causing one each',
+  async (ctx) => {
+    const { callsIn, cluster, watch } = await watching(ctx, '', 100)
+    await callsIn(60)
+    const before = cluster.asked.query
+    for (let submissions = 0; submissions < 80; submissions++) {
+      watch.pollWhenRested()
+      await callsIn(0.25)
+    }
+    const queries = cluster.asked.query - before
+    assert.ok(queries >= 8 && queries <= 14, `${queries} queries for 80 submissions in 20 s`)
+  },
+)
 
 t('an unresponsive scheduler is retried every ten seconds', async (ctx) => {
   const { callsIn, cluster } = await watching(ctx, '')

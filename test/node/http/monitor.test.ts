@@ -4,7 +4,7 @@ import { startMonitor, type MonitorOptions } from '../../../node/http/monitor.ts
 import { createLogger } from '../../../node/system/logger.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
-const t = suite('monitor')
+const t = suite('monitoring port')
 
 async function monitor(ctx: Context, change: Partial<MonitorOptions> = {}) {
   const server = await startMonitor({

@@ -206,11 +206,14 @@ t('rejects a body above its size limit, with or without Content-Length', async (
   assert.equal(server.counters()['api_refused_too_large'], 4)
 })
 
-t('rejects bodies above the total size budget, and then recovers', async (ctx) => {
-  const { ask } = await run(ctx, { bodyBytesTotal: 1_000 })
-  assert.match((await ask('POST', '/v1/jobs', 'x'.repeat(5_000))).error, 'busy: ')
-  assert.equal((await ask('POST', '/v1/jobs', 'x'.repeat(900))).status, 200)
-})
+t(
+  'rejects a body that exceeds the memory limit for all bodies, and accepts a smaller one afterward',
+  async (ctx) => {
+    const { ask } = await run(ctx, { bodyBytesTotal: 1_000 })
+    assert.match((await ask('POST', '/v1/jobs', 'x'.repeat(5_000))).error, 'busy: ')
+    assert.equal((await ask('POST', '/v1/jobs', 'x'.repeat(900))).status, 200)
+  },
+)
 
 t('hides an internal error from the client, and logs it', async (ctx) => {
   const { ask, log } = await run(ctx)

@@ -78,7 +78,7 @@ const statusOf = (opening: Promise<Duplex>): Promise<number> =>
 const closed = (stream: Duplex): Promise<unknown> =>
   new Promise((resolve) => stream.resume().once('close', resolve))
 
-t('a WebSocket carries bytes and follows the access rule', async (ctx) => {
+t('a WebSocket carries bytes, and is refused without authentication', async (ctx) => {
   const { open, url, signals } = await start(ctx)
   assert.equal(await text((await open()).end('hello')), 'hello')
   assert.equal(await statusOf(open({})), 401)
@@ -88,15 +88,18 @@ t('a WebSocket carries bytes and follows the access rule', async (ctx) => {
   await eventually(() => signals.length === 2 && signals.every(({ aborted }) => aborted))
 })
 
-t('WebSockets have their own limit and end with the server', async (ctx) => {
-  const { server, open } = await start(ctx)
-  const streams: Duplex[] = []
-  for (let index = 0; index < 6; index++) streams.push(await open({ authorization: `u${index}` }))
-  assert.equal(await statusOf(open()), 503)
-  await Promise.all([...streams.map(closed), server.stop()])
-})
+t(
+  'WebSockets have their own connection limit, and are closed when the server stops',
+  async (ctx) => {
+    const { server, open } = await start(ctx)
+    const streams: Duplex[] = []
+    for (let index = 0; index < 6; index++) streams.push(await open({ authorization: `u${index}` }))
+    assert.equal(await statusOf(open()), 503)
+    await Promise.all([...streams.map(closed), server.stop()])
+  },
+)
 
-t("one client's tunnels leave half of the WebSockets to others", async (ctx) => {
+t("one client's tunnels may use at most half of the allowed WebSockets", async (ctx) => {
   const { open } = await start(ctx)
   const statuses: number[] = []
   for (const from of ['::1:1', '::1:2', '::1:3', '::1:4', '127.0.0.2']) {
@@ -105,16 +108,19 @@ t("one client's tunnels leave half of the WebSockets to others", async (ctx) => 
   assert.equal([...statuses, await statusOf(open())], [101, 101, 101, 503, 101, 101])
 })
 
-t('a quiet stream gets empty lines, and revoking the key ends all streams', async (ctx) => {
-  const { server, open, watchers } = await start(ctx)
-  const socket = connect(server.port, '127.0.0.1').setEncoding('utf8')
-  socket.write('GET /v1/quiet HTTP/1.1\r\nhost: localhost\r\nauthorization: ada\r\n\r\n')
-  let received = ''
-  socket.on('data', (data: string) => (received += data))
-  await eventually(() => received.includes('1\r\n\n\r\n1\r\n\n\r\n'))
-  const ended = Promise.all([once(socket, 'close'), closed(await open())])
-  for (const onEnd of watchers) onEnd()
-  await ended
-  assert.equal(received.endsWith('\r\n0\r\n\r\n'), false)
-  await eventually(() => watchers.size === 0)
-})
+t(
+  'an idle stream gets keep-alive empty lines, and revoking the key closes all its streams',
+  async (ctx) => {
+    const { server, open, watchers } = await start(ctx)
+    const socket = connect(server.port, '127.0.0.1').setEncoding('utf8')
+    socket.write('GET /v1/quiet HTTP/1.1\r\nhost: localhost\r\nauthorization: ada\r\n\r\n')
+    let received = ''
+    socket.on('data', (data: string) => (received += data))
+    await eventually(() => received.includes('1\r\n\n\r\n1\r\n\n\r\n'))
+    const ended = Promise.all([once(socket, 'close'), closed(await open())])
+    for (const onEnd of watchers) onEnd()
+    await ended
+    assert.equal(received.endsWith('\r\n0\r\n\r\n'), false)
+    await eventually(() => watchers.size === 0)
+  },
+)

@@ -6,9 +6,9 @@ import { sha256, toHex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('cosignatures of a head')
+const t = suite('cosignatures of a ledger checkpoint')
 
-t("selects only this head's cosignatures, those of the policy's witnesses first", () => {
+t("only this checkpoint's cosignatures are selected, those of the policy's witnesses first", () => {
   const rootHash = sha256('root')
   const root = toHex(rootHash)
   const line = (site: string): string => `— ${site} AAAA\n`

@@ -30,7 +30,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('live log')
+const t = suite('ledger checkpoints and proofs')
 
 function founder(entries: number): TestSite {
   const [at] = federation('home.example') as [TestSite]
@@ -100,7 +100,7 @@ t(
 )
 
 t(
-  "issues a receipt under an older head of this log, but not under another log's head",
+  'issues a receipt against an older checkpoint of this ledger, but not of another ledger',
   async (ctx) => {
     const at = founder(5)
     const live = await open(at, ctx.tmp())
@@ -119,57 +119,63 @@ t(
   },
 )
 
-t('the high-water mark is raised before a head is served, and never decreases', async (ctx) => {
-  const folder = ctx.tmp()
-  const path = join(folder, 'ledger.mark')
-  const at = founder(4)
-  const live = await open(at, folder)
-  assert.equal(readMark(path), undefined)
-  assert.equal(live.sizeShown(), 0)
-  const asked = [live.checkpoint(), live.checkpoint()]
-  grow(at, 3)
-  asked.push(live.checkpoint())
-  const sizes = (await Promise.all(asked)).map(({ head }) => head.frontier.size)
-  assert.equal(
-    sizes.toSorted((a, b) => a - b),
-    sizes,
-  )
-  assert.equal(readMark(path), markOf(headOf(at)))
-  assert.equal(live.sizeShown(), 7)
-  const { note, head } = await live.checkpoint()
-  assert.equal(head, headOf(at))
-  const parsed = assert.accepted(parseNote(note, { bytesMax: 4_096 }))
-  assert.ok(verifyNote(parsed, logKeyOf(at, live)))
-  const checkpoint = assert.accepted(parseCheckpoint(parsed.text))
-  assert.equal([checkpoint.origin, checkpoint.size], [live.origin, 7])
-  assert.equal((await live.checkpoint()).note, note)
-  // Another process has published more entries than this database has, as after an unnoticed
-  // restore.
-  raiseMark(path, { ...markOf(headOf(at)), size: 9 })
-  grow(at, 1)
-  await assert.rejects(live.checkpoint(), /9 entries of .* the database has 8/)
-  assert.equal(readMark(path)?.size, 9)
-  raiseMark(path, { ...markOf(headOf(at)), root: toHex(leafHash(Buffer.from('fork'))) })
-  await assert.rejects(live.checkpoint(), /8 entries of .* the database has 8/)
-})
+t(
+  'the stored high-water mark is raised before a checkpoint is served, and never decreases',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const path = join(folder, 'ledger.mark')
+    const at = founder(4)
+    const live = await open(at, folder)
+    assert.equal(readMark(path), undefined)
+    assert.equal(live.sizeShown(), 0)
+    const asked = [live.checkpoint(), live.checkpoint()]
+    grow(at, 3)
+    asked.push(live.checkpoint())
+    const sizes = (await Promise.all(asked)).map(({ head }) => head.frontier.size)
+    assert.equal(
+      sizes.toSorted((a, b) => a - b),
+      sizes,
+    )
+    assert.equal(readMark(path), markOf(headOf(at)))
+    assert.equal(live.sizeShown(), 7)
+    const { note, head } = await live.checkpoint()
+    assert.equal(head, headOf(at))
+    const parsed = assert.accepted(parseNote(note, { bytesMax: 4_096 }))
+    assert.ok(verifyNote(parsed, logKeyOf(at, live)))
+    const checkpoint = assert.accepted(parseCheckpoint(parsed.text))
+    assert.equal([checkpoint.origin, checkpoint.size], [live.origin, 7])
+    assert.equal((await live.checkpoint()).note, note)
+    // Another process has published more entries than this database has, as after an unnoticed
+    // restore.
+    raiseMark(path, { ...markOf(headOf(at)), size: 9 })
+    grow(at, 1)
+    await assert.rejects(live.checkpoint(), /9 entries of .* the database has 8/)
+    assert.equal(readMark(path)?.size, 9)
+    raiseMark(path, { ...markOf(headOf(at)), root: toHex(leafHash(Buffer.from('fork'))) })
+    await assert.rejects(live.checkpoint(), /8 entries of .* the database has 8/)
+  },
+)
 
-t('no head is signed or served in quarantine, not even an earlier one', async (ctx) => {
-  const folder = ctx.tmp()
-  const at = founder(4)
-  let why: string | undefined
-  const live = await open(at, folder, { quarantined: () => why })
-  await live.checkpoint()
-  why = 'a peer holds more of it'
-  grow(at, 1)
-  for (const refused of [live.checkpoint(), live.receipt(0), live.file('checkpoint')]) {
-    await assert.rejects(refused, /cannot sign a checkpoint: a peer holds more of it/)
-  }
-  assert.equal(readMark(join(folder, 'ledger.mark'))?.size, 4)
-  why = undefined
-  assert.equal((await live.checkpoint()).head.frontier.size, 5)
-})
+t(
+  'a quarantined site signs and serves no checkpoint, not even one that it signed before',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const at = founder(4)
+    let why: string | undefined
+    const live = await open(at, folder, { quarantined: () => why })
+    await live.checkpoint()
+    why = 'a peer holds more of it'
+    grow(at, 1)
+    for (const refused of [live.checkpoint(), live.receipt(0), live.file('checkpoint')]) {
+      await assert.rejects(refused, /cannot sign a checkpoint: a peer holds more of it/)
+    }
+    assert.equal(readMark(join(folder, 'ledger.mark'))?.size, 4)
+    why = undefined
+    assert.equal((await live.checkpoint()).head.frontier.size, 5)
+  },
+)
 
-t('a failed attempt to sign a head does not block the next attempt', async (ctx) => {
+t('a failed attempt to sign a checkpoint does not block the next attempt', async (ctx) => {
   const folder = join(ctx.tmp(), 'absent')
   const live = await open(founder(4), folder)
   await assert.rejects(live.checkpoint(), /writing the high-water mark/)
@@ -177,7 +183,7 @@ t('a failed attempt to sign a head does not block the next attempt', async (ctx)
   await assert.rejects(live.checkpoint(), /writing the high-water mark/)
 })
 
-t('cosignatures are attached only to the head that they sign', async (ctx) => {
+t('cosignatures are attached only to the checkpoint that they sign', async (ctx) => {
   const at = founder(4)
   const witness = { name: 'w.example/gridnode/w1', key: keyFor('w.example', 'witness') }
   const live = await open(at, ctx.tmp(), {
@@ -194,46 +200,51 @@ t('cosignatures are attached only to the head that they sign', async (ctx) => {
   assert.equal(await count(), 0)
 })
 
-t('serves tiles of any width up to the newest signed head, and none beyond it', async (ctx) => {
-  const folder = ctx.tmp()
-  const at = founder(300)
-  const live = await open(at, folder)
-  assert.equal(await live.file('tile/entries/000.p/1'), undefined)
-  await live.checkpoint()
-  grow(at, 1)
-  for (const tile of tilesFor({ from: 0, size: 300 })) {
-    const file = await live.file(tilePath(tile))
-    assert.equal(file?.kind, tile.level === 'entries' ? 'entries' : 'tile')
-    if (tile.level === 'entries') assert.accepted(decodeBundle(file!.bytes, tile.width))
-    else assert.accepted(decodeTile(file!.bytes, tile.width))
-  }
-  const [first] = assert.accepted(decodeBundle((await live.file('tile/entries/001.p/1'))!.bytes, 1))
-  assert.equal(Buffer.from(first!).toString(), await live.entry(256))
-  for (const path of [
-    'tile/entries/001.p/45',
-    'tile/0/001.p/45',
-    'tile/0/001',
-    'tile/0/002.p/1',
-    'tile/1/000.p/2',
-    'tile/1/000',
-    'tile/2/000.p/1',
-    'tile/0/000.p/256',
-    'tile/0/1',
-    'tile/0/x000/000',
-    'checkpoint/',
-    '',
-    'tile',
-    '../checkpoint',
-    'tile/entries/x999/x999/x999/x999/x999/999',
-  ])
-    assert.equal(await live.file(path), undefined, path)
-  // After a restart, the tiles that were served before are still served.
-  const again = await open(at, folder)
-  assert.equal(again.sizeShown(), 300)
-  assert.ok(await again.file('tile/entries/001.p/44'))
-})
+t(
+  'serves Merkle tiles of any width up to the newest signed checkpoint, and none beyond it',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const at = founder(300)
+    const live = await open(at, folder)
+    assert.equal(await live.file('tile/entries/000.p/1'), undefined)
+    await live.checkpoint()
+    grow(at, 1)
+    for (const tile of tilesFor({ from: 0, size: 300 })) {
+      const file = await live.file(tilePath(tile))
+      assert.equal(file?.kind, tile.level === 'entries' ? 'entries' : 'tile')
+      if (tile.level === 'entries') assert.accepted(decodeBundle(file!.bytes, tile.width))
+      else assert.accepted(decodeTile(file!.bytes, tile.width))
+    }
+    const [first] = assert.accepted(
+      decodeBundle((await live.file('tile/entries/001.p/1'))!.bytes, 1),
+    )
+    assert.equal(Buffer.from(first!).toString(), await live.entry(256))
+    for (const path of [
+      'tile/entries/001.p/45',
+      'tile/0/001.p/45',
+      'tile/0/001',
+      'tile/0/002.p/1',
+      'tile/1/000.p/2',
+      'tile/1/000',
+      'tile/2/000.p/1',
+      'tile/0/000.p/256',
+      'tile/0/1',
+      'tile/0/x000/000',
+      'checkpoint/',
+      '',
+      'tile',
+      '../checkpoint',
+      'tile/entries/x999/x999/x999/x999/x999/999',
+    ])
+      assert.equal(await live.file(path), undefined, path)
+    // After a restart, the tiles that were served before are still served.
+    const again = await open(at, folder)
+    assert.equal(again.sizeShown(), 300)
+    assert.ok(await again.file('tile/entries/001.p/44'))
+  },
+)
 
-t('a batch of receipts reads each tree node once, and its reads overlap', async (ctx) => {
+t('a batch of receipts reads each Merkle tree node once, with concurrent reads', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const numbers = Array.from({ length: 128 }, (_, at) => {
     tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(at) })

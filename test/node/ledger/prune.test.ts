@@ -31,7 +31,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('pruning')
+const t = suite('ledger pruning')
 
 const day = 86_400_000
 
@@ -125,7 +125,7 @@ t('each unmet precondition prevents pruning', async (ctx) => {
 })
 
 t(
-  'a pruned log verifies from its snapshot, and an older mirror from the beginning',
+  'a pruned ledger verifies from its snapshot, and a mirror made before pruning from the first entry',
   async (ctx) => {
     const { own, peer, snapshots, mirrors, folder, exported } = await world(ctx)
     const before = entriesOf(own)
@@ -153,7 +153,7 @@ t(
   },
 )
 
-t('a pruned log has proofs of all entries, but not the text of the pruned ones', async (ctx) => {
+t('a pruned ledger has proofs of all entries, but not the text of the pruned ones', async (ctx) => {
   const { own, snapshots } = await world(ctx)
   const parts = {
     store: readingStore(own),
@@ -188,7 +188,7 @@ t('a pruned log has proofs of all entries, but not the text of the pruned ones',
 })
 
 t(
-  'a snapshot over 4 MiB is in the tar archive, and its download fails with advice',
+  'a snapshot over 4 MiB is in the tar archive, and a peer download fails with advice to get an export',
   async (ctx) => {
     const { own, snapshots, folder } = await world(ctx)
     const [size, text] = [snapshots.sizes()[0]!, 'x'.repeat(4 * 2 ** 20 + 1)]
@@ -216,7 +216,7 @@ t(
   },
 )
 
-t('only a limited number of snapshot files is kept', async (ctx) => {
+t('only the newest snapshot files are kept', async (ctx) => {
   const files = openSnapshotFiles(join(ctx.tmp(), 'snapshots'))
   assert.equal([files.sizes(), files.pathOf(3)], [[], undefined])
   for (const size of [3, 10, 200, 30, 4_000, 5]) await files.write(size, `${size}\n`)

@@ -8,34 +8,37 @@ import { assert, suite } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
 import { credits, federation, start, tell } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('entries read for a search')
+const t = suite('ledger lookups for evidence of misbehavior')
 
-t('reads entries by index and by number, and reports the missing ones', async () => {
-  const [home, host] = federation('home.example', 'host.example')
-  const { note, index } = tell(host!, home!, {
-    kind: 'credit',
-    to: home!.name,
-    at: start,
-    limit: credits(5),
-  })
-  const number = numberKey(host!.name, home!.name, { e: 1, n: 1 })
-  const none = numberKey(host!.name, home!.name, { e: 1, n: 2 })
-  const search = { proof: 'double_number', note: 'another' } as const
-  const effect = {
-    kind: 'readEntries',
-    search,
-    entries: [{ number }, { index }, { number: none }],
-  } as const
-  assert.equal(await readEntries(readingStore(host!), effect), {
-    kind: 'entriesRead',
-    search,
-    notes: [note, note, ''],
-  })
-  const again = { ...effect, search: { ...search, note } }
-  assert.equal(await readEntries(readingStore(host!), again), undefined)
-  assert.equal(searchName(effect), searchName(again))
-  assert.ok(searchName(effect) !== searchName({ ...effect, entries: [{ index }] }))
-})
+t(
+  'reads entries by ledger index and by statement number, and reports the missing ones',
+  async () => {
+    const [home, host] = federation('home.example', 'host.example')
+    const { note, index } = tell(host!, home!, {
+      kind: 'credit',
+      to: home!.name,
+      at: start,
+      limit: credits(5),
+    })
+    const number = numberKey(host!.name, home!.name, { e: 1, n: 1 })
+    const none = numberKey(host!.name, home!.name, { e: 1, n: 2 })
+    const search = { proof: 'double_number', note: 'another' } as const
+    const effect = {
+      kind: 'readEntries',
+      search,
+      entries: [{ number }, { index }, { number: none }],
+    } as const
+    assert.equal(await readEntries(readingStore(host!), effect), {
+      kind: 'entriesRead',
+      search,
+      notes: [note, note, ''],
+    })
+    const again = { ...effect, search: { ...search, note } }
+    assert.equal(await readEntries(readingStore(host!), again), undefined)
+    assert.equal(searchName(effect), searchName(again))
+    assert.ok(searchName(effect) !== searchName({ ...effect, entries: [{ index }] }))
+  },
+)
 
 t('reports two receipts for the same index, and nothing if there is only one', async () => {
   const [home, host] = federation('home.example', 'host.example')

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/rules/ledger/sites.ts'
 import { federate, siteName, startSite, type Site } from '../net/site.ts'
 
-const t = suite("a member's log")
+const t = suite("reading another member's ledger")
 
 async function liveLog(ctx: Context, entries: number): Promise<LiveLog> {
   const [at] = federation('b.example') as [TestSite]
@@ -66,7 +66,7 @@ async function codeFrom(
   )
 }
 
-t('the whole log is read and verifies', async (ctx) => {
+t('the whole ledger is read over the network and verifies', async (ctx) => {
   const live = await liveLog(ctx, 300)
   const [a, b] = await two(ctx, live.file)
   const report = await verifyLogs([remoteLog(a.network, b.name)])
@@ -148,7 +148,7 @@ t('a failed read has a code for its cause, such as quarantine or timeout', async
   assert.ok(['down', 'broken', 'timeout'].includes(await codeFrom(a, b)), 'the site has stopped')
 })
 
-t('rejects a response that is not a log file', async (ctx) => {
+t('rejects a response that is not a ledger file', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const answers: Uint8Array[] = [Uint8Array.of(), Uint8Array.of(2, 1), Uint8Array.of(0, 1)]
   const b = await startSite(ctx, 'b.example', {
@@ -161,7 +161,7 @@ t('rejects a response that is not a log file', async (ctx) => {
   assert.equal(await codeFrom(a, b), 'read')
 })
 
-t('distinguishes the headers of log requests from other and malformed headers', async () => {
+t('distinguishes the headers of ledger requests from other and malformed headers', async () => {
   const log = openPeerLog({ file: filled(1) })
   assert.ok(log.handles(logHeader('checkpoint')))
   assert.ok(!log.handles(encodeRequest({ scope: 'in/1', hashes: [hashOf('x')] })))

@@ -37,7 +37,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('replays of payers')
+const t = suite("replay of a paying home's ledger")
 
 /** Serves the entries of the site that `log` names at that moment. */
 function replaysOf(log: { at: TestSite }, bounds: PayerBounds = payerBounds): PayerReplays {
@@ -90,7 +90,7 @@ t('a home that was restored and then diverged is replayed from the start', async
   assert.match(wrong.detail, /does not match the cosigned checkpoint/)
 })
 
-t('a log that breaks a rule is refused from then on', async () => {
+t('a ledger that broke a rule is still refused after the home has corrected it', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const log = { at: home }
   const payers = replaysOf(log)
@@ -105,7 +105,7 @@ t('a log that breaks a rule is refused from then on', async () => {
   assert.equal((await payers.upTo(home.name, head, never)).holds, false)
 })
 
-t('a ledger larger than any honest home could have is not kept in memory', async () => {
+t('a ledger with more open records than the limit is refused, to bound memory use', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const payers = replaysOf({ at: home }, { recordsMax: 12, allRecordsMax: 20, bytesMax: 1_000_000 })
   for (let n = 0; n < 20; n++) {
@@ -119,7 +119,7 @@ t('a ledger larger than any honest home could have is not kept in memory', async
 })
 
 t(
-  'a home that starts a new epoch cannot pay from an allocation until all peers have closed',
+  'a restored home cannot pay from an allocation until all peers have closed its old ledger epoch',
   async () => {
     const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
       TestSite,

@@ -25,7 +25,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('the served log')
+const t = suite('HTTP server for the ledger')
 
 interface Got {
   readonly status: number
@@ -102,7 +102,7 @@ async function run(
   return { server, live: served, log, ask }
 }
 
-t('a whole log is read and verified over HTTP', async (ctx) => {
+t('a client can read and verify the whole ledger over HTTP', async (ctx) => {
   const { ask, live } = await run(ctx)
   const files: LogFiles = {
     name: 'http',
@@ -208,17 +208,20 @@ t('accepts only GET and HEAD requests without a body', async (ctx) => {
   }
 })
 
-t('a quarantined daemon serves no head', async (ctx) => {
-  const reasons: string[] = []
-  const { ask, log } = await run(ctx, { live: await liveLog(ctx, () => reasons[0]) })
-  await ask('/checkpoint')
-  reasons.push('the database is behind')
-  const got = await ask('/checkpoint')
-  assert.equal([got.status, got.headers['cache-control']], [503, 'no-store'])
-  assert.ok(!got.body.toString().includes('behind'), 'the reason is not disclosed')
-  assert.equal((await ask('/tile/0/000')).status, 200)
-  assert.equal(log, [])
-})
+t(
+  'a quarantined daemon responds with 503 for the checkpoint, but still serves tiles',
+  async (ctx) => {
+    const reasons: string[] = []
+    const { ask, log } = await run(ctx, { live: await liveLog(ctx, () => reasons[0]) })
+    await ask('/checkpoint')
+    reasons.push('the database is behind')
+    const got = await ask('/checkpoint')
+    assert.equal([got.status, got.headers['cache-control']], [503, 'no-store'])
+    assert.ok(!got.body.toString().includes('behind'), 'the reason is not disclosed')
+    assert.equal((await ask('/tile/0/000')).status, 200)
+    assert.equal(log, [])
+  },
+)
 
 t('an internal error is logged, and its response has no details', async (ctx) => {
   const { ask, log } = await run(ctx, {
@@ -231,7 +234,7 @@ t('an internal error is logged, and its response has no details', async (ctx) =>
 })
 
 t(
-  'concurrent requests are limited, and that of a disconnected client still counts',
+  "requests above the concurrency limit get 503, and a disconnected client's request keeps its slot",
   async (ctx) => {
     const waiting: (() => void)[] = []
     const file = (): Promise<undefined> =>
@@ -289,7 +292,7 @@ t('slow clients and clients above the limits are disconnected', async (ctx) => {
   assert.ok((server.counters()['log_http_dropped'] ?? 0) > 0)
 })
 
-t('a stop closes all connections, including keep-alive ones', async (ctx) => {
+t('stopping the server closes all connections, including keep-alive ones', async (ctx) => {
   const { server } = await run(ctx, { bounds: { stopMs: 100 } })
   const agent = new Agent({ keepAlive: true })
   ctx.after(() => agent.destroy())

@@ -4,26 +4,29 @@ import { openLanes } from '../../../node/loop/lanes.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('lanes')
+const t = suite('concurrency lanes for background work')
 
 const logger = { error: () => undefined } as unknown as Logger
 
-t('runs each name once, and at most one work item per lane', async () => {
-  const lanes = openLanes(2, logger)
-  const ended: (() => void)[] = []
-  const begun: string[] = []
-  const work = (name: string) => (): Promise<void> => {
-    begun.push(name)
-    return new Promise((resolve) => ended.push(resolve))
-  }
-  for (const name of ['a', 'a', 'b', 'c']) lanes.run(name, work(name))
-  assert.equal(begun, ['a', 'b'])
-  ended[0]!()
-  await eventually(() => begun.length === 3)
-  assert.equal(begun, ['a', 'b', 'c'])
-  for (const end of ended) end()
-  await lanes.stop()
-})
+t(
+  'ignores a work item with a duplicate name, and queues items while all lanes are busy',
+  async () => {
+    const lanes = openLanes(2, logger)
+    const ended: (() => void)[] = []
+    const begun: string[] = []
+    const work = (name: string) => (): Promise<void> => {
+      begun.push(name)
+      return new Promise((resolve) => ended.push(resolve))
+    }
+    for (const name of ['a', 'a', 'b', 'c']) lanes.run(name, work(name))
+    assert.equal(begun, ['a', 'b'])
+    ended[0]!()
+    await eventually(() => begun.length === 3)
+    assert.equal(begun, ['a', 'b', 'c'])
+    for (const end of ended) end()
+    await lanes.stop()
+  },
+)
 
 t('leaves lanes for other peers when all work items of one peer are blocked', async () => {
   const lanes = openLanes(4, logger)

@@ -10,7 +10,7 @@ import { unstartedTask } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation } from '../../protocol/machine/pair.ts'
 
-const t = suite('the loop')
+const t = suite('main loop of the daemon')
 
 interface World {
   nowMs: number
@@ -44,7 +44,7 @@ const newWorld = (): World => ({
 
 const unknown = 'site-z.example' as SiteName
 
-t('a message that makes a step throw is dropped, but the rest of its batch is not', () => {
+t("a peer's message whose handler throws is dropped, and later events are still processed", () => {
   const [, site] = federation(1)
   const world = newWorld()
   // Without a ledger, processing a statement fails an assertion.
@@ -66,7 +66,7 @@ t('a message that makes a step throw is dropped, but the rest of its batch is no
   assert.equal(world.failures, [])
 })
 
-t('a failed step for a local event stops the daemon before any partial write', () => {
+t('an exception while handling a local event stops the daemon before any partial write', () => {
   const [, site] = federation(1)
   const world = newWorld()
   const tables: Tables = new Map(site!.tables)
@@ -159,41 +159,44 @@ t('simultaneous changes to the tasks of a tranche are sent in one report', () =>
   assert.equal([world.broken, world.failures], [[], []])
 })
 
-t('tasks that finish at a high rate share commits, but a request does not wait', () => {
-  const [, site] = federation(1)
-  const world = newWorld()
-  let timers: { readonly dueMs: number; readonly fn: () => void }[] = []
-  let batches = 0
-  let lastMs = 0
-  const loop = createLoop(site!.self, site!.tables, {
-    ...portsOf(world),
-    after(milliseconds, fn) {
-      const timer = { dueMs: world.nowMs + milliseconds, fn }
-      timers.push(timer)
-      return () => void (timers = timers.filter((other) => other !== timer))
-    },
-    writing() {
-      if (world.nowMs > lastMs) batches++
-      lastMs = world.nowMs
-    },
-  })
-  const job = '00'.repeat(6) as never
-  const finish = (tasks: number, gapMs: number): number => {
-    batches = 0
-    for (let task = 0; task < tasks; task++) {
-      world.nowMs += gapMs
-      const due = timers.filter(({ dueMs }) => dueMs <= world.nowMs)
-      timers = timers.filter((timer) => !due.includes(timer))
-      for (const { fn } of due) fn()
-      loop.push({ kind: 'resultTaken', job, task, tranche: 'a1'.repeat(8) as TrancheId })
+t(
+  "tasks that finish at a high rate share database commits, but a user's request is not delayed",
+  () => {
+    const [, site] = federation(1)
+    const world = newWorld()
+    let timers: { readonly dueMs: number; readonly fn: () => void }[] = []
+    let batches = 0
+    let lastMs = 0
+    const loop = createLoop(site!.self, site!.tables, {
+      ...portsOf(world),
+      after(milliseconds, fn) {
+        const timer = { dueMs: world.nowMs + milliseconds, fn }
+        timers.push(timer)
+        return () => void (timers = timers.filter((other) => other !== timer))
+      },
+      writing() {
+        if (world.nowMs > lastMs) batches++
+        lastMs = world.nowMs
+      },
+    })
+    const job = '00'.repeat(6) as never
+    const finish = (tasks: number, gapMs: number): number => {
+      batches = 0
+      for (let task = 0; task < tasks; task++) {
+        world.nowMs += gapMs
+        const due = timers.filter(({ dueMs }) => dueMs <= world.nowMs)
+        timers = timers.filter((timer) => !due.includes(timer))
+        for (const { fn } of due) fn()
+        loop.push({ kind: 'resultTaken', job, task, tranche: 'a1'.repeat(8) as TrancheId })
+      }
+      return batches
     }
-    return batches
-  }
-  assert.equal(finish(20, 1), 20)
-  assert.ok(finish(1_000, 1) < 60)
-  assert.equal(loop.idle(), false)
-  loop.push({ kind: 'cancelRequested', request: 'r', job })
-  assert.equal([loop.idle(), world.effects.at(-1)?.kind], [true, 'answer'])
-  assert.equal(finish(100, 30), 100)
-  assert.equal([world.broken, world.failures], [[], []])
-})
+    assert.equal(finish(20, 1), 20)
+    assert.ok(finish(1_000, 1) < 60)
+    assert.equal(loop.idle(), false)
+    loop.push({ kind: 'cancelRequested', request: 'r', job })
+    assert.equal([loop.idle(), world.effects.at(-1)?.kind], [true, 'answer'])
+    assert.equal(finish(100, 30), 100)
+    assert.equal([world.broken, world.failures], [[], []])
+  },
+)

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('health')
+const t = suite('site health checks')
 
 const hourMs = 3_600_000
 const gibibyte = 2 ** 30
@@ -254,14 +254,14 @@ function owe(site: Site, creditor: string, debtor: string): void {
   site.tables.set('ledgerAccounts', accounts.set(`${creditor}>${debtor}`, account))
 }
 
-t('a healthy site has no findings', () => {
+t('a healthy site reports no problems', () => {
   const { state, findings, peersUp, peersKnown, holding } = healthOf(factsOf(scene()))
   assert.equal(holding, Object.keys(healthChecks))
   assert.equal([state, findings, peersUp, peersKnown], ['ok', [], 2, 2])
 })
 
 for (const [check, severity] of Object.entries(healthChecks)) {
-  t(`${check} is detected, with its remedy`, () => {
+  t(`the ${check} check detects its fault and suggests a remedy`, () => {
     const at = scene()
     const change = wrongs[check as HealthCheck](at) ?? {}
     const { state, findings } = healthOf(factsOf(at, change))
@@ -272,7 +272,7 @@ for (const [check, severity] of Object.entries(healthChecks)) {
   })
 }
 
-t('clock skew with one site is attributed to it, and skew with most sites to this one', () => {
+t('clock skew is reported against one peer, or against most peers if they all differ', () => {
   const [one, most] = [scene(), scene()]
   lateOffers(one, -90_000, 1)
   lateOffers(most, -90_000)
@@ -286,26 +286,33 @@ t('clock skew with one site is attributed to it, and skew with most sites to thi
   )
 })
 
-t('a job that waits for its host is not a finding', () => {
+t('a job that waits for its host is not reported as a problem', () => {
   const at = scene()
   submitJob(at.world, at.home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(at.world, 60_000)
   assert.equal(healthOf(factsOf(at)).findings, [])
 })
 
-t("a claim that exceeds the host's reports points to the claims, not to the links", () => {
-  const at = scene()
-  const trouble = 'it claims 2 tasks, but has reported 1 task'
-  const tranche = { host: at.host.name, hold: '', trouble, state: { kind: 'live' } }
-  at.home.tables.set('homeTranches', new Map([['ab', tranche]]))
-  const [found] = healthOf(factsOf(at)).findings
-  assert.equal(
-    [found?.check, found?.text, found?.todo],
-    ['peer', `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'],
-  )
-})
+t(
+  'a host that bills more tasks than it reported is flagged, with advice to inspect the ledger',
+  () => {
+    const at = scene()
+    const trouble = 'it claims 2 tasks, but has reported 1 task'
+    const tranche = { host: at.host.name, hold: '', trouble, state: { kind: 'live' } }
+    at.home.tables.set('homeTranches', new Map([['ab', tranche]]))
+    const [found] = healthOf(factsOf(at)).findings
+    assert.equal(
+      [found?.check, found?.text, found?.todo],
+      [
+        'peer',
+        `${at.host.name}: it claims 2 tasks, but has reported 1 task`,
+        'gridnode ledger open',
+      ],
+    )
+  },
+)
 
-t('a member that is briefly down, or closed, is not a finding', () => {
+t('a member that is briefly down, or down with a credit limit of zero, is not reported', () => {
   const at = scene()
   at.home.tables.get('links')!.delete(at.host.name)
   assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])
@@ -315,7 +322,7 @@ t('a member that is briefly down, or closed, is not a finding', () => {
   assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
 })
 
-t('the error of a tunnel or proxy is a finding', () => {
+t('a tunnel or proxy error is reported as an unreachable peer, with the error message', () => {
   const at = scene()
   at.home.tables.get('links')!.delete(at.host.name)
   for (const code of ['no_tunnel', 'proxy'] as const) {
@@ -326,7 +333,7 @@ t('the error of a tunnel or proxy is a finding', () => {
   }
 })
 
-t('a missing backup is a finding only at a site that has peers and is not new', () => {
+t('a missing backup is reported only at a site that has peers and is not new', () => {
   const checksOf = (at: Scene, ageMs: number): string[] =>
     healthOf(
       factsOf(at, {
@@ -347,7 +354,7 @@ function observeData(world: World, site: Site, change: Partial<DataCapacity>): u
   dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
 }
 
-t('[RENT-7] a fault of reservations is a warning about submissions', () => {
+t('[RENT-7] a failure of scheduler reservations is a warning of the submissions check', () => {
   const reservationFault = { text: 'rentals fail', todo: 'grant the right', sinceEpochMs: 1 }
   const driverFindings = { submissions: reservationFault }
   assert.equal(healthOf(factsOf(scene(), { driverFindings })).findings, [

@@ -21,7 +21,7 @@ import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { federation, startMs, type Site } from '../../protocol/machine/pair.ts'
 
-const t = suite('metrics')
+const t = suite('site metrics')
 
 interface Scene {
   readonly site: Site
@@ -138,7 +138,7 @@ t('ten thousand jobs of a thousand users add no series', (ctx) => {
   assert.equal(new Set(before).size, before.length)
 })
 
-t('members beyond the limit are aggregated as "other"', (ctx) => {
+t("peers beyond the limit on per-peer series are aggregated under the label 'other'", (ctx) => {
   const peers = seriesOf(scene(ctx, 5).made({ peersMax: 2 })).filter((series) =>
     series.startsWith('gridnode_peer_up'),
   )
@@ -146,28 +146,31 @@ t('members beyond the limit are aggregated as "other"', (ctx) => {
   assert.equal(peers.at(-1), 'gridnode_peer_up{peer="other"}')
 })
 
-t('tasks, wait times and task ends are counted as their records are written', (ctx) => {
-  const at = scene(ctx)
-  at.write(job('a'), task('a', 1), task('a', 2, { host: at.site.name }))
-  at.write(
-    job('a', { waiting: [] }),
-    task('a', 1, { state: 'running', runsSinceEpochMs: startMs + 30_000 }),
-  )
-  assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 1)
-  assert.equal(valueOf(at, 'gridnode_tasks{state="queued",place="home"}'), 1)
-  assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="10.0"}'), 0)
-  assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="60.0"}'), 1)
-  at.write(
-    task('a', 1, { state: 'done' }),
-    task('a', 2, { state: 'done' }),
-    job('a', { waiting: [], done: 2, state: { kind: 'ended', how: 'done', epochMs: startMs } }),
-  )
-  assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 0)
-  assert.equal(valueOf(at, 'gridnode_jobs{state="active"}'), 0)
-  assert.equal(valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
-})
+t(
+  'metrics for tasks, wait times and ended jobs are updated when their records are written',
+  (ctx) => {
+    const at = scene(ctx)
+    at.write(job('a'), task('a', 1), task('a', 2, { host: at.site.name }))
+    at.write(
+      job('a', { waiting: [] }),
+      task('a', 1, { state: 'running', runsSinceEpochMs: startMs + 30_000 }),
+    )
+    assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 1)
+    assert.equal(valueOf(at, 'gridnode_tasks{state="queued",place="home"}'), 1)
+    assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="10.0"}'), 0)
+    assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="60.0"}'), 1)
+    at.write(
+      task('a', 1, { state: 'done' }),
+      task('a', 2, { state: 'done' }),
+      job('a', { waiting: [], done: 2, state: { kind: 'ended', how: 'done', epochMs: startMs } }),
+    )
+    assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 0)
+    assert.equal(valueOf(at, 'gridnode_jobs{state="active"}'), 0)
+    assert.equal(valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
+  },
+)
 
-t('job counts and the oldest wait follow the changes between scrapes', (ctx) => {
+t('job counts and the oldest submission time are updated between scrapes', (ctx) => {
   const at = scene(ctx)
   const scrape = (): unknown[] => [
     ...['waiting', 'auctioning', 'held', 'active'].map((state) =>
@@ -230,29 +233,32 @@ t('the outcomes of bids and tasks are counted once', (ctx) => {
   )
 })
 
-t('the index drops deleted records, and recomputes the first failed task', (ctx) => {
-  const { overview, write } = scene(ctx)
-  write(job('a'), job('b', { submittedEpochMs: startMs + 1 }), job('c'))
-  assert.equal(
-    overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
-    ['b', 'a', 'c'],
-  )
-  const failed = { state: 'failed' } as const
-  write(task('a', 1, failed), task('a', 2, failed))
-  assert.equal(overview.countsOf('a' as JobId).states.failed, 2)
-  write(task('a', 1, { state: 'waiting' }))
-  assert.equal(overview.countsOf('a' as JobId).failed?.task, 2)
-  write(
-    { table: 'jobs', key: 'a', value: undefined },
-    { ...task('a', 1), value: undefined },
-    { ...task('a', 2), value: undefined },
-  )
-  assert.equal(
-    overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
-    ['b', 'c'],
-  )
-  assert.equal(overview.countsOf('a' as JobId).states.waiting, 0)
-})
+t(
+  "the job index drops deleted jobs, and updates a job's first failed task after a retry",
+  (ctx) => {
+    const { overview, write } = scene(ctx)
+    write(job('a'), job('b', { submittedEpochMs: startMs + 1 }), job('c'))
+    assert.equal(
+      overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
+      ['b', 'a', 'c'],
+    )
+    const failed = { state: 'failed' } as const
+    write(task('a', 1, failed), task('a', 2, failed))
+    assert.equal(overview.countsOf('a' as JobId).states.failed, 2)
+    write(task('a', 1, { state: 'waiting' }))
+    assert.equal(overview.countsOf('a' as JobId).failed?.task, 2)
+    write(
+      { table: 'jobs', key: 'a', value: undefined },
+      { ...task('a', 1), value: undefined },
+      { ...task('a', 2), value: undefined },
+    )
+    assert.equal(
+      overview.order.page({ user: undefined, state: 'all' }, undefined, 9).map(({ id }) => id),
+      ['b', 'c'],
+    )
+    assert.equal(overview.countsOf('a' as JobId).states.waiting, 0)
+  },
+)
 
 t('exports a price for each resource, and notifications by outcome', (ctx) => {
   const at = scene(ctx)
@@ -267,7 +273,7 @@ t('exports a price for each resource, and notifications by outcome', (ctx) => {
     assert.ok(text.includes(`${line}\n`), line)
 })
 
-t('console pages are counted while their browsers keep polling', () => {
+t('a web console page is counted as open only while its browser keeps polling', () => {
   let now = 0
   const pages = openPagesSeen({ now: () => now })
   pages.seen('a', 3)
@@ -281,7 +287,7 @@ t('console pages are counted while their browsers keep polling', () => {
   assert.equal(pages.count(), 0)
 })
 
-t('a counter that is not in the table is reported as "other"', () => {
+t("an unknown event counter is exported under the label 'other'", () => {
   const events = eventsOf({
     messagesSent: 2,
     declined_credit: 3,

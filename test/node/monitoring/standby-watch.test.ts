@@ -5,19 +5,22 @@ import { whyFailoverUnsafe } from '../../../node/config/isolation.ts'
 import { openStandbyWatch } from '../../../node/monitoring/standby-watch.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('standby')
+const t = suite('failover standby and preconditions')
 
-t('[FAILOVER-13] a standby is present only while its file changes', () => {
-  let [nowMs, file] = [0, { machine: 'head1', version: '1', counter: 7 }]
-  const clock = { monotonicMs: () => nowMs, every: () => ({ stop: () => undefined }) }
-  const watch = openStandbyWatch({ leader: 'head1', read: () => file, clock })
-  assert.equal(watch.status(), { leader: 'head1' })
-  ;[nowMs, file] = [1_000, { machine: 'head2', version: '2', counter: 1 }]
-  assert.equal(watch.status().standby, { machine: 'head2', version: '2' })
-  nowMs += 120_000
-  assert.equal(watch.status(), { leader: 'head1' })
-  assert.equal(watch.facts(), { unseenMs: 120_000, lastMachine: 'head2' })
-})
+t(
+  '[FAILOVER-13] the leader reports a standby only while the standby keeps updating its file',
+  () => {
+    let [nowMs, file] = [0, { machine: 'head1', version: '1', counter: 7 }]
+    const clock = { monotonicMs: () => nowMs, every: () => ({ stop: () => undefined }) }
+    const watch = openStandbyWatch({ leader: 'head1', read: () => file, clock })
+    assert.equal(watch.status(), { leader: 'head1' })
+    ;[nowMs, file] = [1_000, { machine: 'head2', version: '2', counter: 1 }]
+    assert.equal(watch.status().standby, { machine: 'head2', version: '2' })
+    nowMs += 120_000
+    assert.equal(watch.status(), { leader: 'head1' })
+    assert.equal(watch.facts(), { unseenMs: 120_000, lastMachine: 'head2' })
+  },
+)
 
 t('[FAILOVER-14] failover requires isolated tasks, unless the config accepts the risk', () => {
   const isRefused = (scheduler: string, accounts = '', isSandboxed = false, after = '20s') => {

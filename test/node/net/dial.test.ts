@@ -9,7 +9,7 @@ import { netBounds } from '../../../node/net/limits.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('dialer')
+const t = suite("dialing a peer's addresses")
 const never = new AbortController().signal
 
 /**
@@ -92,7 +92,7 @@ t('the address that worked last is tried first, until another one works', async 
   assert.equal(wire.tried.slice(4), [3, 1, 2, 2])
 })
 
-t('a peer without an address that works is down, with a reason for each', async () => {
+t('if all addresses of a peer fail, the error lists the reason for each address', async () => {
   const wire = openWire(() => 'refuses')
   const error = await wire.dial({ id: 'b', addresses: [1, 2].map(at) }, never).then(
     () => undefined,

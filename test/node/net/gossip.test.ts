@@ -42,17 +42,21 @@ async function reaches(author: Site, others: readonly Site[], topic: 'offers' | 
   )
 }
 
-t('gossip of each site reaches all others, on both topics, never its author', async (ctx) => {
-  const sites: Site[] = []
-  for (const name of ['a.example', 'b.example', 'c.example']) sites.push(await startSite(ctx, name))
-  await federate(sites)
-  for (const author of sites) {
-    const others = sites.filter((site) => site !== author)
-    await reaches(author, others, 'offers')
-    await reaches(author, others, 'announcements')
-  }
-  for (const site of sites) assert.ok(site.gossip.every((entry) => entry.from !== site.name))
-})
+t(
+  "a site's gossip on both topics reaches all other sites, but not the site itself",
+  async (ctx) => {
+    const sites: Site[] = []
+    for (const name of ['a.example', 'b.example', 'c.example'])
+      sites.push(await startSite(ctx, name))
+    await federate(sites)
+    for (const author of sites) {
+      const others = sites.filter((site) => site !== author)
+      await reaches(author, others, 'offers')
+      await reaches(author, others, 'announcements')
+    }
+    for (const site of sites) assert.ok(site.gossip.every((entry) => entry.from !== site.name))
+  },
+)
 
 t('a message that is rejected, ignored or only stored is not relayed', async (ctx) => {
   // b is between a and c, which have no address for each other.
@@ -147,7 +151,7 @@ t('a site that stopped reading for a while receives gossip again', async (ctx) =
   assert.equal(a.peerEvents, ['b.example up'], 'the link stayed up')
 })
 
-t('an author above its rate is ignored and counted', async (ctx) => {
+t('gossip from a site above its rate limit is ignored, and a counter records it', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example')
   await federate([a, b])
@@ -267,7 +271,7 @@ t('a message from a non-member is ignored, even if a member relays it', async (c
   assert.equal(c.gossip, [])
 })
 
-t('twelve sites behind one address gossip to all', async (ctx) => {
+t('gossip reaches all of twelve sites that share one IP address', async (ctx) => {
   const sites: Site[] = []
   for (let index = 0; index < 12; index += 1) sites.push(await startSite(ctx, `s${index}.example`))
   await federate(sites)

@@ -94,7 +94,7 @@ t('an unreachable sponsor fails with "down", and a silent one with "timeout"', a
   assert.equal(await codeOfRejection(joinVia(frozen)), 'timeout')
 })
 
-t("another federation's joiner is refused", async (ctx) => {
+t('a join request for another federation is refused', async (ctx) => {
   const a = await open(ctx)
   const other = joining(a, { federation: 'e1'.repeat(32) })
   assert.equal(await codeOfRejection(joinVia(other)), 'broken')
@@ -126,19 +126,22 @@ t('a site that accepts no join requests refuses connections from non-members', a
   await eventually(() => a.network.counters()['strangersRefused'] === 1)
 })
 
-t('connections from non-members are limited, and do not block members', async (ctx) => {
-  const bounds = { strangersMax: 2 }
-  const a = await startSite(ctx, 'a.example', { bounds, onJoin: async () => 'welcome' })
-  for (const name of ['first', 'second', 'third']) {
-    const raw = await startRaw(ctx, name)
-    await raw.dial(a.member()).catch(() => undefined)
-  }
-  await eventually(() => a.network.counters()['strangersRefused'] === 1)
-  const b = await startSite(ctx, 'b.example')
-  await federate([a, b])
-  await eventually(() => a.network.counters()['connections'] === 3)
-  assert.ok(a.network.isUp(b.name))
-})
+t(
+  'non-member connections above the limit are refused, and members can still connect',
+  async (ctx) => {
+    const bounds = { strangersMax: 2 }
+    const a = await startSite(ctx, 'a.example', { bounds, onJoin: async () => 'welcome' })
+    for (const name of ['first', 'second', 'third']) {
+      const raw = await startRaw(ctx, name)
+      await raw.dial(a.member()).catch(() => undefined)
+    }
+    await eventually(() => a.network.counters()['strangersRefused'] === 1)
+    const b = await startSite(ctx, 'b.example')
+    await federate([a, b])
+    await eventually(() => a.network.counters()['connections'] === 3)
+    assert.ok(a.network.isUp(b.name))
+  },
+)
 
 t('a non-member is disconnected after a time limit', async (ctx) => {
   const bounds = { strangerMs: 500 }
@@ -149,7 +152,7 @@ t('a non-member is disconnected after a time limit', async (ctx) => {
   await eventually(() => a.network.counters()['connections'] === 0)
 })
 
-t('requests to join are bounded in size and rate', async (ctx) => {
+t('join requests above the size limit or the rate limit are rejected', async (ctx) => {
   const a = await startSite(ctx, 'a.example', {
     bounds: { joinsPerMinute: 3 },
     onJoin: async () => 'welcome',
@@ -169,7 +172,7 @@ t('requests to join are bounded in size and rate', async (ctx) => {
   assert.ok((a.network.counters()['joinsRateLimited'] ?? 0) >= 1)
 })
 
-t('a site that has joined is linked once it is a member', async (ctx) => {
+t('a joining site gets a message link only once the sponsor lists it as a member', async (ctx) => {
   const a = await open(ctx)
   const b = await startSite(ctx, 'joiner.example', { networkSecret: seedOf('joiner') })
   assert.equal(await joinVia(joining(a)), 'welcome, token')

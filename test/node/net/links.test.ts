@@ -103,7 +103,7 @@ t('a peer that restarts is linked again, and both ends are notified', async (ctx
   assert.equal(second.messages[0]?.text, 'after')
 })
 
-t('warns about a site that runs twice, but not about one that restarted', async (ctx) => {
+t('warns if two daemons connect alternately with the key of one site', async (ctx) => {
   const warnings: string[] = []
   const a = await startSite(ctx, 'a.example', {
     log(level, text, { site }) {
@@ -123,22 +123,25 @@ t('warns about a site that runs twice, but not about one that restarted', async 
   )
 })
 
-t('a new incarnation replaces a link that the other side still considers up', async (ctx) => {
-  const a = await startSite(ctx, 'a.example')
-  const first = await startSite(ctx, 'b.example')
-  const proxy = await openProxy(ctx, a.member().addresses[0] ?? '')
-  a.network.setMembers([{ ...first.member(), addresses: [] }])
-  first.network.setMembers([{ ...a.member(), addresses: [proxy.address] }])
-  await eventually(() => a.network.isUp(first.name) && first.network.isUp(a.name))
-  // Site a is not notified that b has stopped: the connection through the proxy only becomes
-  // silent.
-  proxy.freeze()
-  const second = await startSite(ctx, 'b.example', { members: [a.member()] })
-  await eventually(() => second.network.isUp(a.name))
-  a.network.send(first.name, 'for the new one')
-  await eventually(() => second.messages.length === 1)
-  assert.equal(a.peerEvents, ['b.example up', 'b.example down', 'b.example up'])
-})
+t(
+  "a restarted daemon's connection replaces the stale link that its peer still considers up",
+  async (ctx) => {
+    const a = await startSite(ctx, 'a.example')
+    const first = await startSite(ctx, 'b.example')
+    const proxy = await openProxy(ctx, a.member().addresses[0] ?? '')
+    a.network.setMembers([{ ...first.member(), addresses: [] }])
+    first.network.setMembers([{ ...a.member(), addresses: [proxy.address] }])
+    await eventually(() => a.network.isUp(first.name) && first.network.isUp(a.name))
+    // Site a is not notified that b has stopped: the connection through the proxy only becomes
+    // silent.
+    proxy.freeze()
+    const second = await startSite(ctx, 'b.example', { members: [a.member()] })
+    await eventually(() => second.network.isUp(a.name))
+    a.network.send(first.name, 'for the new one')
+    await eventually(() => second.messages.length === 1)
+    assert.equal(a.peerEvents, ['b.example up', 'b.example down', 'b.example up'])
+  },
+)
 
 t(
   'a silent connection is declared dead, and the link returns when traffic resumes',
@@ -201,27 +204,30 @@ t('the heartbeat interval grows with the number of links', async (ctx) => {
   assert.ok(sent(a) <= 2, `${sent(a)} pings`)
 })
 
-t('a send queue that does not drain rejects messages at its limits', async (ctx) => {
-  const bounds = { sendQueueFrames: 100, sendQueueBytes: 4 * 1024 * 1024 }
-  const a = await startSite(ctx, 'a.example', { bounds })
-  const b = await startSite(ctx, 'b.example')
-  const proxy = await openProxy(ctx, b.member().addresses[0] ?? '')
-  b.network.setMembers([{ ...a.member(), addresses: [] }])
-  a.network.setMembers([{ ...b.member(), addresses: [proxy.address] }])
-  await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
-  // Nothing is sent within one turn of the event loop, so the limit is reached exactly.
-  const answers = Array.from({ length: 101 }, () => a.network.send(b.name, 'small'))
-  assert.equal(answers.filter((answer) => answer === 'queued').length, 100)
-  assert.equal(answers.at(-1), 'full')
-  await eventually(() => b.messages.length === 100)
-  proxy.freeze()
-  const text = 'x'.repeat(1024 * 1024)
-  await eventually(() => {
-    const answer = a.network.send(b.name, text)
-    return answer === 'full'
-  })
-  assert.ok((a.network.counters()['messagesRefusedFull'] ?? 0) >= 2)
-})
+t(
+  'a send queue that does not drain rejects messages at its limit on count or bytes',
+  async (ctx) => {
+    const bounds = { sendQueueFrames: 100, sendQueueBytes: 4 * 1024 * 1024 }
+    const a = await startSite(ctx, 'a.example', { bounds })
+    const b = await startSite(ctx, 'b.example')
+    const proxy = await openProxy(ctx, b.member().addresses[0] ?? '')
+    b.network.setMembers([{ ...a.member(), addresses: [] }])
+    a.network.setMembers([{ ...b.member(), addresses: [proxy.address] }])
+    await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
+    // Nothing is sent within one turn of the event loop, so the limit is reached exactly.
+    const answers = Array.from({ length: 101 }, () => a.network.send(b.name, 'small'))
+    assert.equal(answers.filter((answer) => answer === 'queued').length, 100)
+    assert.equal(answers.at(-1), 'full')
+    await eventually(() => b.messages.length === 100)
+    proxy.freeze()
+    const text = 'x'.repeat(1024 * 1024)
+    await eventually(() => {
+      const answer = a.network.send(b.name, text)
+      return answer === 'full'
+    })
+    assert.ok((a.network.counters()['messagesRefusedFull'] ?? 0) >= 2)
+  },
+)
 
 t('a former member is disconnected and cannot reconnect', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
@@ -286,7 +292,7 @@ for (const [what, frame] of [
   ['a frame of an unknown kind', frameOf(77, 'x')],
   ['a frame that is not UTF-8', frameOf(frameKind.text, new Uint8Array([0xff, 0xfe]))],
 ] as const) {
-  t(`${what} is counted and closes the stream without delivering a message`, async (ctx) => {
+  t(`${what} closes the stream, is counted as malformed, and is not delivered`, async (ctx) => {
     const a = await startSite(ctx, 'a.example')
     const raw = await startRaw(ctx, 'raw')
     a.network.setMembers([{ ...nowhere, networkKey: networkKeyOf('raw'), addresses: [] }])
@@ -307,7 +313,7 @@ for (const [what, frame] of [
 }
 
 t(
-  '[ATTACH-1] attachments keep their order, and go only to a peer that accepts them',
+  '[ATTACH-1] attachments arrive in order with messages, and are sent only to peers that support them',
   async (ctx) => {
     const received: string[] = []
     const a = await startSite(ctx, 'a.example')

@@ -54,7 +54,7 @@ t('an idle link is closed, and can be reopened', async (ctx) => {
   assert.equal(a.peerEvents.slice(0, 3), ['b.example up', 'b.example down', 'b.example up'])
 })
 
-t('above the limit, the least recently used links are closed', async (ctx) => {
+t('above the limit on links, the least recently used ones are closed', async (ctx) => {
   const bounds = { heartbeatMs: 400, linksOnDemandMax: 2, linkIdleMs: 30_000 }
   const [a, ...others] = (await strangers(ctx, ['a', 'b', 'c', 'd'], { bounds })) as [
     Site,
@@ -70,7 +70,7 @@ t('above the limit, the least recently used links are closed', async (ctx) => {
   assert.equal(down, 'b.example down')
 })
 
-t('a peer that becomes a neighbor also receives gossip', async (ctx) => {
+t('an on-demand link carries gossip once its peer becomes a permanent neighbor', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
@@ -115,7 +115,7 @@ t('reports a non-member as unreachable', async (ctx) => {
   assert.equal(a.peerEvents, ['nobody.example away'])
 })
 
-t('a request needs no message link', async (ctx) => {
+t('a request to a peer succeeds without opening a message link', async (ctx) => {
   const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   const answer = await a.network.request(b.name, 'how are you', { timeoutMs: 600_000 })
   assert.equal(answer, 'a.example asked how are you')

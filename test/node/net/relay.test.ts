@@ -76,36 +76,42 @@ function present(site: Site, ticket: string): Socket {
 const closing = (socket: Socket): Promise<unknown> =>
   new Promise((resolve) => socket.once('close', resolve).resume())
 
-t('sites without a port exchange messages and striped transfers through a relay', async (ctx) => {
-  const { hub, a, b } = await startTrio(ctx)
-  assert.equal([viaOf(a, b), viaOf(b, a), viaOf(a, hub)], [hub.name, hub.name, undefined])
-  assert.equal(
-    [b, hub].map(({ name }) => a.network.routeTo(name).kind),
-    ['relay', 'direct'],
-  )
-  assert.equal(
-    hub.network.relayed().map(({ sites }) => sites),
-    [[a.name, b.name]],
-  )
-  assert.equal(await a.network.request(b.name, 'x', { timeoutMs: 60_000 }), 'a.example asked x')
-  await assertStriped(a, b)
-  await assertStriped(b, a)
-  assert.ok(count(hub, 'relayBytes') > 18 * 2 ** 20)
-  assert.equal(count(hub, 'fetchesReceived') + count(hub, 'requestsReceived'), 0)
-})
+t(
+  'sites without a listening port exchange messages and parallel transfers through a relay',
+  async (ctx) => {
+    const { hub, a, b } = await startTrio(ctx)
+    assert.equal([viaOf(a, b), viaOf(b, a), viaOf(a, hub)], [hub.name, hub.name, undefined])
+    assert.equal(
+      [b, hub].map(({ name }) => a.network.routeTo(name).kind),
+      ['relay', 'direct'],
+    )
+    assert.equal(
+      hub.network.relayed().map(({ sites }) => sites),
+      [[a.name, b.name]],
+    )
+    assert.equal(await a.network.request(b.name, 'x', { timeoutMs: 60_000 }), 'a.example asked x')
+    await assertStriped(a, b)
+    await assertStriped(b, a)
+    assert.ok(count(hub, 'relayBytes') > 18 * 2 ** 20)
+    assert.equal(count(hub, 'fetchesReceived') + count(hub, 'requestsReceived'), 0)
+  },
+)
 
-t('a site with a port is its own relay for transfers from a site without one', async (ctx) => {
-  const [a, b] = [await start(ctx, 'a.example'), await start(ctx, 'b.example', closed)]
-  for (const site of [a, b]) site.network.setMembers([a.member(), b.member()])
-  await linked(a, b)
-  for await (const part of a.network.fetch(b.name, '1', never)) assert.ok(part.length > 0)
-  await assertStriped(a, b)
-  await assertStriped(b, a)
-  assert.ok(count(b, 'relayCallbacks') >= 2)
-  assert.equal(count(a, 'fetchesOnMessageConnection'), 0)
-})
+t(
+  'a listening site fetches from a site without a port by asking it to connect back',
+  async (ctx) => {
+    const [a, b] = [await start(ctx, 'a.example'), await start(ctx, 'b.example', closed)]
+    for (const site of [a, b]) site.network.setMembers([a.member(), b.member()])
+    await linked(a, b)
+    for await (const part of a.network.fetch(b.name, '1', never)) assert.ok(part.length > 0)
+    await assertStriped(a, b)
+    await assertStriped(b, a)
+    assert.ok(count(b, 'relayCallbacks') >= 2)
+    assert.equal(count(a, 'fetchesOnMessageConnection'), 0)
+  },
+)
 
-t('addresses that drop packets do not block relays or callbacks', async (ctx) => {
+t('addresses that drop packets do not prevent relayed or reverse connections', async (ctx) => {
   const addresses = [await openSilentPort(ctx)]
   const options = { ...closed, bounds: { relayAfterMs: 20, nextAddressMs: 10 } }
   const hub = await start(ctx, 'hub.example', { relay: {} })
@@ -117,22 +123,25 @@ t('addresses that drop packets do not block relays or callbacks', async (ctx) =>
   await assertStriped(hub, a)
 })
 
-t('a relay that has only a tunnel joins two tunnels', async (ctx) => {
-  const hub = await start(ctx, 'hub.example', { ...closed, relay: {} })
-  const web = createServer().on('upgrade', (request, socket, head) =>
-    acceptWebSocket(request, socket, head, (stream) => hub.network.accept(stream, '127.0.0.1')),
-  )
-  await once(web.listen(0, '127.0.0.1'), 'listening')
-  ctx.after(() => void web.close())
-  const url = `http://127.0.0.1:${(web.address() as AddressInfo).port}/`
-  const [a, b] = [await start(ctx, 'a.example', closed), await start(ctx, 'b.example', closed)]
-  const members = [{ ...asRelay(hub), url }, a.member(), b.member()]
-  for (const site of [hub, a, b]) site.network.setMembers(members)
-  await linked(a, b)
-  await assertStriped(a, b)
-  await assertStriped(hub, a)
-  await assertStriped(a, hub)
-})
+t(
+  'a relay that is reachable only by WebSocket tunnel connects two sites without a port',
+  async (ctx) => {
+    const hub = await start(ctx, 'hub.example', { ...closed, relay: {} })
+    const web = createServer().on('upgrade', (request, socket, head) =>
+      acceptWebSocket(request, socket, head, (stream) => hub.network.accept(stream, '127.0.0.1')),
+    )
+    await once(web.listen(0, '127.0.0.1'), 'listening')
+    ctx.after(() => void web.close())
+    const url = `http://127.0.0.1:${(web.address() as AddressInfo).port}/`
+    const [a, b] = [await start(ctx, 'a.example', closed), await start(ctx, 'b.example', closed)]
+    const members = [{ ...asRelay(hub), url }, a.member(), b.member()]
+    for (const site of [hub, a, b]) site.network.setMembers(members)
+    await linked(a, b)
+    await assertStriped(a, b)
+    await assertStriped(hub, a)
+    await assertStriped(a, hub)
+  },
+)
 
 t('after its relay stops, a transfer fails and the next one uses the other relay', async (ctx) => {
   const { hub, a, b, members } = await startTrio(ctx)
@@ -193,41 +202,47 @@ t('a site relays only if it is configured to, and only for members that use it',
   assert.equal([count(a, 'linksRelayed'), count(b, 'relayRequestsSent')], [0, 0])
 })
 
-t('a relay enforces its limit for a pair, and evicts a former member', async (ctx) => {
-  const { hub, a, b, members } = await startTrio(ctx, { bounds: { relayConnectionsPerPair: 2 } })
-  await eventually(() => count(hub, 'relayConnections') === 1)
-  for await (const part of a.network.fetch(b.name, '1', never)) assert.ok(part.length > 0)
-  // The link and the transfer connection leave no capacity for a channel.
-  let bytes = 0
-  for await (const part of a.network.fetch(b.name, '9', never, Infinity)) bytes += part.length
-  assert.equal([bytes, count(hub, 'relayConnections')], [9 * 2 ** 20, 2])
-  assert.ok(count(hub, 'relayRefusedFull') > 0)
-  hub.network.setMembers(members.slice(0, 2))
-  assert.equal(count(hub, 'relayConnections'), 0)
-  await eventually(() => !a.network.isUp(b.name))
-})
+t(
+  'a relay limits the connections between two sites, and disconnects a former member',
+  async (ctx) => {
+    const { hub, a, b, members } = await startTrio(ctx, { bounds: { relayConnectionsPerPair: 2 } })
+    await eventually(() => count(hub, 'relayConnections') === 1)
+    for await (const part of a.network.fetch(b.name, '1', never)) assert.ok(part.length > 0)
+    // The link and the transfer connection leave no capacity for a channel.
+    let bytes = 0
+    for await (const part of a.network.fetch(b.name, '9', never, Infinity)) bytes += part.length
+    assert.equal([bytes, count(hub, 'relayConnections')], [9 * 2 ** 20, 2])
+    assert.ok(count(hub, 'relayRefusedFull') > 0)
+    hub.network.setMembers(members.slice(0, 2))
+    assert.equal(count(hub, 'relayConnections'), 0)
+    await eventually(() => !a.network.isUp(b.name))
+  },
+)
 
-t('a long-lived ticket connects to the port of one member until it is revoked', async (ctx) => {
-  const { hub, a, b } = await startTrio(ctx, { bounds: { forwardedConnectionsPerTicket: 2 } })
-  const seen: string[] = []
-  for (const site of [hub, a, b]) site.network.onGateway(() => void seen.push(site.name))
-  const open = (ticket: string): Socket =>
-    connectTls({ socket: present(hub, ticket) }).on('error', () => undefined)
-  const [toB, toSelf] = ['0b'.repeat(16), '0c'.repeat(16)]
-  const end = hub.network.forwardTicket(Buffer.from(toB, 'hex'), b.name)
-  hub.network.forwardTicket(Buffer.from(toSelf, 'hex'), siteName('hub.example'))
-  const closes = [open(toB), open(toB)].map(closing)
-  await eventually(() => seen.length === 2)
-  await closing(open(toB))
-  open(toSelf)
-  await eventually(() => seen.length === 3)
-  end()
-  await Promise.all([...closes, closing(open(toB))])
-  assert.equal(seen, ['b.example', 'b.example', 'hub.example'])
-  assert.equal([count(hub, 'relayRefusedFull'), count(hub, 'relayTicketsRefused')], [1, 1])
-})
+t(
+  "a reusable relay ticket forwards connections to one member's port until it is revoked",
+  async (ctx) => {
+    const { hub, a, b } = await startTrio(ctx, { bounds: { forwardedConnectionsPerTicket: 2 } })
+    const seen: string[] = []
+    for (const site of [hub, a, b]) site.network.onGateway(() => void seen.push(site.name))
+    const open = (ticket: string): Socket =>
+      connectTls({ socket: present(hub, ticket) }).on('error', () => undefined)
+    const [toB, toSelf] = ['0b'.repeat(16), '0c'.repeat(16)]
+    const end = hub.network.forwardTicket(Buffer.from(toB, 'hex'), b.name)
+    hub.network.forwardTicket(Buffer.from(toSelf, 'hex'), siteName('hub.example'))
+    const closes = [open(toB), open(toB)].map(closing)
+    await eventually(() => seen.length === 2)
+    await closing(open(toB))
+    open(toSelf)
+    await eventually(() => seen.length === 3)
+    end()
+    await Promise.all([...closes, closing(open(toB))])
+    assert.equal(seen, ['b.example', 'b.example', 'hub.example'])
+    assert.equal([count(hub, 'relayRefusedFull'), count(hub, 'relayTicketsRefused')], [1, 1])
+  },
+)
 
-t("one home's tasks leave half of a relay's connections to the others", async (ctx) => {
+t("the tasks of one home can use at most half of a relay's connections", async (ctx) => {
   const hub = await start(ctx, 'hub.example', { relay: {}, bounds: { relayConnectionsMax: 6 } })
   const [a, b] = [await start(ctx, 'a.example'), await start(ctx, 'b.example')]
   await federate([hub, a, b])
@@ -248,7 +263,7 @@ t("one home's tasks leave half of a relay's connections to the others", async (c
   assert.equal([held, await forward(b)], [3, true])
 })
 
-t("one member leaves half of a relay's connections to the others", async () => {
+t("one member can use at most half of a relay's connections", async () => {
   const known = (site: string) => ({ site: siteName(`${site}.example`), id: site }) as Known
   const relay = openRelay({
     site: siteName('hub.example'),
@@ -273,7 +288,7 @@ t("one member leaves half of a relay's connections to the others", async () => {
   }
 })
 
-t('a ticket is valid once, and not after it has expired or was canceled', async () => {
+t('a relay ticket is valid once, and not after it has expired or was cancelled', async () => {
   const tickets = openTickets(1)
   const [used, expired, canceled] = [tickets.issue(), tickets.issue(), tickets.issue()]
   const stream = new PassThrough()
@@ -287,7 +302,7 @@ t('a ticket is valid once, and not after it has expired or was canceled', async 
   assert.equal(stream.destroyed, false)
 })
 
-t('the rate is shared evenly among members, whatever their number of connections', () => {
+t('relay bandwidth is shared evenly among members, whatever their number of connections', () => {
   const meterOf = openFairRate(1_000_000)
   const flows = ['a', 'a', 'a', 'a', 'b'].map((member) => ({
     member,

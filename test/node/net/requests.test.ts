@@ -27,7 +27,7 @@ t("a request returns the handler's response for the requesting site", async (ctx
 })
 
 t(
-  'concurrent requests all get responses, and those above the stream limit are busy',
+  'concurrent requests up to the stream limit get responses, and further ones fail as busy',
   async (ctx) => {
     const bounds = { requestStreamsPerPeer: 16 }
     const held: (() => void)[] = []
@@ -158,7 +158,7 @@ t('a request fails if the site is unknown or down, or if the connection breaks',
   assert.equal(await cut, 'broken')
 })
 
-t('an oversize request is counted and not handled', async (ctx) => {
+t('an oversized request is not handled, and a counter records it', async (ctx) => {
   const handled: string[] = []
   const a = await startSite(ctx, 'a.example', {
     onRequest: async (_from, request) => {

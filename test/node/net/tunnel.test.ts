@@ -12,7 +12,7 @@ import { acceptWebSocket, frameBytesMax, openWebSocket } from '../../../node/web
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 
-const t = suite('tunnel')
+const t = suite('WebSocket tunnel')
 
 async function listening(ctx: Context, server: Server): Promise<string> {
   const sockets: Socket[] = []
@@ -73,7 +73,7 @@ t('reports a reset as an error, not as the end of the input', async (ctx) => {
   assert.equal(await failureOf(client), 'broken')
 })
 
-t('rejects text, oversized frames and data after the end', async (ctx) => {
+t('rejects text frames, oversized frames and data after the end of the stream', async (ctx) => {
   const bytes = (count: number): Buffer => Buffer.alloc(count)
   for (const frames of [['text'], [bytes(frameBytesMax + 1)], [bytes(0), bytes(1)]]) {
     const { url, accepted } = await openServer(ctx)
@@ -97,7 +97,7 @@ t('pings, and drops a peer that stops responding', async (ctx) => {
   assert.ok(pings > 5)
 })
 
-t('explains why a web server has no tunnel', async (ctx) => {
+t('reports the cause when a tunnel cannot be opened through a web server', async (ctx) => {
   const { url } = await openServer(ctx)
   for (const [base, expected] of [
     [`${url}/400/`, /400\/ responded to a WebSocket request with 400: .* the Upgrade header/],

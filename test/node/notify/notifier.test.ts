@@ -149,22 +149,25 @@ t("a failure notification includes the last lines of the task's output", async (
   assert.equal(endOf(`${many}\n\n`).split('\n').length, 20)
 })
 
-t('a message with many failures has log lines for the first ones, read sequentially', async () => {
-  let [reading, most] = [0, 0]
-  const all = Array.from({ length: 30 }, (_, at) => ended(`${at}`, { kind: 'fail' }) as JobNotice)
-  const told = await withLines(all, async (job) => {
-    most = Math.max(most, ++reading)
-    await Promise.resolve()
-    reading--
-    if (job === '1') throw new Error('its output is gone')
-    return 'no space left'
-  })
-  assert.equal([told.length, most], [30, 1])
-  assert.equal(told.filter(({ lines = '' }) => lines !== '').length, 19)
-})
+t(
+  'a notification of many failures quotes output only for the first ones, read one at a time',
+  async () => {
+    let [reading, most] = [0, 0]
+    const all = Array.from({ length: 30 }, (_, at) => ended(`${at}`, { kind: 'fail' }) as JobNotice)
+    const told = await withLines(all, async (job) => {
+      most = Math.max(most, ++reading)
+      await Promise.resolve()
+      reading--
+      if (job === '1') throw new Error('its output is gone')
+      return 'no space left'
+    })
+    assert.equal([told.length, most], [30, 1])
+    assert.equal(told.filter(({ lines = '' }) => lines !== '').length, 19)
+  },
+)
 
 t(
-  'a notification is retried until both programs accept it, and each receives it once',
+  'a notification is retried until the mailer and the hook program have each accepted it once',
   async (ctx) => {
     const name = 'Größe\nBcc: eve@evil.example'
     const { kept, got, setDown, notices } = telling(ctx, [])
@@ -190,7 +193,7 @@ t(
   },
 )
 
-t("an allowance notification shows the allowance's spending separately from the job's", () => {
+t("a notification about a spending allowance lists it separately from the job's budget", () => {
   const told = ended('3f2a', {
     kind: 'budget',
     allowance: {
@@ -295,7 +298,7 @@ t('a notification that cannot be delivered for a day is dropped', async (ctx) =>
   await eventually(() => kept.size === 0)
 })
 
-t('a health finding is reported once it has persisted, and again when it clears', async (ctx) => {
+t('a health problem is reported once it has persisted, and again when it clears', async (ctx) => {
   const finding: Finding = {
     check: 'spool',
     severity: 'warning',
@@ -337,19 +340,22 @@ const usage: Notice = {
   amount: microcredits(7n),
 }
 
-t('a usage record is published once, whenever the daemon is killed', async (ctx) => {
-  const directory = ctx.tmp()
-  const file = join(directory, 'usage', `${usage.usage}.xml`)
-  const files = openUsageFiles(directory)
-  assert.equal(await files.write(site, [usage]), [usage])
-  await files.publish(() => true)
-  assert.ok(!existsSync(file), 'not published while the database could cause it to be rewritten')
-  // The daemon was killed here, and writes the record again.
-  const next = openUsageFiles(directory)
-  await next.write(site, [usage])
-  await next.publish(() => false)
-  assert.match(readFileSync(file, 'utf8'), `a.example/usage/${usage.usage}`)
-  rmSync(file)
-  await openUsageFiles(directory).publish(() => false)
-  assert.equal(readdirSync(join(directory, 'usage')), [])
-})
+t(
+  'a usage record file is published only once, even if the daemon is killed while writing it',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const file = join(directory, 'usage', `${usage.usage}.xml`)
+    const files = openUsageFiles(directory)
+    assert.equal(await files.write(site, [usage]), [usage])
+    await files.publish(() => true)
+    assert.ok(!existsSync(file), 'not published while the database could cause it to be rewritten')
+    // The daemon was killed here, and writes the record again.
+    const next = openUsageFiles(directory)
+    await next.write(site, [usage])
+    await next.publish(() => false)
+    assert.match(readFileSync(file, 'utf8'), `a.example/usage/${usage.usage}`)
+    rmSync(file)
+    await openUsageFiles(directory).publish(() => false)
+    assert.equal(readdirSync(join(directory, 'usage')), [])
+  },
+)

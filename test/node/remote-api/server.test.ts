@@ -23,7 +23,7 @@ import { encodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import type { AnyRoutes } from '../http/fake-endpoints.ts'
 
-const t = suite('gateway')
+const t = suite('remote API server')
 
 const site = 'a.example' as SiteName
 const pairOf = (name: string) => keyPairFromSeed(Buffer.from(name.padEnd(32, '.')))
@@ -128,22 +128,25 @@ t(
   },
 )
 
-t("[GATE-1] the site's authority verifies the current addresses, and no others", async (ctx) => {
-  const { open } = await start(ctx)
-  const verify = (host: string, signer = 'site') =>
-    open('127.0.0.1', { host, ca: authorityOf(site, pairOf(signer)), rejectUnauthorized: true })
-  for (const host of ['127.0.0.1', '::1', 'localhost', site]) await verify(host)
-  await assert.rejects(verify('head.a.example'), /altnames/)
-  advertised = [
-    'head.a.example:7700',
-    '192.0.2.7:7700',
-    '[2001:db8::a:7]:7700',
-    'https://web.example/',
-  ]
-  for (const host of ['head.a.example', '192.0.2.7', '2001:db8::a:7']) await verify(host)
-  await assert.rejects(verify('web.example'), /altnames/)
-  await assert.rejects(verify(site, 'other'), /unable to verify|signature/)
-})
+t(
+  "[GATE-1] the certificate verifies against the site's CA only for the site's current addresses",
+  async (ctx) => {
+    const { open } = await start(ctx)
+    const verify = (host: string, signer = 'site') =>
+      open('127.0.0.1', { host, ca: authorityOf(site, pairOf(signer)), rejectUnauthorized: true })
+    for (const host of ['127.0.0.1', '::1', 'localhost', site]) await verify(host)
+    await assert.rejects(verify('head.a.example'), /altnames/)
+    advertised = [
+      'head.a.example:7700',
+      '192.0.2.7:7700',
+      '[2001:db8::a:7]:7700',
+      'https://web.example/',
+    ]
+    for (const host of ['head.a.example', '192.0.2.7', '2001:db8::a:7']) await verify(host)
+    await assert.rejects(verify('web.example'), /altnames/)
+    await assert.rejects(verify(site, 'other'), /unable to verify|signature/)
+  },
+)
 
 t('[GATE-7] only a valid signature or token authenticates, as the user of its key', async (ctx) => {
   const { get, log } = await start(ctx)
@@ -195,36 +198,42 @@ t('without api.remote, every request is rejected with no_remote', async (ctx) =>
   }
 })
 
-t('[GATE-6] a flood of connections displaces only those of its own source', async (ctx) => {
-  const { open, gateway } = await start(ctx, { anonymousMax: 4, connectionsPerUserMax: 1 })
-  const user = await open('127.0.0.2')
-  assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
-  const slow = await open('127.0.0.3')
-  const flood: TLSSocket[] = []
-  for (let index = 0; index < 8; index++) flood.push(await open('127.0.0.2'))
-  await Promise.all(flood.slice(0, 5).map(closed))
-  assert.equal(gateway.counters()['api_refused_busy'], 5)
-  assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
-  assert.match(await ask(slow, signed('ada')), 'ada has too many connections')
-  assert.match(await ask(slow, bearer('portal')), 'HTTP/1.1 200')
-})
+t(
+  '[GATE-6] a connection flood evicts only unauthenticated connections from the same address',
+  async (ctx) => {
+    const { open, gateway } = await start(ctx, { anonymousMax: 4, connectionsPerUserMax: 1 })
+    const user = await open('127.0.0.2')
+    assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
+    const slow = await open('127.0.0.3')
+    const flood: TLSSocket[] = []
+    for (let index = 0; index < 8; index++) flood.push(await open('127.0.0.2'))
+    await Promise.all(flood.slice(0, 5).map(closed))
+    assert.equal(gateway.counters()['api_refused_busy'], 5)
+    assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
+    assert.match(await ask(slow, signed('ada')), 'ada has too many connections')
+    assert.match(await ask(slow, bearer('portal')), 'HTTP/1.1 200')
+  },
+)
 
-t('[GATE-6] an unauthenticated connection is limited in time', async (ctx) => {
+t('[GATE-6] an unauthenticated connection is closed after a time limit', async (ctx) => {
   const { port, gateway } = await start(ctx, { anonymousMs: 20 })
   await closed(connectTcp(port, '127.0.0.1').on('error', () => {}))
   assert.equal(gateway.counters()['api_refused_busy'], 1)
 })
 
-t('[GATE-6] only an unauthenticated connection is limited in bytes', async (ctx) => {
-  const { open, gateway } = await start(ctx, { anonymousBytesMax: 8_192, anonymousMs: 3_600_000 })
-  const [user, other] = [await open(), await open()]
-  await ask(user, signed('ada'))
-  // The HTTP parser skips empty lines without a limit.
-  for (const socket of [user, other]) socket.write('\r\n'.repeat(6_000))
-  await eventually(() => gateway.counters()['api_refused_busy'] === 1)
-  await closed(other)
-  assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
-})
+t(
+  '[GATE-6] a connection is closed at the byte limit only if it is unauthenticated',
+  async (ctx) => {
+    const { open, gateway } = await start(ctx, { anonymousBytesMax: 8_192, anonymousMs: 3_600_000 })
+    const [user, other] = [await open(), await open()]
+    await ask(user, signed('ada'))
+    // The HTTP parser skips empty lines without a limit.
+    for (const socket of [user, other]) socket.write('\r\n'.repeat(6_000))
+    await eventually(() => gateway.counters()['api_refused_busy'] === 1)
+    await closed(other)
+    assert.match(await ask(user, signed('ada')), 'HTTP/1.1 200')
+  },
+)
 
 t('[GATE-6] unauthenticated requests are rate-limited per source and in total', async (ctx) => {
   const { open } = await start(ctx, { perSourcePerMinute: 3, totalPerMinute: 5 })

@@ -14,7 +14,7 @@ import { parseRemoteSite } from '../../../protocol/rules/jobs/users/remote-site.
 import { signUser } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('api.shared')
+const t = suite('login through the api.shared directory')
 
 const site = 'a.example' as SiteName
 const pair = keyPairFromSeed(new Uint8Array(32).fill(1))
@@ -50,24 +50,27 @@ function open(path: string) {
   return { shared, added, log, prove }
 }
 
-t('[LOGIN-2] the owner of the file becomes the user of the key, once', async (ctx) => {
-  const path = join(ctx.tmp(), 'a')
-  const { shared, added, prove } = open(path)
-  assert.equal(assert.accepted(parseRemoteSite(readFileSync(join(path, 'door.toml'), 'utf8'))), {
-    site,
-    key,
-    addresses: ['10.0.0.1:7700', 'a.example:7700'],
-  })
-  assert.equal(statSync(join(path, 'people')).mode & 0o7777, 0o1733)
-  const nonce = shared.challenge({ user: username, key })
-  assert.equal(await prove({ nonce }), 'ok')
-  assert.refused(await shared.prove({ user: username, key, nonce }), 'no_proof')
-  assert.equal(added, [
-    { user: username, key, machine: 'login1', account: uid, addedBy: undefined, isAdmin: false },
-  ])
-})
+t(
+  "[LOGIN-2] a proof file registers a key for the file's owner, and cannot be reused",
+  async (ctx) => {
+    const path = join(ctx.tmp(), 'a')
+    const { shared, added, prove } = open(path)
+    assert.equal(assert.accepted(parseRemoteSite(readFileSync(join(path, 'door.toml'), 'utf8'))), {
+      site,
+      key,
+      addresses: ['10.0.0.1:7700', 'a.example:7700'],
+    })
+    assert.equal(statSync(join(path, 'people')).mode & 0o7777, 0o1733)
+    const nonce = shared.challenge({ user: username, key })
+    assert.equal(await prove({ nonce }), 'ok')
+    assert.refused(await shared.prove({ user: username, key, nonce }), 'no_proof')
+    assert.equal(added, [
+      { user: username, key, machine: 'login1', account: uid, addedBy: undefined, isAdmin: false },
+    ])
+  },
+)
 
-t('[LOGIN-2] a proof for another user, nonce or site adds no key', async (ctx) => {
+t('[LOGIN-2] a proof file for another user, nonce or site registers no key', async (ctx) => {
   const path = join(ctx.tmp(), 'a')
   const { shared, added, prove } = open(path)
   const nonce = shared.challenge({ user: username, key })

@@ -5,7 +5,7 @@ import type { QueueCapacity } from '../../../node/scheduler/driver.ts'
 import { largestNodes, largestTasks } from '../../../node/scheduler/largest.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('largest tasks')
+const t = suite('largest task sizes that queues allow')
 
 const gib = 2 ** 30
 const hour = 3_600
@@ -35,7 +35,7 @@ function seen(queues: readonly QueueCapacity[], walltimeHoursMax = 1_000): unkno
   ])
 }
 
-t('no list is needed if one queue has the maximum of every resource', () => {
+t('no sizes are listed if one queue has the maximum of every resource', () => {
   assert.equal(seen([queue(64, 128, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(8, 16, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(0, 0, 99)]), [], 'its nodes are all down')
@@ -61,14 +61,17 @@ t('large nodes in one queue and long walltimes in another are listed separately'
   ])
 })
 
-t('beyond 16 node types, the smaller ones are merged into one with their maximums', () => {
-  const nodes = Array.from({ length: 40 }, (_, at) => ({
-    cores: 100 - at,
-    memoryBytes: (at + 1) * gib,
-  }))
-  const kept = largestNodes(nodes)
-  assert.equal(
-    [kept.length, kept[0], kept.at(-1)],
-    [16, { cores: 100, memoryBytes: gib }, { cores: 85, memoryBytes: 40 * gib }],
-  )
-})
+t(
+  'beyond 16 node types, the smaller ones are merged into one with their maximum cores and memory',
+  () => {
+    const nodes = Array.from({ length: 40 }, (_, at) => ({
+      cores: 100 - at,
+      memoryBytes: (at + 1) * gib,
+    }))
+    const kept = largestNodes(nodes)
+    assert.equal(
+      [kept.length, kept[0], kept.at(-1)],
+      [16, { cores: 100, memoryBytes: gib }, { cores: 85, memoryBytes: 40 * gib }],
+    )
+  },
+)

@@ -15,7 +15,7 @@ import { backUp } from '../../../node/site/backup.ts'
 import { readLastBackup } from '../../../node/site/last-backup.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('a backup')
+const t = suite('backup of a site')
 
 t('contains the config, keys and templates, but not the root key or other files', async (ctx) => {
   const [directory, target] = [ctx.tmp(), join(ctx.tmp(), 'copy')]
@@ -58,7 +58,7 @@ t('contains the config, keys and templates, but not the root key or other files'
   assert.equal(readLastBackup(directory)?.target, target)
 })
 
-t('does not use the reserve of the disk that holds the database', async (ctx) => {
+t("is refused if it would use the reserved free space of the database's disk", async (ctx) => {
   const disk = ctx.tmp()
   if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=70m', 'tmpfs', disk]).status !== 0) {
     ctx.skip('needs root to mount a file system')

@@ -13,7 +13,7 @@ for (const [mode, expected] of [
   [0o660, [0o710, 0o644, 0o755, 0o644, 0o600]],
   [0o666, [0o711, 0o644, 0o755, 0o644, 0o600]],
 ] as const) {
-  t(`with a socket of mode ${mode.toString(8)}`, (ctx) => {
+  t(`file modes give access to the users of a socket with mode ${mode.toString(8)}`, (ctx) => {
     const parent = ctx.tmp()
     chmodSync(parent, 0o700)
     const directory = join(parent, 'data')

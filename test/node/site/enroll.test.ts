@@ -49,7 +49,7 @@ async function newSite(ctx: Context, site: string): Promise<string> {
 const join_ = (directory: string, token: string): ReturnType<typeof joinFederation> =>
   joinFederation({ directory, token, timeoutMs: 600_000 })
 
-const t = suite('enrollment')
+const t = suite('site init and join')
 
 t('init creates a private directory with the config and keys', async (ctx) => {
   const directory = join(ctx.tmp(), 'deep', 'data')

@@ -26,7 +26,7 @@ import {
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('identity')
+const t = suite('key files of a site')
 
 t('creates one private key file per use, and reads the same keys back', (ctx) => {
   const directory = ctx.tmp()

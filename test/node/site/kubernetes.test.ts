@@ -30,25 +30,34 @@ t('a kubectl without a context contacts no server, and is not mentioned', async 
   assert.match(readFileSync(join(bin, 'kubectl.log'), 'utf8'), /^config view\n$/)
 })
 
-t('a cluster without the volume claim is selected only on request', async (ctx) => {
-  const bin = kubectlWith(ctx, hasContext)
-  const { isSelected, notes } = await detect(bin)
-  assert.equal(isSelected, false)
-  assert.match(notes.join(), /has no volume claim gridnode; select it with --scheduler kubernetes/)
-  assert.equal((await detect(bin, true)).isSelected, true)
-})
+t(
+  'a cluster without the gridnode volume claim is selected only with --scheduler kubernetes',
+  async (ctx) => {
+    const bin = kubectlWith(ctx, hasContext)
+    const { isSelected, notes } = await detect(bin)
+    assert.equal(isSelected, false)
+    assert.match(
+      notes.join(),
+      /has no volume claim gridnode; select it with --scheduler kubernetes/,
+    )
+    assert.equal((await detect(bin, true)).isSelected, true)
+  },
+)
 
-t('a prepared cluster gets its context and its most common architecture', async (ctx) => {
-  const cases = `${hasContext} *claims*) echo Bound ;; *nodes*) echo amd64 arm64 arm64 ;;`
-  const { set } = await detect(kubectlWith(ctx, cases))
-  const { scheduler, attributes } = configWith(set)
-  assert.ok(scheduler.kind === 'kubernetes')
-  const { context, namespace, nodeSelector } = scheduler.driver
-  assert.equal(
-    [context, namespace, nodeSelector, attributes.get('arch')],
-    ['lab', 'jobs', { 'kubernetes.io/arch': 'arm64' }, 'aarch64'],
-  )
-})
+t(
+  "detection writes the cluster's context, namespace and most common architecture to the config",
+  async (ctx) => {
+    const cases = `${hasContext} *claims*) echo Bound ;; *nodes*) echo amd64 arm64 arm64 ;;`
+    const { set } = await detect(kubectlWith(ctx, cases))
+    const { scheduler, attributes } = configWith(set)
+    assert.ok(scheduler.kind === 'kubernetes')
+    const { context, namespace, nodeSelector } = scheduler.driver
+    assert.equal(
+      [context, namespace, nodeSelector, attributes.get('arch')],
+      ['lab', 'jobs', { 'kubernetes.io/arch': 'arm64' }, 'aarch64'],
+    )
+  },
+)
 
 t('a denied permission is distinguished from a cluster that does not respond', async (ctx) => {
   const faults = async (cases: string): Promise<string[]> => {

@@ -29,9 +29,9 @@ function start(ctx: Context, ...args: string[]): Runner {
   return { child, said: () => said, gone }
 }
 
-const t = suite('lock')
+const t = suite('lock on the data directory')
 
-t('refuses a second start and names the first process', async (ctx) => {
+t('refuses a second daemon, and names the process that holds the lock', async (ctx) => {
   const directory = ctx.tmp()
   const first = start(ctx, directory)
   await eventually(() => first.said() === 'locked\n', { unless: exitOf(first.child) })
@@ -46,7 +46,7 @@ t('refuses a second start and names the first process', async (ctx) => {
   assert.equal(second.child.exitCode, 3)
 })
 
-t('is taken over after kill -9, and after a release', async (ctx) => {
+t('can be acquired again after its holder is killed with kill -9 or releases it', async (ctx) => {
   const directory = ctx.tmp()
   for (let round = 0; round < 3; round++) {
     const holder = start(ctx, directory)

@@ -6,7 +6,7 @@ import { fillDirectory } from '../../../node/site/new-directory.ts'
 import { Problem } from '../../../node/system/failure.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('a new directory')
+const t = suite("creating a site's data directory")
 const occupied = (names: readonly string[]) => new Problem('exists', `has ${names.join()}`)
 
 async function build(building: string): Promise<void> {
@@ -14,7 +14,7 @@ async function build(building: string): Promise<void> {
   writeFileSync(join(building, 'gridnode.toml'), '')
 }
 
-t('a mount point is filled in place', async (ctx) => {
+t('an empty mount point is populated without being replaced', async (ctx) => {
   const directory = ctx.tmp()
   mkdirSync(join(directory, 'lost+found'))
   const { ino } = statSync(directory)
@@ -36,19 +36,22 @@ t('a failure leaves nothing behind, even after some files were moved', async (ct
   assert.equal([readdirSync(empty), existsSync(fresh)], [[], false])
 })
 
-t('the files of a killed attempt are replaced, and no others', async (ctx) => {
-  const directory = ctx.tmp()
-  for (const path of ['.unfinished/site/db', 'keys/old']) {
-    mkdirSync(join(directory, path), { recursive: true })
-  }
-  await assert.rejects(fillDirectory(directory, occupied, build), /has keys/)
-  writeFileSync(join(directory, '.unfinished/moving'), 'keys\ndb')
-  await fillDirectory(directory, occupied, build)
-  assert.equal(readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort(), [
-    'gridnode.toml',
-    'keys',
-  ])
-})
+t(
+  'a retry replaces the files of a killed attempt, but refuses to replace other files',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    for (const path of ['.unfinished/site/db', 'keys/old']) {
+      mkdirSync(join(directory, path), { recursive: true })
+    }
+    await assert.rejects(fillDirectory(directory, occupied, build), /has keys/)
+    writeFileSync(join(directory, '.unfinished/moving'), 'keys\ndb')
+    await fillDirectory(directory, occupied, build)
+    assert.equal(readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort(), [
+      'gridnode.toml',
+      'keys',
+    ])
+  },
+)
 
 t('a concurrent second attempt is refused', async (ctx) => {
   const directory = ctx.tmp()

@@ -34,7 +34,7 @@ import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { listen } from './sponsor.ts'
 
-const t = suite('recover')
+const t = suite('ledger recover and ledger rotate')
 const site = 'site-a.example'
 
 async function founded(ctx: Context): Promise<string> {
@@ -62,7 +62,7 @@ async function mark(directory: string): Promise<void> {
 }
 
 t(
-  'recover starts a new epoch with new keys, moves the mark to it, and can be repeated',
+  'recover starts a new ledger epoch with new keys, updates the high-water mark, and can be repeated',
   async (ctx) => {
     const directory = await founded(ctx)
     await mark(directory)
@@ -92,7 +92,7 @@ t(
 )
 
 t(
-  'an older database imports the epochs opened since, and no epoch is signed twice',
+  'recover on a restored database imports the epochs started since the backup, and signs none twice',
   async (ctx) => {
     const directory = await founded(ctx)
     const db = join(directory, 'db')
@@ -114,7 +114,7 @@ t(
   },
 )
 
-t('reuses the keys and the signed note of an interrupted run', async (ctx) => {
+t('recover reuses the keys that an interrupted run created', async (ctx) => {
   const directory = await founded(ctx)
   await recover({ directory })
   const ring = join(directory, 'keys', 'e3')
@@ -130,7 +130,7 @@ t('reuses the keys and the signed note of an interrupted run', async (ctx) => {
 })
 
 t(
-  'after an interruption that follows the note, the next run opens the following epoch',
+  'if recover is interrupted after signing a new epoch, the next run starts the epoch after it',
   async (ctx) => {
     const directory = await founded(ctx)
     const copy = `${directory}.copy`
@@ -199,25 +199,28 @@ t('a lost database is rebuilt from an export', async (ctx) => {
   assert.equal([head.epoch, head.frontier.size], [3, 4])
 })
 
-t('rotate replaces two keys within the epoch, once for each run', async (ctx) => {
-  const directory = await founded(ctx)
-  const first = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
-  assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e1.1'))
-  const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  assert.equal([second.epoch, second.keys.log], [1, first.log])
-  assert.ok(second.keys.statement !== first.statement && second.keys.witness !== first.witness)
-  assert.equal(
-    toHex(readNamedKeys(directory, second.keys).statement.publicKey),
-    second.keys.statement,
-  )
-  // The stolen keys may be removed.
-  rmSync(keyPath(directory, 'statement'))
-  rmSync(keyPath(directory, 'witness'))
-  assert.ok(readNamedKeys(directory, second.keys))
-  assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e1.2'))
-  assert.equal((await recover({ directory })).epoch, 2)
-  assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e2.1'))
-})
+t(
+  'each run of rotate replaces the statement and witness keys without starting a new epoch',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const first = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
+    assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e1.1'))
+    const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
+    assert.equal([second.epoch, second.keys.log], [1, first.log])
+    assert.ok(second.keys.statement !== first.statement && second.keys.witness !== first.witness)
+    assert.equal(
+      toHex(readNamedKeys(directory, second.keys).statement.publicKey),
+      second.keys.statement,
+    )
+    // The stolen keys may be removed.
+    rmSync(keyPath(directory, 'statement'))
+    rmSync(keyPath(directory, 'witness'))
+    assert.ok(readNamedKeys(directory, second.keys))
+    assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e1.2'))
+    assert.equal((await recover({ directory })).epoch, 2)
+    assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e2.1'))
+  },
+)
 
 t("rotate fails with advice if it cannot list all of this site's counterparties", async (ctx) => {
   const directory = await founded(ctx)
@@ -233,18 +236,21 @@ t("rotate fails with advice if it cannot list all of this site's counterparties"
   await assert.rejects(rotate({ directory }), /gridnode ledger recover/)
 })
 
-t('a rotation that was interrupted after its note is completed by the next run', async (ctx) => {
-  const directory = await founded(ctx)
-  const copy = `${directory}.copy`
-  cpSync(directory, copy, { recursive: true })
-  await rotate({ directory })
-  cpSync(join(directory, 'keys', 'e1.1'), join(copy, 'keys', 'e1.1'), { recursive: true })
-  assert.equal((await rotate({ directory: copy })).keys, join(copy, 'keys', 'e1.1'))
-  const of = (at: string) => read(at, (view) => view.get('ledgerMembers', site)!.keys)
-  assert.equal(await of(copy), await of(directory))
-})
+t(
+  'if rotate is interrupted after signing the key change, the next run completes that change',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const copy = `${directory}.copy`
+    cpSync(directory, copy, { recursive: true })
+    await rotate({ directory })
+    cpSync(join(directory, 'keys', 'e1.1'), join(copy, 'keys', 'e1.1'), { recursive: true })
+    assert.equal((await rotate({ directory: copy })).keys, join(copy, 'keys', 'e1.1'))
+    const of = (at: string) => read(at, (view) => view.get('ledgerMembers', site)!.keys)
+    assert.equal(await of(copy), await of(directory))
+  },
+)
 
-t('a key rotation that the database has lost takes effect again in the next epoch', async (ctx) => {
+t('recover applies key rotations that are missing from a restored database', async (ctx) => {
   const directory = await founded(ctx)
   const db = join(directory, 'db')
   cpSync(db, `${db}.old`, { recursive: true })

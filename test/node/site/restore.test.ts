@@ -28,7 +28,7 @@ import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { listen } from './sponsor.ts'
 
-const t = suite('restore')
+const t = suite('restoring a site from a backup')
 const site = 'site-a.example'
 
 async function backedUp(ctx: Context) {
@@ -74,46 +74,52 @@ t('fills an empty mount point, fixes modes, and stores no root key', async (ctx)
   assert.equal([keyPath(directory, 'root'), join(backup, 'keys/e2')].filter(existsSync), [])
 })
 
-t('refuses a running site, a newer database, another site and a wrong key', async (ctx) => {
-  const [own, other] = [await backedUp(ctx), await backedUp(ctx)]
-  const lock = acquireLock(own.directory)
-  await assert.rejects(restore({ ...own, replace: true }), /is already running on/)
-  lock.release()
-  const before = readdirSync(own.directory)
-  await assert.rejects(restore(own), /is not older than the backup .* add --replace/)
-  await assert.rejects(restore({ ...other, directory: own.directory }), /keys of different sites/)
-  await assert.rejects(
-    restore({ ...own, rootKey: other.rootKey, replace: true }),
-    /this is not the root key of site-a\.example/,
-  )
-  await assert.rejects(restore({ ...own, rootKey: undefined }), /--root-key FILE/)
-  await assert.rejects(restore({ ...own, backup: ctx.tmp() }), /not a complete backup/)
-  const used = ctx.tmp()
-  writeFileSync(join(used, 'thesis.tex'), '')
-  await assert.rejects(restore({ ...own, directory: used }), /not empty \(it contains thesis/)
-  assert.equal(readdirSync(own.directory), before)
-  assert.equal(await epochAtStart(own.directory), 1)
-})
-
-t('replaces a damaged database, keeps it, and signs no epoch twice', async (ctx) => {
-  const own = await backedUp(ctx)
-  const { directory } = own
-  await recover(own)
-  const note = readFileSync(join(directory, 'keys/e2/renewal'), 'utf8')
-  await assert.rejects(restore(own), /epoch 2, .* is not older than the backup \(epoch 1,/)
-  writeFileSync(join(directory, 'db/CURRENT'), 'damaged')
-  assert.ok(readLastBackup(directory))
-  const { replaced = '' } = await restore(own)
-  assert.equal(await epochAtStart(directory), 3)
-  assert.equal(readFileSync(join(directory, 'keys/e2/renewal'), 'utf8'), note)
-  assert.equal(readFileSync(join(replaced, 'db/CURRENT'), 'utf8'), 'damaged')
-  assert.equal(readLastBackup(directory), undefined)
-  await restore({ ...own, replace: true })
-  assert.equal(await epochAtStart(directory), 4)
-})
+t(
+  'refuses if the daemon runs, the database is newer, the site differs or the root key is wrong',
+  async (ctx) => {
+    const [own, other] = [await backedUp(ctx), await backedUp(ctx)]
+    const lock = acquireLock(own.directory)
+    await assert.rejects(restore({ ...own, replace: true }), /is already running on/)
+    lock.release()
+    const before = readdirSync(own.directory)
+    await assert.rejects(restore(own), /is not older than the backup .* add --replace/)
+    await assert.rejects(restore({ ...other, directory: own.directory }), /keys of different sites/)
+    await assert.rejects(
+      restore({ ...own, rootKey: other.rootKey, replace: true }),
+      /this is not the root key of site-a\.example/,
+    )
+    await assert.rejects(restore({ ...own, rootKey: undefined }), /--root-key FILE/)
+    await assert.rejects(restore({ ...own, backup: ctx.tmp() }), /not a complete backup/)
+    const used = ctx.tmp()
+    writeFileSync(join(used, 'thesis.tex'), '')
+    await assert.rejects(restore({ ...own, directory: used }), /not empty \(it contains thesis/)
+    assert.equal(readdirSync(own.directory), before)
+    assert.equal(await epochAtStart(own.directory), 1)
+  },
+)
 
 t(
-  'after an interruption at any move, the site cannot start and restore can be repeated',
+  'replaces a damaged database, saves a copy of it, and signs no ledger epoch twice',
+  async (ctx) => {
+    const own = await backedUp(ctx)
+    const { directory } = own
+    await recover(own)
+    const note = readFileSync(join(directory, 'keys/e2/renewal'), 'utf8')
+    await assert.rejects(restore(own), /epoch 2, .* is not older than the backup \(epoch 1,/)
+    writeFileSync(join(directory, 'db/CURRENT'), 'damaged')
+    assert.ok(readLastBackup(directory))
+    const { replaced = '' } = await restore(own)
+    assert.equal(await epochAtStart(directory), 3)
+    assert.equal(readFileSync(join(directory, 'keys/e2/renewal'), 'utf8'), note)
+    assert.equal(readFileSync(join(replaced, 'db/CURRENT'), 'utf8'), 'damaged')
+    assert.equal(readLastBackup(directory), undefined)
+    await restore({ ...own, replace: true })
+    assert.equal(await epochAtStart(directory), 4)
+  },
+)
+
+t(
+  'if interrupted while moving files, leaves a site that cannot start, and can be repeated',
   async (ctx) => {
     const own = await backedUp(ctx)
     const whole = ctx.tmp()

@@ -24,7 +24,7 @@ import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { MiB, openSpool } from './sites.ts'
 
-const t = suite('staging/chunk-store')
+const t = suite('chunk store for staged files')
 
 function open(
   ctx: Context,
@@ -216,7 +216,7 @@ t('garbage collection spares chunks that are used while it runs', async (ctx) =>
   }
 })
 
-t('garbage collection spares the chunks of an owner that is added meanwhile', async (ctx) => {
+t('garbage collection spares chunks that gain a reference while it runs', async (ctx) => {
   let now = Date.now()
   const store = await open(ctx, ctx.tmp(), { graceMs: 1_000, now: () => now })
   const hashes: Hash[] = []
@@ -233,26 +233,29 @@ t('garbage collection spares the chunks of an owner that is added meanwhile', as
   }
 })
 
-t('a chunk is counted once, whether the worker or the store writes it', async (ctx) => {
-  const directory = ctx.tmp()
-  const store = await open(ctx, directory)
-  let [isAvailable, kept] = [true, 0]
-  store.useSmallChunkWorker({
-    keep: async (request) => ++kept > 0 && isAvailable && writeChunk(request),
-    read: async (request) => readChunk(request),
-  })
-  const [a, tiny] = [await put(store, large('a')), await put(store, 'tiny')]
-  await Promise.all([put(store, large('a')), put(store, large('b')), put(store, large('b'))])
-  isAvailable = false
-  const c = await put(store, large('c'))
-  assert.equal([kept, store.usage().chunks, store.usage().bytes], [3, 4, 15_004])
-  const read = await store.readSmall([c, tiny, a])
-  assert.equal(
-    read.map((one) => String(one && Buffer.from(one))),
-    [large('c'), 'tiny', large('a')],
-  )
-  assert.equal(filesIn(join(directory, 'partial')), [])
-})
+t(
+  'a chunk adds to the disk usage once, whether the worker thread or the main thread writes it',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const store = await open(ctx, directory)
+    let [isAvailable, kept] = [true, 0]
+    store.useSmallChunkWorker({
+      keep: async (request) => ++kept > 0 && isAvailable && writeChunk(request),
+      read: async (request) => readChunk(request),
+    })
+    const [a, tiny] = [await put(store, large('a')), await put(store, 'tiny')]
+    await Promise.all([put(store, large('a')), put(store, large('b')), put(store, large('b'))])
+    isAvailable = false
+    const c = await put(store, large('c'))
+    assert.equal([kept, store.usage().chunks, store.usage().bytes], [3, 4, 15_004])
+    const read = await store.readSmall([c, tiny, a])
+    assert.equal(
+      read.map((one) => String(one && Buffer.from(one))),
+      [large('c'), 'tiny', large('a')],
+    )
+    assert.equal(filesIn(join(directory, 'partial')), [])
+  },
+)
 
 t('adds files of every size, with the executable bit', async (ctx) => {
   const directory = ctx.tmp()

@@ -11,7 +11,7 @@ import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-pattern
 import { assert, suite, type Context } from '../../harness.ts'
 import { MiB, openSite, plant, tranche } from './sites.ts'
 
-const t = suite('staging/collect-parts')
+const t = suite('collecting task outputs in batches')
 
 async function openTask(ctx: Context) {
   const { store } = await openSite(ctx)
@@ -40,41 +40,37 @@ async function openTask(ctx: Context) {
   return { small, directory, both, store, spool }
 }
 
-t(
-  'collecting in parts produces the same tree as the general path, including large files',
-  async (ctx) => {
-    const { small, directory, both, store } = await openTask(ctx)
-    const files: Record<string, string | null> = {
-      '.gridnode/stdout': 'x'.repeat(100_000),
-      '.gridnode/stderr': '',
-      'none/empty': null,
-      'large.bin': 'y'.repeat(5 * MiB),
-      'other/z': 'not wanted',
-    }
-    for (let at = 0; at < 1_500; at++)
-      files[`out/${at % 7}/${at}.txt`] = at % 5 === 0 ? '' : `${at}`
-    plant(directory, files)
-    let parts = 0
-    const counted = {
-      ...small,
-      part: (request: Parameters<SmallFiles['part']>[0]) => {
-        parts += request.isOver ? 0 : 1
-        return small.part(request)
-      },
-    }
-    const { parts: collected, thorough } = await both(['out/', 'none/', '*.bin', 'absent'], counted)
-    assert.equal(collected, thorough)
-    assert.equal(collected?.manifest.files.length, 1_503)
-    assert.equal(collected?.missing, ['absent'])
-    assert.equal(parts, 3)
-    for (const { chunks } of collected!.manifest.files) {
-      for (const hash of chunks) assert.ok(await store.has(hash))
-    }
-  },
-)
+t('produces the same file tree as unbatched collection, including large files', async (ctx) => {
+  const { small, directory, both, store } = await openTask(ctx)
+  const files: Record<string, string | null> = {
+    '.gridnode/stdout': 'x'.repeat(100_000),
+    '.gridnode/stderr': '',
+    'none/empty': null,
+    'large.bin': 'y'.repeat(5 * MiB),
+    'other/z': 'not wanted',
+  }
+  for (let at = 0; at < 1_500; at++) files[`out/${at % 7}/${at}.txt`] = at % 5 === 0 ? '' : `${at}`
+  plant(directory, files)
+  let parts = 0
+  const counted = {
+    ...small,
+    part: (request: Parameters<SmallFiles['part']>[0]) => {
+      parts += request.isOver ? 0 : 1
+      return small.part(request)
+    },
+  }
+  const { parts: collected, thorough } = await both(['out/', 'none/', '*.bin', 'absent'], counted)
+  assert.equal(collected, thorough)
+  assert.equal(collected?.manifest.files.length, 1_503)
+  assert.equal(collected?.missing, ['absent'])
+  assert.equal(parts, 3)
+  for (const { chunks } of collected!.manifest.files) {
+    for (const hash of chunks) assert.ok(await store.has(hash))
+  }
+})
 
 t(
-  'a directory with a link is left entirely to the general path, and no handle leaks',
+  'a directory with a symbolic link falls back to unbatched collection, and leaks no file descriptor',
   async (ctx) => {
     const { directory, both, spool } = await openTask(ctx)
     plant(directory, { a: '1', 'b/c': '2', '.gridnode/stdout': '' })

@@ -30,7 +30,7 @@ import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-pattern
 import { assert, suite, type Context } from '../../harness.ts'
 import { MiB, openSite, plant, tranche } from './sites.ts'
 
-const t = suite('staging/small-files')
+const t = suite('worker thread for staging small files')
 
 function spoolIn(ctx: Context): { root: { fd: number }; spool: string } {
   const spool = ctx.tmp()
@@ -46,7 +46,7 @@ const text = (path: string, content: string, mode = 0o644): SmallFile => ({
 })
 const streams = { '.gridnode/stdout': 'said\n', '.gridnode/stderr': '' }
 
-t('collects the same tree as the general path', async (ctx) => {
+t('collects the same output tree as the main thread', async (ctx) => {
   const { store } = await openSite(ctx)
   const { root, spool } = spoolIn(ctx)
   const trees: Readonly<Record<string, string | null>>[] = [
@@ -82,7 +82,7 @@ t('collects the same tree as the general path', async (ctx) => {
   }
 })
 
-t('leaves large and special files to the general path', (ctx) => {
+t('leaves directories with large or special files to the main thread', (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const planted: ((directory: string) => void)[] = [
     (at) => symlinkSync('/etc/passwd', join(at, 'link')),
@@ -115,7 +115,7 @@ t('leaves large and special files to the general path', (ctx) => {
   }
 })
 
-t('populates only new directories, each task with its own files', (ctx) => {
+t("populates only task directories that do not exist yet, each with that task's files", (ctx) => {
   const { root, spool } = spoolIn(ctx)
   plant(join(spool, tranche, '1'), { before: 'somebody' })
   const files = [text('in/data', 'shared'), text('.gridnode/script', '#!/bin/sh\n', 0o700)]
@@ -197,19 +197,22 @@ t('every request to the worker thread completes, even if the thread has exited',
   assert.equal(lost, [])
 })
 
-t('the store handles a few chunks itself until other work starts the thread', async (ctx) => {
-  const { root, spool } = spoolIn(ctx)
-  const small = openSmallFiles(root, (cause) => assert.equal(cause, undefined))
-  ctx.after(() => small.close())
-  writeFileSync(join(spool, 'chunk'), 'x')
-  const read = () => small.read({ path: join(spool, 'chunk'), hash: sha256Hex('x') })
-  const left = Array.from({ length: 199 }, () => undefined)
-  assert.equal(await Promise.all(left.map(read)), left)
-  await small.remove(tranche, [0])
-  assert.equal((await read())?.length, 1)
-})
+t(
+  'a few chunk reads do not start the thread, but use it once other work has started it',
+  async (ctx) => {
+    const { root, spool } = spoolIn(ctx)
+    const small = openSmallFiles(root, (cause) => assert.equal(cause, undefined))
+    ctx.after(() => small.close())
+    writeFileSync(join(spool, 'chunk'), 'x')
+    const read = () => small.read({ path: join(spool, 'chunk'), hash: sha256Hex('x') })
+    const left = Array.from({ length: 199 }, () => undefined)
+    assert.equal(await Promise.all(left.map(read)), left)
+    await small.remove(tranche, [0])
+    assert.equal((await read())?.length, 1)
+  },
+)
 
-t("reports the thread's exit once, and then leaves all work to the general path", async (ctx) => {
+t("reports the thread's exit once, and then leaves all work to the main thread", async (ctx) => {
   const lost: unknown[] = []
   const small = openSmallFiles(spoolIn(ctx).root, (cause) => lost.push(cause))
   ctx.after(() => small.close())

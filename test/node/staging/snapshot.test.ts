@@ -13,7 +13,7 @@ import { randomBytes } from '../../seed.ts'
 import { MiB, openSite, plant, type Site } from './sites.ts'
 import { snapshot, type SnapshotInput } from './snapshot.ts'
 
-const t = suite('staging/snapshot')
+const t = suite("snapshot of a job's input files")
 
 async function take(site: Site, base: string, inputs: readonly SnapshotInput[]): Promise<Manifest> {
   const options = { store: site.store, owner: 'job', base, inputs, bytesMax: 64 * MiB }
@@ -100,22 +100,25 @@ t('all paths that cannot be inputs are reported in one error', async (ctx) => {
   assert.equal(await site.store.owners(), [])
 })
 
-t('rejects a path below a file, and a reserved name', async (ctx) => {
-  const [site, base] = [await openSite(ctx), ctx.tmp()]
-  plant(base, { a: '1', b: '2', '.gridnode/x': '' })
-  const refused = (inputs: SnapshotInput[], pattern: RegExp): Promise<Error> =>
-    assert.rejects(take(site, base, inputs), pattern)
-  await refused(
-    [
-      { from: 'a', to: 'f' },
-      { from: 'b', to: 'f/g' },
-    ],
-    /"f\/g" conflicts with the file or empty directory "f"/,
-  )
-  await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
-  await refused([{ from: '.gridnode/x' }], /is reserved for gridnode/)
-  await refused([{ from: '/dev/null' }], /is neither a file nor a directory/)
-})
+t(
+  'rejects an input whose destination is below a file, or that uses the reserved name .gridnode',
+  async (ctx) => {
+    const [site, base] = [await openSite(ctx), ctx.tmp()]
+    plant(base, { a: '1', b: '2', '.gridnode/x': '' })
+    const refused = (inputs: SnapshotInput[], pattern: RegExp): Promise<Error> =>
+      assert.rejects(take(site, base, inputs), pattern)
+    await refused(
+      [
+        { from: 'a', to: 'f' },
+        { from: 'b', to: 'f/g' },
+      ],
+      /"f\/g" conflicts with the file or empty directory "f"/,
+    )
+    await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
+    await refused([{ from: '.gridnode/x' }], /is reserved for gridnode/)
+    await refused([{ from: '/dev/null' }], /is neither a file nor a directory/)
+  },
+)
 
 t('inputs above the size limit are rejected before they are stored', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]

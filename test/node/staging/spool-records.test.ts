@@ -12,7 +12,7 @@ import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { openSpool } from './sites.ts'
 
-const t = suite('the records of the spool')
+const t = suite('database records of the chunk store')
 
 async function openDatabase(ctx: Context, directory = join(ctx.tmp(), 'db')): Promise<Store> {
   const database = await openStore(directory)
@@ -46,19 +46,22 @@ function filesIn(directory: string): string[] {
     .map(({ name }) => name)
 }
 
-t('a small result needs no file, and is durable with the next commit', async (ctx) => {
-  const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
-  const { store, put } = await open(ctx, { directory, database })
-  await store.retain('result-1', [sha256Hex('hello')])
-  const hash = await put('hello')
-  await store.commit([{ table: 'timers', key: 'step', value: 1 }])
-  assert.equal(filesIn(directory), [])
-  const again = await open(ctx, { database: await copyOf(ctx, database) })
-  assert.equal(await again.later().gc(), { chunks: 0, bytes: 0 })
-  assert.equal(String(await again.store.read(hash)), 'hello')
-})
+t(
+  'a small result is stored in the database instead of a file, and is durable with the next commit',
+  async (ctx) => {
+    const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
+    const { store, put } = await open(ctx, { directory, database })
+    await store.retain('result-1', [sha256Hex('hello')])
+    const hash = await put('hello')
+    await store.commit([{ table: 'timers', key: 'step', value: 1 }])
+    assert.equal(filesIn(directory), [])
+    const again = await open(ctx, { database: await copyOf(ctx, database) })
+    assert.equal(await again.later().gc(), { chunks: 0, bytes: 0 })
+    assert.equal(String(await again.store.read(hash)), 'hello')
+  },
+)
 
-t('concurrent changes of owners retain the same chunks as a model', async (ctx) => {
+t('concurrent retain and release calls keep the same chunks as a reference model', async (ctx) => {
   const database = await openDatabase(ctx)
   const { store, put, later } = await open(ctx, { database })
   const hashes = await Promise.all(Array.from({ length: 1_500 }, (_, i) => put(`chunk ${i}`)))
@@ -109,7 +112,7 @@ t('trimming removes discarded chunks and the oldest cached ones', async (ctx) =>
   assert.equal(found, [false, true, true])
 })
 
-t('a discarded chunk that an upload has found is cached again', async (ctx) => {
+t('a chunk marked for deletion stays cached if a later lookup finds it', async (ctx) => {
   const { store, put, later } = await open(ctx)
   const hash = await put('purged')
   await store.retain('result-1', [hash])
@@ -119,56 +122,62 @@ t('a discarded chunk that an upload has found is cached again', async (ctx) => {
   assert.ok(await store.has(hash))
 })
 
-t('startup and garbage collection read no record of a retained job', async (ctx) => {
-  const readsWith = async (jobs: number): Promise<number> => {
-    const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
-    const first = await open(ctx, { directory, database })
-    const addJob = async (_: unknown, job: number): Promise<unknown> =>
-      first.store.retain(`result-${job}`, [await first.put(`${job}`, job % 2 === 0 ? 5_000 : 0)])
-    await Promise.all(Array.from({ length: jobs }, addJob))
-    await first.store.close()
-    let reads = 0
-    const counted: SpoolDatabase = {
-      commit: database.commit,
-      get: (table, key) => (reads++, database.get(table, key)),
-      async *range(table, from, to) {
-        for await (const record of database.range(table, from, to)) yield (reads++, record)
-      },
+t(
+  'the database reads of startup and garbage collection do not grow with the number of retained jobs',
+  async (ctx) => {
+    const readsWith = async (jobs: number): Promise<number> => {
+      const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
+      const first = await open(ctx, { directory, database })
+      const addJob = async (_: unknown, job: number): Promise<unknown> =>
+        first.store.retain(`result-${job}`, [await first.put(`${job}`, job % 2 === 0 ? 5_000 : 0)])
+      await Promise.all(Array.from({ length: jobs }, addJob))
+      await first.store.close()
+      let reads = 0
+      const counted: SpoolDatabase = {
+        commit: database.commit,
+        get: (table, key) => (reads++, database.get(table, key)),
+        async *range(table, from, to) {
+          for await (const record of database.range(table, from, to)) yield (reads++, record)
+        },
+      }
+      const { store, later } = await open(ctx, { directory, database: counted })
+      await store.release('result-0')
+      assert.equal(await later().gc(), { chunks: 1, bytes: 5_000 })
+      assert.equal(await store.owners(3).then(({ length }) => length), 3)
+      await store.close()
+      return reads
     }
-    const { store, later } = await open(ctx, { directory, database: counted })
-    await store.release('result-0')
-    assert.equal(await later().gc(), { chunks: 1, bytes: 5_000 })
-    assert.equal(await store.owners(3).then(({ length }) => length), 3)
-    await store.close()
-    return reads
-  }
-  assert.equal(await readsWith(100), await readsWith(10))
-})
+    assert.equal(await readsWith(100), await readsWith(10))
+  },
+)
 
-t('the search for orphans reaches every owner', async (ctx) => {
+t('the paged scan of chunk owners visits every owner and then starts over', async (ctx) => {
   const { store, put } = await open(ctx)
   for (const owner of 'abc') await store.retain(owner, [await put('x')])
   const next = () => store.owners(2)
   assert.equal([await next(), await next(), await next()], [['a', 'b'], ['c'], ['a', 'b']])
 })
 
-t('after a restore, the totals follow the files that exist', async (ctx) => {
-  const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
-  const { store, put } = await open(ctx, { directory, database })
-  const [lost, kept] = [await put('lost', 5_000), await put('kept', 6_000)]
-  await store.retain('result-1', [lost, kept])
-  await store.commit([])
-  const backup = await copyOf(ctx, database)
-  await put('newer', 8_000)
-  await store.close()
-  rmSync(join(directory, 'chunks', lost.slice(0, 2)), { recursive: true })
-  const restored = await open(ctx, { directory, database: backup })
-  await eventually(() => restored.store.usage().bytes === 14_000)
-  assert.equal(await restored.later().gc(), { chunks: 1, bytes: 8_000 })
-  assert.equal(filesIn(join(directory, 'chunks')), [kept])
-})
+t(
+  'after a database restore, the disk usage is recomputed from the existing chunk files',
+  async (ctx) => {
+    const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
+    const { store, put } = await open(ctx, { directory, database })
+    const [lost, kept] = [await put('lost', 5_000), await put('kept', 6_000)]
+    await store.retain('result-1', [lost, kept])
+    await store.commit([])
+    const backup = await copyOf(ctx, database)
+    await put('newer', 8_000)
+    await store.close()
+    rmSync(join(directory, 'chunks', lost.slice(0, 2)), { recursive: true })
+    const restored = await open(ctx, { directory, database: backup })
+    await eventually(() => restored.store.usage().bytes === 14_000)
+    assert.equal(await restored.later().gc(), { chunks: 1, bytes: 8_000 })
+    assert.equal(filesIn(join(directory, 'chunks')), [kept])
+  },
+)
 
-t('the files of retained chunks are found when they are copied back', async (ctx) => {
+t('missing chunk files are found again after they are copied back into the store', async (ctx) => {
   const [directory, saved] = [ctx.tmp(), ctx.tmp()]
   const { store, put } = await open(ctx, { directory })
   const [a, b] = [await put('a', 5_000), await put('b', 6_000)]
@@ -181,55 +190,61 @@ t('the files of retained chunks are found when they are copied back', async (ctx
   assert.equal(store.usage().bytes, 11_000)
 })
 
-t('a lookup does not remove the file that is replacing a truncated one', async (ctx) => {
-  const directory = ctx.tmp()
-  const hash = sha256Hex('a'.padEnd(5_000))
-  mkdirSync(join(directory, 'chunks', hash.slice(0, 2)), { recursive: true })
-  writeFileSync(join(directory, 'chunks', hash.slice(0, 2), hash), 'a')
-  const { store, put } = await open(ctx, { directory })
-  store.useSmallChunkWorker({
-    keep: async (request) => writeChunk(request) && (await store.has(hash), true),
-    read: () => Promise.resolve(undefined),
-  })
-  await put('a', 5_000)
-  assert.equal([(await store.read(hash))?.length, store.usage().bytes], [5_000, 5_000])
-})
+t(
+  'a concurrent lookup does not delete the new file that replaces a truncated chunk',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const hash = sha256Hex('a'.padEnd(5_000))
+    mkdirSync(join(directory, 'chunks', hash.slice(0, 2)), { recursive: true })
+    writeFileSync(join(directory, 'chunks', hash.slice(0, 2), hash), 'a')
+    const { store, put } = await open(ctx, { directory })
+    store.useSmallChunkWorker({
+      keep: async (request) => writeChunk(request) && (await store.has(hash), true),
+      read: () => Promise.resolve(undefined),
+    })
+    await put('a', 5_000)
+    assert.equal([(await store.read(hash))?.length, store.usage().bytes], [5_000, 5_000])
+  },
+)
 
-t('the spool of a released version is imported, even after a crash at any commit', async (ctx) => {
-  const original = ctx.tmp()
-  const write = (text: string): Hash => {
-    const hash = sha256Hex(text)
-    mkdirSync(join(original, 'chunks', hash.slice(0, 2)), { recursive: true })
-    writeFileSync(join(original, 'chunks', hash.slice(0, 2), hash), text)
-    return hash
-  }
-  const [a, b, c] = [write('a'), write('b'), write('c'), write('unowned')]
-  mkdirSync(join(original, 'owners'))
-  writeFileSync(join(original, 'owners', 'result-1'), `${a}\n${sha256Hex('not fetched')}\n`)
-  writeFileSync(join(original, 'owners', 'result-1~2'), `${b}\n`)
-  writeFileSync(join(original, 'owners', 'job-2'), `${b}\n${c}\nabc`)
-  for (let commits = 0, isComplete = false; !isComplete; commits++) {
-    const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
-    cpSync(original, directory, { recursive: true })
-    let left = commits
-    const commit: Store['commit'] = (writes) =>
-      left-- > 0 ? database.commit(writes) : Promise.reject(new Error('killed'))
-    const logged = new Set<string>()
-    const log = (text: string): void => void logged.add(text)
-    const logger = { info: log, warn: log }
-    isComplete = await open(ctx, { directory, database: { ...database, commit }, logger }).then(
-      () => true,
-      () => false,
-    )
-    assert.equal(logged, new Set(['indexing the spool', 'skipped invalid chunk hashes']))
-    const { store, later } = await open(ctx, { directory, database })
-    assert.equal(await later().gc(), { chunks: 1, bytes: 7 })
-    assert.equal(String(await store.read(a)), 'a')
-    await store.release('result-1')
-    assert.equal(await later().gc(), { chunks: 1, bytes: 1 })
-    assert.equal([await store.has(b), await store.has(c)], [true, true])
-    assert.ok(!existsSync(join(directory, 'owners', 'result-1~2')))
-    await store.release('job-2')
-    assert.equal([await later().gc(), store.usage().bytes], [{ chunks: 2, bytes: 2 }, 0])
-  }
-})
+t(
+  'the spool of an older gridnode version is imported, even after a crash at any commit',
+  async (ctx) => {
+    const original = ctx.tmp()
+    const write = (text: string): Hash => {
+      const hash = sha256Hex(text)
+      mkdirSync(join(original, 'chunks', hash.slice(0, 2)), { recursive: true })
+      writeFileSync(join(original, 'chunks', hash.slice(0, 2), hash), text)
+      return hash
+    }
+    const [a, b, c] = [write('a'), write('b'), write('c'), write('unowned')]
+    mkdirSync(join(original, 'owners'))
+    writeFileSync(join(original, 'owners', 'result-1'), `${a}\n${sha256Hex('not fetched')}\n`)
+    writeFileSync(join(original, 'owners', 'result-1~2'), `${b}\n`)
+    writeFileSync(join(original, 'owners', 'job-2'), `${b}\n${c}\nabc`)
+    for (let commits = 0, isComplete = false; !isComplete; commits++) {
+      const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
+      cpSync(original, directory, { recursive: true })
+      let left = commits
+      const commit: Store['commit'] = (writes) =>
+        left-- > 0 ? database.commit(writes) : Promise.reject(new Error('killed'))
+      const logged = new Set<string>()
+      const log = (text: string): void => void logged.add(text)
+      const logger = { info: log, warn: log }
+      isComplete = await open(ctx, { directory, database: { ...database, commit }, logger }).then(
+        () => true,
+        () => false,
+      )
+      assert.equal(logged, new Set(['indexing the spool', 'skipped invalid chunk hashes']))
+      const { store, later } = await open(ctx, { directory, database })
+      assert.equal(await later().gc(), { chunks: 1, bytes: 7 })
+      assert.equal(String(await store.read(a)), 'a')
+      await store.release('result-1')
+      assert.equal(await later().gc(), { chunks: 1, bytes: 1 })
+      assert.equal([await store.has(b), await store.has(c)], [true, true])
+      assert.ok(!existsSync(join(directory, 'owners', 'result-1~2')))
+      await store.release('job-2')
+      assert.equal([await later().gc(), store.usage().bytes], [{ chunks: 2, bytes: 2 }, 0])
+    }
+  },
+)

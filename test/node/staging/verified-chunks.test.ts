@@ -5,7 +5,7 @@ import { openCheckedChunks } from '../../../node/staging/spool/verified-chunks.t
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('staging/checked-chunks')
+const t = suite('cache of verified chunks')
 const file = { ino: 7, mtimeMs: 1_000, ctimeMs: 1_001 }
 
 t('a chunk counts as verified for ten minutes, while its file is unchanged', () => {

@@ -27,7 +27,7 @@ import { randomBytes } from '../../seed.ts'
 import { MiB, openSite, plant, tranche, type Site } from './sites.ts'
 import { snapshot } from './snapshot.ts'
 
-const t = suite('staging/workspace')
+const t = suite('task directories')
 
 async function manifestOf(
   ctx: Context,
@@ -52,7 +52,7 @@ function filesOf(collected: Collected): string[] {
   return collected.manifest.files.map((file) => file.path)
 }
 
-t('places a tree and collects it again as the same manifest', async (ctx) => {
+t('staging in a file tree and collecting it as output produces the same manifest', async (ctx) => {
   const site = await openSite(ctx)
   const big = randomBytes(13 * MiB + 7)
   const manifest = await manifestOf(ctx, site, {
@@ -76,7 +76,7 @@ t('places a tree and collects it again as the same manifest', async (ctx) => {
   assert.equal((await collect(site, directory, '**')).treeHash, collected.treeHash)
 })
 
-t('placing a tree again follows no link that a job has created', async (ctx) => {
+t('staging in a file tree again follows no link that a job has created', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { victim: 'untouched', 'dir/file': 'untouched', linked: 'untouched' })
@@ -110,7 +110,7 @@ t('placing a tree again follows no link that a job has created', async (ctx) => 
   assert.equal(readdirSync(outside).toSorted(), ['dir', 'linked', 'victim'])
 })
 
-t('placement fails on a missing or corrupt chunk, and leaves no new directory', async (ctx) => {
+t('stage-in fails on a missing or corrupt chunk, and leaves no new directory', async (ctx) => {
   const site = await openSite(ctx)
   const manifest = await manifestOf(ctx, site, { a: 'first', b: randomBytes(5 * MiB) })
   const hash = manifest.files[1]?.chunks[1]
@@ -263,32 +263,35 @@ t('the size limit on outputs also applies to sparse files', async (ctx) => {
   )
 })
 
-t('a peek reads the growing output, and no other file', async (ctx) => {
-  const site = await openSite(ctx)
-  const directory = site.workspace.directory(tranche, 0)
-  await site.workspace.place(await manifestOf(ctx, site, {}), directory)
-  const peek = (offset: number, bytesMax = 100): ReturnType<typeof site.workspace.peek> =>
-    site.workspace.peek(directory, 'stdout', { offset, bytesMax })
-  assert.equal((await peek(0)).sizeBytes, 0)
-  plant(directory, { '.gridnode/stdout': 'hello world' })
-  const first = await peek(0, 5)
-  assert.equal(
-    [Buffer.from(first.bytes).toString(), first.offset, first.sizeBytes],
-    ['hello', 5, 11],
-  )
-  assert.equal(Buffer.from((await peek(5)).bytes).toString(), ' world')
-  assert.equal((await peek(11)).bytes.length, 0)
-  assert.equal((await peek(500)).bytes.length, 0)
-  rmSync(join(directory, '.gridnode/stdout'))
-  symlinkSync('/etc/passwd', join(directory, '.gridnode/stdout'))
-  await assert.rejects(peek(0), /no longer the job's output file/)
-  rmSync(join(directory, '.gridnode/stdout'))
-  execFileSync('mkfifo', [join(directory, '.gridnode/stdout')])
-  await assert.rejects(peek(0), /no longer the job's output file/)
-  rmSync(join(directory, '.gridnode'), { recursive: true })
-  symlinkSync('/etc', join(directory, '.gridnode'))
-  await assert.rejects(peek(0), /no longer the job's output file/)
-})
+t(
+  'reading live output returns the growing stdout, but refuses a link or FIFO in its place',
+  async (ctx) => {
+    const site = await openSite(ctx)
+    const directory = site.workspace.directory(tranche, 0)
+    await site.workspace.place(await manifestOf(ctx, site, {}), directory)
+    const peek = (offset: number, bytesMax = 100): ReturnType<typeof site.workspace.peek> =>
+      site.workspace.peek(directory, 'stdout', { offset, bytesMax })
+    assert.equal((await peek(0)).sizeBytes, 0)
+    plant(directory, { '.gridnode/stdout': 'hello world' })
+    const first = await peek(0, 5)
+    assert.equal(
+      [Buffer.from(first.bytes).toString(), first.offset, first.sizeBytes],
+      ['hello', 5, 11],
+    )
+    assert.equal(Buffer.from((await peek(5)).bytes).toString(), ' world')
+    assert.equal((await peek(11)).bytes.length, 0)
+    assert.equal((await peek(500)).bytes.length, 0)
+    rmSync(join(directory, '.gridnode/stdout'))
+    symlinkSync('/etc/passwd', join(directory, '.gridnode/stdout'))
+    await assert.rejects(peek(0), /no longer the job's output file/)
+    rmSync(join(directory, '.gridnode/stdout'))
+    execFileSync('mkfifo', [join(directory, '.gridnode/stdout')])
+    await assert.rejects(peek(0), /no longer the job's output file/)
+    rmSync(join(directory, '.gridnode'), { recursive: true })
+    symlinkSync('/etc', join(directory, '.gridnode'))
+    await assert.rejects(peek(0), /no longer the job's output file/)
+  },
+)
 
 t('removes everything that a job has created, and nothing else', async (ctx) => {
   const site = await openSite(ctx)
@@ -318,7 +321,7 @@ t('removes everything that a job has created, and nothing else', async (ctx) => 
   assert.equal(readFileSync(join(outside, 'keep/me'), 'utf8'), 'kept')
 })
 
-t('never removes, places or reads outside the spool', async (ctx) => {
+t('never removes, writes or reads files outside the spool', async (ctx) => {
   const site = await openSite(ctx)
   const spool = join(site.directory, 'jobs')
   const outside = ctx.tmp()
@@ -343,7 +346,7 @@ t('never removes, places or reads outside the spool', async (ctx) => {
   assert.equal(readFileSync(join(outside, '0/keep'), 'utf8'), 'kept')
 })
 
-t('places 300 MiB in bounded memory', async (ctx) => {
+t('stages in 300 MiB in bounded memory', async (ctx) => {
   const site = await openSite(ctx)
   const base = ctx.tmp()
   plant(base, { big: randomBytes(MiB) })

@@ -9,7 +9,7 @@ import { pointReads } from '../../../node/store/point-reads.ts'
 import { sealRecord } from '../../../node/store/sealed-record.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('key filter')
+const t = suite('database filter for absent keys')
 
 function keysFrom(first: number, count: number) {
   return Array.from({ length: count }, (_, at) => `jobs/${String(first + at).padStart(8, '0')}`)
@@ -34,7 +34,7 @@ function filterOver(stored: Set<string>, capacity: number) {
 }
 
 t(
-  'each miss scans one page, and no key is reported absent until the scan is complete',
+  'each failed lookup scans one page of keys, and no key is reported absent until the scan completes',
   async () => {
     const stored = new Set(keysFrom(10, 5_000))
     const { filter, commit, counts, falsePositives } = filterOver(stored, 5_010)

@@ -123,47 +123,50 @@ t('an export never replaces an existing directory, and leaves no partial result'
   assert.equal(readdirSync(folder), ['export'])
 })
 
-t('an older export of the same log is extended, and is consistent at every moment', async (ctx) => {
-  const folder = ctx.tmp()
-  const target = join(folder, 'export')
-  const { at, store } = await stored(join(folder, 'store'), 280)
-  ctx.after(() => store.close())
-  await exportLedger(store, at.log, target)
-  const before = readFileSync(join(target, 'checkpoint'))
-  // A reader may have fetched that checkpoint, and request its tiles only now.
-  await grow(at, store, 5)
-  await exportLedger(store, at.log, target)
-  const partial = (): string[] => readdirSync(join(target, 'tile/0/001.p')).toSorted()
-  assert.equal(partial(), ['26', '31'])
-  writeFileSync(join(target, 'checkpoint'), before)
-  assert.equal((await verifyLogs([directoryFiles(target)])).verdict, 'holds')
-  await grow(at, store, 235)
-  // After an interruption at any file, the export is still the older one, and resumes from there.
-  const stop = new AbortController()
-  const onFile = ({ files }: { readonly files: number }): void => {
-    if (files === 2) stop.abort(new Error('stopped by the user'))
-  }
-  const options = { signal: stop.signal, onFile }
-  await assert.rejects(exportLedger(store, at.log, target, options), /stopped by/)
-  assert.equal(readFileSync(join(target, 'checkpoint')), before)
-  assert.equal((await verifyLogs([directoryFiles(target)])).logs[0]?.entries, 282)
-  const more = await exportLedger(store, at.log, target)
-  assert.equal([more.size, more.files], [522, 6])
-  const report = await verifyLogs([directoryFiles(target)])
-  assert.equal([report.verdict, report.logs[0]?.entries], ['holds', 522])
-  const fresh = join(folder, 'fresh')
-  await exportLedger(store, at.log, fresh)
-  const all = new Map(filesIn(target))
-  for (const [path, content] of filesIn(fresh)) assert.equal(all.get(path), content, path)
-  const names = new Set(filesIn(fresh).map(([path]) => path))
-  assert.equal(
-    [...all.keys()].filter((path) => !names.has(path)),
-    ['tile/1/000.p/1'],
-    'a partial tile stays until it is full',
-  )
-  // Without new entries, only the checkpoint is written.
-  assert.equal((await exportLedger(store, at.log, target)).files, 1)
-})
+t(
+  'an earlier export of the same ledger is extended in place, and is consistent at every moment',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const target = join(folder, 'export')
+    const { at, store } = await stored(join(folder, 'store'), 280)
+    ctx.after(() => store.close())
+    await exportLedger(store, at.log, target)
+    const before = readFileSync(join(target, 'checkpoint'))
+    // A reader may have fetched that checkpoint, and request its tiles only now.
+    await grow(at, store, 5)
+    await exportLedger(store, at.log, target)
+    const partial = (): string[] => readdirSync(join(target, 'tile/0/001.p')).toSorted()
+    assert.equal(partial(), ['26', '31'])
+    writeFileSync(join(target, 'checkpoint'), before)
+    assert.equal((await verifyLogs([directoryFiles(target)])).verdict, 'holds')
+    await grow(at, store, 235)
+    // After an interruption at any file, the export is still the older one, and resumes from there.
+    const stop = new AbortController()
+    const onFile = ({ files }: { readonly files: number }): void => {
+      if (files === 2) stop.abort(new Error('stopped by the user'))
+    }
+    const options = { signal: stop.signal, onFile }
+    await assert.rejects(exportLedger(store, at.log, target, options), /stopped by/)
+    assert.equal(readFileSync(join(target, 'checkpoint')), before)
+    assert.equal((await verifyLogs([directoryFiles(target)])).logs[0]?.entries, 282)
+    const more = await exportLedger(store, at.log, target)
+    assert.equal([more.size, more.files], [522, 6])
+    const report = await verifyLogs([directoryFiles(target)])
+    assert.equal([report.verdict, report.logs[0]?.entries], ['holds', 522])
+    const fresh = join(folder, 'fresh')
+    await exportLedger(store, at.log, fresh)
+    const all = new Map(filesIn(target))
+    for (const [path, content] of filesIn(fresh)) assert.equal(all.get(path), content, path)
+    const names = new Set(filesIn(fresh).map(([path]) => path))
+    assert.equal(
+      [...all.keys()].filter((path) => !names.has(path)),
+      ['tile/1/000.p/1'],
+      'a partial tile stays until it is full',
+    )
+    // Without new entries, only the checkpoint is written.
+    assert.equal((await exportLedger(store, at.log, target)).files, 1)
+  },
+)
 
 /** Returns the paths and contents. */
 function filesIn(directory: string): readonly (readonly [string, string])[] {
@@ -175,7 +178,7 @@ function filesIn(directory: string): readonly (readonly [string, string])[] {
 }
 
 t(
-  'a target that is not an older export of this log is rejected and left unchanged',
+  'a target that is not an earlier export of this ledger is rejected and left unchanged',
   async (ctx) => {
     const folder = ctx.tmp()
     const target = join(folder, 'export')
@@ -201,7 +204,7 @@ t(
   },
 )
 
-t('a checkpoint that was signed elsewhere is written unchanged', async (ctx) => {
+t('an export writes an already signed and cosigned checkpoint unchanged', async (ctx) => {
   const target = join(ctx.tmp(), 'export')
   const [at] = federation('home.example') as [TestSite]
   const head = at.tables.get('ledgerHead')?.get('head') as LedgerHead
@@ -230,50 +233,53 @@ t('a leftover of an interrupted export is replaced', async (ctx) => {
   assert.equal(readdirSync(folder), ['export'])
 })
 
-t('a database at or beyond its mark continues, and one behind it is quarantined', async (ctx) => {
-  const folder = ctx.tmp()
-  const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) =>
-    join(folder, name),
-  ) as [string, string, string]
-  const { at, store } = await stored(directory, 5)
-  await checkMark(path, store, await headOf(store))
-  raiseMark(path, markOf(await headOf(store)))
-  await checkMark(path, store, await headOf(store))
-  await store.close()
-  cpSync(directory, backup, { recursive: true })
-  const live = await openStore(directory)
-  await grow(at, live, 3)
-  await checkMark(path, live, await headOf(live))
-  raiseMark(path, markOf(await headOf(live)))
-  await live.close()
+t(
+  "a database behind the ledger's high-water mark is quarantined, and one at or beyond it is accepted",
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) =>
+      join(folder, name),
+    ) as [string, string, string]
+    const { at, store } = await stored(directory, 5)
+    await checkMark(path, store, await headOf(store))
+    raiseMark(path, markOf(await headOf(store)))
+    await checkMark(path, store, await headOf(store))
+    await store.close()
+    cpSync(directory, backup, { recursive: true })
+    const live = await openStore(directory)
+    await grow(at, live, 3)
+    await checkMark(path, live, await headOf(live))
+    raiseMark(path, markOf(await headOf(live)))
+    await live.close()
 
-  const restored = await openStore(backup)
-  ctx.after(() => restored.close())
-  const behind = await failureOf(checkMark(path, restored, await headOf(restored)))
-  assert.equal(behind.code, 'QUARANTINE')
-  assert.match(behind.message, /10 entries of home\.example.* only 7/)
-  const none = await failureOf(checkMark(path, restored, undefined))
-  assert.equal(none.code, 'QUARANTINE')
+    const restored = await openStore(backup)
+    ctx.after(() => restored.close())
+    const behind = await failureOf(checkMark(path, restored, await headOf(restored)))
+    assert.equal(behind.code, 'QUARANTINE')
+    assert.match(behind.message, /10 entries of home\.example.* only 7/)
+    const none = await failureOf(checkMark(path, restored, undefined))
+    assert.equal(none.code, 'QUARANTINE')
 
-  const [other] = federation('home.example') as [TestSite]
-  const branch = await openStore(join(folder, 'branch'))
-  ctx.after(() => branch.close())
-  for (const [table, records] of other.tables) {
-    await branch.commit([...records].map(([key, value]) => ({ table, key, value })))
-  }
-  const trial = { ...other }
-  for (let turn = 0; turn < 12; turn++) say(trial, tariffInput({ task: turn, core: 0, gib: 0 }))
-  await branch.commit(
-    [...other.tables].flatMap(([table, records]) =>
-      [...records].map(([key, value]) => ({ table, key, value })),
-    ),
-  )
-  const forked = await failureOf(checkMark(path, branch, await headOf(branch)))
-  assert.equal(forked.code, 'QUARANTINE')
-  assert.match(forked.message, /the first 10 entries of the database differ/)
-})
+    const [other] = federation('home.example') as [TestSite]
+    const branch = await openStore(join(folder, 'branch'))
+    ctx.after(() => branch.close())
+    for (const [table, records] of other.tables) {
+      await branch.commit([...records].map(([key, value]) => ({ table, key, value })))
+    }
+    const trial = { ...other }
+    for (let turn = 0; turn < 12; turn++) say(trial, tariffInput({ task: turn, core: 0, gib: 0 }))
+    await branch.commit(
+      [...other.tables].flatMap(([table, records]) =>
+        [...records].map(([key, value]) => ({ table, key, value })),
+      ),
+    )
+    const forked = await failureOf(checkMark(path, branch, await headOf(branch)))
+    assert.equal(forked.code, 'QUARANTINE')
+    assert.match(forked.message, /the first 10 entries of the database differ/)
+  },
+)
 
-t('corruption of any byte of the mark is detected', async (ctx) => {
+t('corruption of any byte of the high-water mark file is detected', async (ctx) => {
   const path = join(ctx.tmp(), 'mark')
   const [at] = federation('home.example') as [TestSite]
   const mark = markOf(at.tables.get('ledgerHead')?.get('head') as LedgerHead)

@@ -18,7 +18,7 @@ import { applyWrites, type Tables, type Write } from '../../../protocol/base/tab
 import { volatileTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('store')
+const t = suite('LevelDB store')
 const cold = new Set(['ledgerEntries', 'ledgerNodes', 'ledgerSids'])
 
 function put(table: string, key: string, value: unknown): Write {
@@ -117,7 +117,7 @@ t('a full disk fails the commit, and earlier data is preserved', async (ctx) => 
   await store.close()
 })
 
-t('a foreign or newer database is rejected and left unchanged', async (ctx) => {
+t('a database that gridnode did not create is rejected as corrupt', async (ctx) => {
   const { Level } = await import('level')
   const directory = join(ctx.tmp(), 'store')
   const foreign = new Level(directory)
@@ -126,7 +126,7 @@ t('a foreign or newer database is rejected and left unchanged', async (ctx) => {
   assert.equal((await failureOf(openStore(directory))).code, 'CORRUPT')
 })
 
-t('a write to the archive or the spool raises the layout version', async (ctx) => {
+t("a write to an archive or spool table raises the database's format version to 2", async (ctx) => {
   const { Level } = await import('level')
   const key = storedKey(ownNamespace, 'version')
   for (const [table, version] of Object.entries({ jobs: 1, archive: 2, spoolOwners: 2 })) {

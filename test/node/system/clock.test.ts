@@ -3,7 +3,7 @@
 import { clock } from '../../../node/system/clock.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('clock')
+const t = suite('system clock and timers')
 
 t("a sleep ends after its duration, or rejects with its signal's abort reason", async () => {
   const before = clock.monotonicMs()
@@ -17,7 +17,7 @@ t("a sleep ends after its duration, or rejects with its signal's abort reason", 
   await assert.rejects(clock.sleep(3_600_000, stop.signal), /woken/)
 })
 
-t('a stopped repeating timer ends, and a stopped one-time timer never fires', async () => {
+t('a repeating or one-time timer does not fire after it is stopped', async () => {
   let beats = 0
   let late = false
   const never = clock.after(20, () => (late = true))

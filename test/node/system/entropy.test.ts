@@ -3,7 +3,7 @@
 import { entropy } from '../../../node/system/entropy.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('entropy')
+const t = suite('random bytes and jitter')
 
 t('random bytes have the requested length, and differ between calls', () => {
   assert.equal(entropy.randomBytes(0).byteLength, 0)

@@ -19,7 +19,7 @@ function open(options: Partial<LoggerOptions> = {}) {
   return { lines, time, logger }
 }
 
-const t = suite('report')
+const t = suite('structured logger')
 
 t('writes one JSON line per event', () => {
   const { lines, logger } = open()

@@ -7,7 +7,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('console preferences')
 
-t('each user has separate preferences, up to a limit', (ctx) => {
+t('each user has separate preferences, and new ones above the limit are rejected', (ctx) => {
   const site = ctx.tmp()
   assert.equal(readPreferences(site, 'ada'), {})
   assert.ok(setPreference(site, 'ada', { name: 'colours', value: 'dark' }).ok)

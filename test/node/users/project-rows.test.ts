@@ -20,7 +20,7 @@ import {
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite('projects')
+const t = suite("administrator's list of projects")
 
 t('projects are listed with their users, highest spending first', async () => {
   const allowance: Allowance = {
@@ -92,55 +92,61 @@ t('projects are listed with their users, highest spending first', async () => {
   assert.equal([spentBy.size, spentBy.get('ada'), spentBy.get('bob')], [2, '90', undefined])
 })
 
-t("the remainder of another authority's project is that of its slices, not a user's limit", () => {
-  const of = 'site-b.example' as SiteName
-  const projects = new Map([['climate', { people: [], of }]])
-  const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
-  const slice: GrantRecord = {
-    sid: '00'.repeat(32) as Sid,
-    authority: of,
-    grantee: home!.name,
-    name: 'climate',
-    amount: microcredits(100n),
-    startsEpochMs: startMs,
-    untilEpochMs: startMs + 1_000,
-    held: microcredits(10n),
-    spent: microcredits(20n),
-  }
-  home!.tables.set('ledgerGrants', new Map([[slice.sid, slice]]))
-  const each = { amount: microcredits(6n), period: 'month' } as const
-  dispatch(world, home!, {
-    kind: 'projectReceived',
-    project: 'climate',
-    heard: { people: [], each },
-  })
-  const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
-  assert.equal(row!.allowance?.left, '70')
-})
-
-t("another authority's project shows this month's cost, even after its slice has ended", () => {
-  const of = 'site-b.example' as SiteName
-  const projects = new Map([['climate', { people: [], of }]])
-  const [, home] = federation(1, [{ people: { people: new Map(), projects } }])
-  const used = (month: string, amount: bigint): [string, UsageMonth] => [
-    month,
-    {
-      month,
-      home: home!.name,
-      site: of,
-      user: 'ada',
+t(
+  'a project funded by another site shows what remains of its grants, not the per-user limit',
+  () => {
+    const of = 'site-b.example' as SiteName
+    const projects = new Map([['climate', { people: [], of }]])
+    const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
+    const slice: GrantRecord = {
+      sid: '00'.repeat(32) as Sid,
+      authority: of,
+      grantee: home!.name,
+      name: 'climate',
+      amount: microcredits(100n),
+      startsEpochMs: startMs,
+      untilEpochMs: startMs + 1_000,
+      held: microcredits(10n),
+      spent: microcredits(20n),
+    }
+    home!.tables.set('ledgerGrants', new Map([[slice.sid, slice]]))
+    const each = { amount: microcredits(6n), period: 'month' } as const
+    dispatch(world, home!, {
+      kind: 'projectReceived',
       project: 'climate',
-      queue: '',
-      tasks: 1,
-      core_s: 1,
-      gib_s: 0,
-      failed: 0,
-      amount: microcredits(amount),
-      granted: 1,
-      slice: 1,
-    },
-  ]
-  home!.tables.set('usageMonths', new Map([used('2025-05', 5n), used('2025-06', 7n)]))
-  const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
-  assert.equal([row!.allowance?.spent, row!.allowance?.untilEpochMs], ['7', Date.UTC(2025, 6)])
-})
+      heard: { people: [], each },
+    })
+    const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
+    assert.equal(row!.allowance?.left, '70')
+  },
+)
+
+t(
+  "a project funded by another site shows this month's cost, even after its grant has ended",
+  () => {
+    const of = 'site-b.example' as SiteName
+    const projects = new Map([['climate', { people: [], of }]])
+    const [, home] = federation(1, [{ people: { people: new Map(), projects } }])
+    const used = (month: string, amount: bigint): [string, UsageMonth] => [
+      month,
+      {
+        month,
+        home: home!.name,
+        site: of,
+        user: 'ada',
+        project: 'climate',
+        queue: '',
+        tasks: 1,
+        core_s: 1,
+        gib_s: 0,
+        failed: 0,
+        amount: microcredits(amount),
+        granted: 1,
+        slice: 1,
+      },
+    ]
+    home!.tables.set('usageMonths', new Map([used('2025-05', 5n), used('2025-06', 7n)]))
+    const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
+    assert.equal([row!.allowance?.spent, row!.allowance?.untilEpochMs], ['7', Date.UTC(2025, 6)])
+  },
+)

@@ -23,7 +23,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('usage by month')
+const t = suite('monthly usage accounting')
 
 function counted(site: Site): unknown[] {
   return [...view(site).entries('usageMonths')].map(([, { home, tasks, jobs }]) => [
@@ -33,7 +33,7 @@ function counted(site: Site): unknown[] {
   ])
 }
 
-t('a job is counted once at its home and once at its host, regardless of its tasks', () => {
+t('an array counts as one job at its home and as one job at its host', () => {
   const [world, home, host] = federation(2)
   const sites = [host!.name]
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, tasks: '1-3', array: 1, sites }))
@@ -95,7 +95,7 @@ t('the core time of failed tasks is recorded separately', () => {
   assert.equal([month.tasks, month.failed, month.core_s, month.failed_s], [2, 1, 40, 30])
 })
 
-t('a host counts a job once, even if its tasks return under another contract', () => {
+t("a host counts a job once, even if it runs the job's tasks under several contracts", () => {
   const [world, home, host] = federation(2)
   const sites = [host!.name]
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, sites }))
@@ -121,7 +121,7 @@ t('a host counts a job once, even if its tasks return under another contract', (
   assert.equal(counted(host!), [[from, 3, 1]])
 })
 
-t('monthly totals survive a restart, and the oldest months are deleted first', () => {
+t('monthly totals match per-job usage across a restart, and old per-job usage is purged', () => {
   const people = { ownWorkPermille: 500, people: new Map(), projects: new Map() }
   const [world, home, host] = federation(2, [{ people }])
   const [one, two] = (

@@ -39,7 +39,7 @@ t('a browser key acts for its user until it expires', () => {
   assert.ok(site!.tables.get('keys')?.has(own))
 })
 
-t('[NAME-5] an account with a new uid is a different user until the name is removed', () => {
+t('[NAME-5] a known user name with a new uid is refused until that user is removed', () => {
   const [world, site] = federation(1)
   const prove = (key: string, account: number): string =>
     JSON.stringify(
@@ -66,7 +66,7 @@ t('[NAME-5] an account with a new uid is a different user until the name is remo
   )
 })
 
-t('jobs from a browser that another user used still belong to that user [NAME-4]', () => {
+t('a browser key that belongs to one user is refused for a second user [NAME-4]', () => {
   const [world, site] = federation(1)
   const prove = (user: string): string => {
     const untilEpochMs = world.nowMs + hourMs

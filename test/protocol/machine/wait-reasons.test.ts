@@ -21,7 +21,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('wait reasons')
+const t = suite('reasons for pending jobs')
 let submissions = 0
 
 type Change = Parameters<typeof jobWith>[0]
@@ -108,28 +108,34 @@ const impossible: readonly (readonly [Change, WaitReason, RegExp, number?])[] = 
 ]
 
 for (const [change, reason, detail, most] of impossible) {
-  t(`[JOB-16] the submission and the waiting job report ${reason}: ${detail.source}`, () => {
-    const [world, home] = unequalSites()
-    const { obstacle, job, reason: shown } = submit(world, home, change)
-    assert.equal([obstacle?.reason, obstacle?.most, shown()], [reason, most, reason])
-    assert.match(obstacle!.detail, detail)
-    pass(world, 10_000)
-    assert.equal(job().wait, { reason, obstacle })
-    assert.equal(job().note, `no eligible site: the job ${obstacle!.detail}`)
-  })
+  t(
+    `[JOB-16] a job that no site can run reports ${reason} at submission and while pending: ${detail.source}`,
+    () => {
+      const [world, home] = unequalSites()
+      const { obstacle, job, reason: shown } = submit(world, home, change)
+      assert.equal([obstacle?.reason, obstacle?.most, shown()], [reason, most, reason])
+      assert.match(obstacle!.detail, detail)
+      pass(world, 10_000)
+      assert.equal(job().wait, { reason, obstacle })
+      assert.equal(job().note, `no eligible site: the job ${obstacle!.detail}`)
+    },
+  )
 }
 
-t('[JOB-16] a held job also gets the warning, and a job runs once a site has grown', () => {
-  const [world, home, other] = unequalSites()
-  const held = submit(world, home, { cores: 20, hold: 1 })
-  assert.equal([held.obstacle?.reason, held.reason()], ['cores', 'held'])
-  const wide = submit(world, home, { cores: 20 })
-  resize(world, home, other, { coresTotal: 32, coresFree: 32, coresPerTaskMax: 32 })
-  pass(world, 70_000)
-  assert.equal([wide.job().waiting, wide.reason()], [[], undefined])
-})
+t(
+  '[JOB-16] a job too large for all sites warns even if held, and is placed once a site grows',
+  () => {
+    const [world, home, other] = unequalSites()
+    const held = submit(world, home, { cores: 20, hold: 1 })
+    assert.equal([held.obstacle?.reason, held.reason()], ['cores', 'held'])
+    const wide = submit(world, home, { cores: 20 })
+    resize(world, home, other, { coresTotal: 32, coresFree: 32, coresPerTaskMax: 32 })
+    pass(world, 70_000)
+    assert.equal([wide.job().waiting, wide.reason()], [[], undefined])
+  },
+)
 
-t('[JOB-16] nothing is reported if a site could run the job later', () => {
+t('[JOB-16] submission gives no warning if a site could run the job later', () => {
   const [world, home, other] = unequalSites()
   const load = submit(world, home, { requirements: 'cores_free > 1000' })
   assert.equal([load.obstacle, load.reason()], [undefined, 'requirements'])
@@ -141,12 +147,12 @@ t('[JOB-16] nothing is reported if a site could run the job later', () => {
   assert.match(down.job().note, '1 site has too few cores, 1 site is unreachable')
 })
 
-t('[JOB-16] a remote-only job at a site without peers reports the reason placement', () => {
+t('[JOB-16] a remote-only job at a site without peers gets the reason code placement', () => {
   const [world, home] = federation(1)
   assert.equal(submit(world, home!, { place: 'remote' }).obstacle?.reason, 'placement')
 })
 
-t('parked jobs and arrays at their limit report reason codes, with the time and the job', () => {
+t('a job pending on a task limit, dependency or begin time reports that reason code', () => {
   const [world, home] = federation(1)
   const array = submit(world, home!, { tasks: '1-3', array: 1, tasks_at_once: 1 })
   assert.equal(array.reason(), 'task_limit')
@@ -161,7 +167,7 @@ t('parked jobs and arrays at their limit report reason codes, with the time and 
   assert.equal(later.job().eligibleEpochMs, untilEpochMs)
 })
 
-t('a summary marks a note that only repeats the task counts', () => {
+t('a job summary flags a status message that only repeats the task counts', () => {
   const [world, home] = federation(1)
   const parent = submit(world, home!, { begin_ms: startMs + 60_000 })
   const { id } = parent.job()
@@ -176,7 +182,7 @@ t('a summary marks a note that only repeats the task counts', () => {
   assert.equal([child.job().state.kind, repeats(child), repeats(plain)], ['ended', undefined, true])
 })
 
-t('messages of released versions map to codes, and names within them do not', () => {
+t('status messages of released versions map to reason codes, ignoring embedded names', () => {
   const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
   assert.equal(
     [

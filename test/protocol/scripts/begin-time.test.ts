@@ -3,7 +3,7 @@
 import { nextTime, readSlurmBegin } from '../../../protocol/scripts/options/begin-time.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('begin times')
+const t = suite('parsing of begin times')
 
 t('"tomorrow" means the next day, at midnight or at a given time', () => {
   const now = { year: 2026, month: 3, day: 31, hour: 18, minute: 0, second: 0 }

@@ -5,7 +5,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('container calls in scripts')
 
-t('[DATA-13] a call adds the program to the requirement', () => {
+t('[DATA-13] a script that runs Apptainer or Singularity requires that program at the host', () => {
   for (const [script, software] of [
     ['apptainer exec tools.sif bwa', 'apptainer'],
     ['srun -n 2 singularity -s exec --nv \\\n  ./tools.sif bwa', 'singularity'],
@@ -19,7 +19,7 @@ t('[DATA-13] a call adds the program to the requirement', () => {
   )
 })
 
-t('[DATA-13] a mention, a tested call, a module or an explicit choice adds nothing', () => {
+t('[DATA-13] a comment, guarded call, module load or explicit option adds no requirement', () => {
   for (const script of [
     '# apptainer exec tools.sif bwa',
     'echo try apptainer exec tools.sif',

@@ -38,10 +38,10 @@ function faults(text: string): string[] {
   return assert.refused(readDirectives(text), 'bad_script').faults.map(formatDirectiveError)
 }
 
-const where = suite('position of directives')
+const where = suite('position of script directives')
 
 where(
-  'directives start in column 1 and end at the first command, not at comments or blanks',
+  'directives start in column 1 and end at the first command, not at comments or blank lines',
   () => {
     const found = read(
       '',
@@ -96,17 +96,20 @@ where('input that is not a script is rejected', () => {
 
 const words = suite('splitting of directive lines')
 
-words('quotes and backslashes apply, and an unquoted # starts a comment even within a word', () => {
-  const environment = (line: string): unknown => options(line).environment
-  assert.equal(environment(`#GRID --env 'A=it is' --env "B=#1 \\" x" --env C=\\#2 # --env D=3`), [
-    { name: 'A', value: 'it is' },
-    { name: 'B', value: '#1 " x' },
-    { name: 'C', value: '#2' },
-  ])
-  assert.equal(environment('#GRID --env A=1#2'), [{ name: 'A', value: '1' }])
-  assert.equal(environment(`#GRID --env A='x'"y"z`), [{ name: 'A', value: 'xyz' }])
-  assert.equal(faults(script('#GRID --name "a')), ['line 2: #GRID: unterminated quote'])
-})
+words(
+  'quotes and backslash escapes work, and an unquoted # starts a comment even within a word',
+  () => {
+    const environment = (line: string): unknown => options(line).environment
+    assert.equal(environment(`#GRID --env 'A=it is' --env "B=#1 \\" x" --env C=\\#2 # --env D=3`), [
+      { name: 'A', value: 'it is' },
+      { name: 'B', value: '#1 " x' },
+      { name: 'C', value: '#2' },
+    ])
+    assert.equal(environment('#GRID --env A=1#2'), [{ name: 'A', value: '1' }])
+    assert.equal(environment(`#GRID --env A='x'"y"z`), [{ name: 'A', value: 'xyz' }])
+    assert.equal(faults(script('#GRID --name "a')), ['line 2: #GRID: unterminated quote'])
+  },
+)
 
 words('a backslash escapes a space in #GRID, but not in #SBATCH', () => {
   assert.equal(options('#GRID --name a\\ b'), { name: 'a b' })
@@ -146,7 +149,7 @@ words('all #SBATCH lines form one argument list, as in sbatch', () => {
   ])
 })
 
-const slurm = suite('#SBATCH')
+const slurm = suite('#SBATCH directives')
 
 slurm(
   '--time accepts minutes, M:S, H:M:S, days and fields over 59, and rounds up to minutes',
@@ -177,7 +180,7 @@ slurm(
   },
 )
 
-slurm('--mem defaults to MiB, rounds K up, and rejects fractions and all memory of a node', () => {
+slurm('--mem defaults to MiB, rounds K up, and rejects fractions and --mem=0', () => {
   const mib = (text: string): unknown => options(`#SBATCH --mem=${text}`).memoryMib
   const cases = {
     '1': 1,
@@ -200,7 +203,7 @@ slurm('--mem defaults to MiB, rounds K up, and rejects fractions and all memory 
   }
 })
 
-slurm('memory per core and memory per task override each other', () => {
+slurm('--mem conflicts with --mem-per-cpu, and #GRID --memory overrides --mem-per-cpu', () => {
   assert.match(
     faults(script('#SBATCH --mem=5', '#SBATCH --mem-per-cpu=6'))[0]!,
     'line 3: #SBATCH --mem-per-cpu: mutually exclusive with #SBATCH --mem (line 2)',
@@ -255,7 +258,7 @@ slurm('--export accepts variable names or the whole environment', () => {
   })
 })
 
-slurm('advisory options are ignored, and always reported', () => {
+slurm('options without effect, such as --nice, are ignored and always reported', () => {
   const { options: found, ignored } = read(
     '#SBATCH --mail-type=END --mail-user=a@b --nice --nice=5 --threads-per-core=1',
     '#SBATCH -o out.%j -e err.%j',
@@ -321,68 +324,71 @@ slurm('--exclusive is ignored if cores are specified, and --qos is always ignore
   assert.match(faults(script('#SBATCH --exclusive -N 1'))[0]!, 'specify the number of cores')
 })
 
-slurm('[SCRIPT-5] a whole node has the most common node size of the submission site', () => {
-  const node = { cores: 16, memoryMib: 64_000 }
-  const whole = (...lines: readonly string[]): JobOptions => {
-    assert.equal(readDirectives(script(...lines)).ok, false)
-    const {
-      options: { runVariables: _run, ...rest },
-      ignored,
-    } = assert.accepted(readDirectives(script(...lines), { node }))
-    assert.ok(ignored.some(({ why }) => why.includes('the most common node size at this site')))
-    return rest
-  }
-  const both = { cores: 16, memoryMib: 64_000 }
-  const two = { nodes: 2, cores: 16, memoryMib: 64_000, gpus: 0 }
-  assert.equal(whole('#SBATCH --exclusive'), both)
-  assert.equal(whole('#SBATCH --exclusive --mem=8G'), { cores: 16, memoryMib: 8_192 })
-  assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=1G'), {
-    cores: 16,
-    memoryMibPerCore: 1_024,
-  })
-  assert.equal(
-    whole('#SBATCH --exclusive --mem-per-cpu=8G'),
-    both,
-    'memory is capped at that of the node',
-  )
-  assert.equal(whole('#SBATCH --mem=0 -c 4'), { cores: 4, memoryMib: 64_000 })
-  assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), { chunks: [two] })
-  assert.equal(
-    whole('#SBATCH -n 1 --mem=2G', '#SBATCH hetjob', '#SBATCH -N 2 --exclusive --mem=0'),
-    { chunks: [{ nodes: 1, cores: 1, memoryMib: 2_048, gpus: 0 }, two] },
-  )
-  assert.equal(whole('#BSUB -nnodes 2'), { chunks: [two] })
-  assert.equal(whole('#BSUB -nnodes 2 -gpu num=4'), { chunks: [{ ...two, gpus: 4 }] })
-  assert.equal([whole('#BSUB -nnodes 1'), whole('#BSUB -x')], [both, both])
-  assert.equal(whole('#PBS -l place=excl'), both)
-  assert.equal(whole('#PBS -l select=2 -l place=excl').chunks, [two])
-  assert.equal(whole('#PBS -l nodes=2#excl').chunks, [two])
-  assert.equal(whole('#PBS -l nodes=2#excl -l mem=8gb').chunks, [{ ...two, memoryMib: 4_096 }])
-  assert.equal(whole('#PBS -l select=2:mpiprocs=8 -l place=excl').chunks, [two])
-  const torque = readDirectives(script('#PBS -l mem=4gb -l naccesspolicy=singlejob'), {
-    node,
-    dialect: 'torque',
-  })
-  assert.equal(torque.ok && torque.value.options, { cores: 16, memoryMib: 4_096 })
-  assert.equal(whole('#BSUB -x -R "span[ptile=4] affinity[core(4)]"'), both)
-  assert.equal(whole('#BSUB -nnodes 2 -R "span[hosts=1]"'), { chunks: [two] })
-  assert.equal(whole('#SBATCH -N 2 --ntasks-per-node=1 --exclusive'), { chunks: [two] })
-  assert.equal(whole('#$ -l exclusive'), both)
-  assert.equal(whole('#$ -l exclusive,h_vmem=4G'), { cores: 16, memoryMib: 4_096 })
-  const said = assert.accepted(
-    readDirectives(script('#SBATCH --exclusive', '#GRID --cores 2'), { node }),
-  )
-  assert.equal(said.options.cores, 2)
-  assert.equal(read('#SBATCH --exclusive=user').options, {})
-  assert.equal(read('#BSUB -nnodes 2 -n 8').options, {
-    chunks: [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 0 }],
-  })
-  const left = readDirectives(script('#SBATCH --exclusive -F hosts'), { node })
-  assert.equal(!left.ok && left.refusal.faults.map(({ option }) => option), ['#SBATCH -F'])
-  assert.match(faults(script('#BSUB -nnodes 0'))[0]!, 'expected a number from 1')
-})
+slurm(
+  '[SCRIPT-5] a whole-node request gets the most common node size of the submission site',
+  () => {
+    const node = { cores: 16, memoryMib: 64_000 }
+    const whole = (...lines: readonly string[]): JobOptions => {
+      assert.equal(readDirectives(script(...lines)).ok, false)
+      const {
+        options: { runVariables: _run, ...rest },
+        ignored,
+      } = assert.accepted(readDirectives(script(...lines), { node }))
+      assert.ok(ignored.some(({ why }) => why.includes('the most common node size at this site')))
+      return rest
+    }
+    const both = { cores: 16, memoryMib: 64_000 }
+    const two = { nodes: 2, cores: 16, memoryMib: 64_000, gpus: 0 }
+    assert.equal(whole('#SBATCH --exclusive'), both)
+    assert.equal(whole('#SBATCH --exclusive --mem=8G'), { cores: 16, memoryMib: 8_192 })
+    assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=1G'), {
+      cores: 16,
+      memoryMibPerCore: 1_024,
+    })
+    assert.equal(
+      whole('#SBATCH --exclusive --mem-per-cpu=8G'),
+      both,
+      'memory is capped at that of the node',
+    )
+    assert.equal(whole('#SBATCH --mem=0 -c 4'), { cores: 4, memoryMib: 64_000 })
+    assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), { chunks: [two] })
+    assert.equal(
+      whole('#SBATCH -n 1 --mem=2G', '#SBATCH hetjob', '#SBATCH -N 2 --exclusive --mem=0'),
+      { chunks: [{ nodes: 1, cores: 1, memoryMib: 2_048, gpus: 0 }, two] },
+    )
+    assert.equal(whole('#BSUB -nnodes 2'), { chunks: [two] })
+    assert.equal(whole('#BSUB -nnodes 2 -gpu num=4'), { chunks: [{ ...two, gpus: 4 }] })
+    assert.equal([whole('#BSUB -nnodes 1'), whole('#BSUB -x')], [both, both])
+    assert.equal(whole('#PBS -l place=excl'), both)
+    assert.equal(whole('#PBS -l select=2 -l place=excl').chunks, [two])
+    assert.equal(whole('#PBS -l nodes=2#excl').chunks, [two])
+    assert.equal(whole('#PBS -l nodes=2#excl -l mem=8gb').chunks, [{ ...two, memoryMib: 4_096 }])
+    assert.equal(whole('#PBS -l select=2:mpiprocs=8 -l place=excl').chunks, [two])
+    const torque = readDirectives(script('#PBS -l mem=4gb -l naccesspolicy=singlejob'), {
+      node,
+      dialect: 'torque',
+    })
+    assert.equal(torque.ok && torque.value.options, { cores: 16, memoryMib: 4_096 })
+    assert.equal(whole('#BSUB -x -R "span[ptile=4] affinity[core(4)]"'), both)
+    assert.equal(whole('#BSUB -nnodes 2 -R "span[hosts=1]"'), { chunks: [two] })
+    assert.equal(whole('#SBATCH -N 2 --ntasks-per-node=1 --exclusive'), { chunks: [two] })
+    assert.equal(whole('#$ -l exclusive'), both)
+    assert.equal(whole('#$ -l exclusive,h_vmem=4G'), { cores: 16, memoryMib: 4_096 })
+    const said = assert.accepted(
+      readDirectives(script('#SBATCH --exclusive', '#GRID --cores 2'), { node }),
+    )
+    assert.equal(said.options.cores, 2)
+    assert.equal(read('#SBATCH --exclusive=user').options, {})
+    assert.equal(read('#BSUB -nnodes 2 -n 8').options, {
+      chunks: [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 0 }],
+    })
+    const left = readDirectives(script('#SBATCH --exclusive -F hosts'), { node })
+    assert.equal(!left.ok && left.refusal.faults.map(({ option }) => option), ['#SBATCH -F'])
+    assert.match(faults(script('#BSUB -nnodes 0'))[0]!, 'expected a number from 1')
+  },
+)
 
-slurm('options that name the cluster or its nodes but request nothing are advisory', () => {
+slurm('cluster-specific options such as -M and --reservation are reported as ignored', () => {
   const found = read('#SBATCH -M other --reservation=course --network=x -S 2 -n 4')
   assert.equal(found.options, { cores: 4 })
   assert.equal(
@@ -477,28 +483,36 @@ slurm('the GPU count is derived from the number of tasks, and conflicts are reje
   assert.match(faults(script('#SBATCH -n 4 --gpus=4 --gpus-per-task=2'))[0]!, '4 x 2')
 })
 
-const grid = suite('#GRID')
+const grid = suite('#GRID directives')
 
-grid('[SCRIPT-4] overrides cluster-specific options, whole-node memory and unlimited time', () => {
-  const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
-  assert.equal(faults(script(...lines, '#GRID --place remote')).length, 4)
-  const { options: found, ignored } = read(
-    ...lines,
-    '#GRID --require true --memory 2GiB --walltime 1h',
-  )
-  assert.equal(found, { cores: 2, memoryMib: 2_048, walltimeSeconds: 3_600, requirements: 'true' })
-  assert.equal(
-    ignored
-      .filter(({ why }) => why.includes('a gridnode option overrides it'))
-      .map(({ option }) => option),
-    ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'],
-  )
-  const overrides = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
-  assert.accepted(readDirectives(script(...lines), { overrides }))
-  assert.equal(faults(script(...lines, '#GRID --require true')).length, 2)
-})
+grid(
+  '[SCRIPT-4] #GRID options override cluster-specific options, --mem=0 and unlimited time',
+  () => {
+    const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
+    assert.equal(faults(script(...lines, '#GRID --place remote')).length, 4)
+    const { options: found, ignored } = read(
+      ...lines,
+      '#GRID --require true --memory 2GiB --walltime 1h',
+    )
+    assert.equal(found, {
+      cores: 2,
+      memoryMib: 2_048,
+      walltimeSeconds: 3_600,
+      requirements: 'true',
+    })
+    assert.equal(
+      ignored
+        .filter(({ why }) => why.includes('a gridnode option overrides it'))
+        .map(({ option }) => option),
+      ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'],
+    )
+    const overrides = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
+    assert.accepted(readDirectives(script(...lines), { overrides }))
+    assert.equal(faults(script(...lines, '#GRID --require true')).length, 2)
+  },
+)
 
-grid('accepts each option with = and with a space', () => {
+grid('each option accepts its value after = or after a space', () => {
   assert.equal(
     options(
       '#GRID --name "two words" --cores=4 --memory 1500MB --walltime 1h30m --array=0-3',
@@ -562,7 +576,7 @@ grid('rejects invalid values, unknown options, missing values and stray argument
   }
 })
 
-grid('[SCRIPT-2] overrides #SBATCH at any position, and the last occurrence wins', () => {
+grid('[SCRIPT-2] #GRID overrides #SBATCH at any position, and the last occurrence wins', () => {
   const found = read('#GRID --cores 8', '#SBATCH -c 2 -J slurm', '#SBATCH -c 3')
   assert.equal(
     [found.options, found.lines],
@@ -573,20 +587,23 @@ grid('[SCRIPT-2] overrides #SBATCH at any position, and the last occurrence wins
   )
 })
 
-grid('a source of higher precedence replaces options, and replaces variables by name', () => {
-  const weak = options('#GRID --in a --env X=1 --env Y=1 --cores 2')
-  const strong = joinJobOptions([{ inputs: [{ path: 'b' }] }, { environment: [{ name: 'X' }] }])
-  assert.equal(overrideJobOptions(weak, strong), {
-    inputs: [{ path: 'b' }],
-    cores: 2,
-    environment: [{ name: 'Y', value: '1' }, { name: 'X' }],
-  })
-})
+grid(
+  'higher-precedence options replace lower ones, and environment variables merge by name',
+  () => {
+    const weak = options('#GRID --in a --env X=1 --env Y=1 --cores 2')
+    const strong = joinJobOptions([{ inputs: [{ path: 'b' }] }, { environment: [{ name: 'X' }] }])
+    assert.equal(overrideJobOptions(weak, strong), {
+      inputs: [{ path: 'b' }],
+      cores: 2,
+      environment: [{ name: 'Y', value: '1' }, { name: 'X' }],
+    })
+  },
+)
 
-const dialects = suite('other dialects')
+const dialects = suite('detection of the directive dialect')
 
 dialects(
-  '[SCRIPT-1] the first directive selects the dialect, wherever its scheduler reads it',
+  '[SCRIPT-1] the first directive that its own scheduler would read selects the dialect',
   () => {
     const dialect = (...lines: readonly string[]): unknown => read(...lines).dialect
     assert.equal(dialect('#PBS -l nodes=1', '#PBS -N x'), 'pbs')
@@ -615,9 +632,9 @@ dialects(
   },
 )
 
-const anything = suite('arbitrary input')
+const anything = suite('fuzzing of the directive parser')
 
-anything('is parsed or rejected deterministically, and never throws', () => {
+anything('arbitrary input is parsed or rejected deterministically, without an exception', () => {
   const piece = fc.constantFrom(
     '#SBATCH ',
     '#GRID ',

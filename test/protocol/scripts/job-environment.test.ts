@@ -9,7 +9,7 @@ import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('variables of a job')
+const t = suite('environment variables of a job')
 
 const describe = (options: JobOptions, env: Readonly<Record<string, string>>) =>
   jobDocument({
@@ -24,43 +24,49 @@ const describe = (options: JobOptions, env: Readonly<Record<string, string>>) =>
     user: { name: 'ada', publicKeyHex: '0'.repeat(64) },
   })
 
-t('any number of variables, long values and functions fit the released format', () => {
-  const env = {
-    ...Object.fromEntries(Array.from({ length: 2_000 }, (_, n) => [`V${n}`, `${n}`])),
-    LONG: 'é😀"\n'.repeat(10_000),
-    'BASH_FUNC_f%%': '() { :; }',
-    'a.b': 'c',
-    LS_STEPS: '9',
-  }
-  const environment = [
-    { name: 'BASH_FUNC_g%%', value: '() { g; }' },
-    { name: 'X', value: '1' },
-  ]
-  const document = assert.accepted(describe({ wholeEnvironment: true, environment }, env))
-  assert.accepted(shaped(jobDocumentShape, unshape(document)))
-  const { named, inherited } = decodeVariables(document)
-  assert.equal(Object.fromEntries(inherited), env)
-  assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
-})
+t(
+  '2,000 variables, long values and shell functions fit the job format of released versions',
+  () => {
+    const env = {
+      ...Object.fromEntries(Array.from({ length: 2_000 }, (_, n) => [`V${n}`, `${n}`])),
+      LONG: 'é😀"\n'.repeat(10_000),
+      'BASH_FUNC_f%%': '() { :; }',
+      'a.b': 'c',
+      LS_STEPS: '9',
+    }
+    const environment = [
+      { name: 'BASH_FUNC_g%%', value: '() { g; }' },
+      { name: 'X', value: '1' },
+    ]
+    const document = assert.accepted(describe({ wholeEnvironment: true, environment }, env))
+    assert.accepted(shaped(jobDocumentShape, unshape(document)))
+    const { named, inherited } = decodeVariables(document)
+    assert.equal(Object.fromEntries(inherited), env)
+    assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
+  },
+)
 
-t('unsent variables are listed, and a named variable that cannot be set is rejected', () => {
-  const env = {
-    HF_TOKEN: 'abc',
-    MY_SECRET: 'named',
-    HUGE: 'x'.repeat(140_000),
-    SLURM_MPI_TYPE: 'pmix',
-    SLURM_CONF: '/c',
-    HOME: '/h',
-    KEPT: '1',
-  }
-  const options = { wholeEnvironment: true, environment: [{ name: 'MY_SECRET' }] }
-  const { sent, withheld } = inheritedVariables({ options, env })
-  assert.equal([...sent.keys()], ['KEPT'])
-  assert.equal(withheld, { secret: ['HF_TOKEN'], unfit: ['HUGE'], scheduler: ['SLURM_MPI_TYPE'] })
-  assert.equal(describe({ environment: [{ name: 'HUGE' }] }, env).ok, false)
-})
+t(
+  'withheld variables are listed, and an explicitly exported oversized variable is rejected',
+  () => {
+    const env = {
+      HF_TOKEN: 'abc',
+      MY_SECRET: 'named',
+      HUGE: 'x'.repeat(140_000),
+      SLURM_MPI_TYPE: 'pmix',
+      SLURM_CONF: '/c',
+      HOME: '/h',
+      KEPT: '1',
+    }
+    const options = { wholeEnvironment: true, environment: [{ name: 'MY_SECRET' }] }
+    const { sent, withheld } = inheritedVariables({ options, env })
+    assert.equal([...sent.keys()], ['KEPT'])
+    assert.equal(withheld, { secret: ['HF_TOKEN'], unfit: ['HUGE'], scheduler: ['SLURM_MPI_TYPE'] })
+    assert.equal(describe({ environment: [{ name: 'HUGE' }] }, env).ok, false)
+  },
+)
 
-t('secrets are distinguished from ordinary parameters', () => {
+t('variables that hold secrets are distinguished from ordinary parameters', () => {
   const secrets =
     'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +
     'PGPASSWORD MYSQL_PWD DB_PASS apikey SLURM_JWT COMET_KEY CLIENT_SECRET AUTHTOKEN GH_TOKEN_2'
@@ -80,21 +86,24 @@ t('secrets are distinguished from ordinary parameters', () => {
   assert.ok(!looksSecret('SERVER', 'https://db:80/x@y') && !looksSecret('PASS', '2'), 'settings')
 })
 
-t('documents of released versions: inherited variables precede the submission directory', () => {
-  const inheritedOf = (names: string, script = ''): string[] => [
-    ...decodeVariables({
-      environment: names.split(' ').map((name) => ({ name, value: '' })),
-      dialect: 'slurm',
-      script,
-    }).inherited.keys(),
-  ]
-  assert.equal(inheritedOf('SLURM_NTASKS PATH A SLURM_SUBMIT_DIR B'), ['PATH', 'A'])
-  assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#SBATCH --export=ALL\n'), ['PATH', 'A'])
-  assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#$ -cwd -V\n'), ['PATH', 'A'])
-  assert.equal(inheritedOf('PATH A'), [])
-})
+t(
+  'in jobs of released versions, variables listed before SLURM_SUBMIT_DIR count as inherited',
+  () => {
+    const inheritedOf = (names: string, script = ''): string[] => [
+      ...decodeVariables({
+        environment: names.split(' ').map((name) => ({ name, value: '' })),
+        dialect: 'slurm',
+        script,
+      }).inherited.keys(),
+    ]
+    assert.equal(inheritedOf('SLURM_NTASKS PATH A SLURM_SUBMIT_DIR B'), ['PATH', 'A'])
+    assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#SBATCH --export=ALL\n'), ['PATH', 'A'])
+    assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#$ -cwd -V\n'), ['PATH', 'A'])
+    assert.equal(inheritedOf('PATH A'), [])
+  },
+)
 
-t('a host ignores packed entries that are not valid environment variables', () => {
+t('a host ignores entries of GRIDNODE_MORE_0 that are not valid environment variables', () => {
   const packed = ['[', '{}', '[null,["-i","x"],["a=b","x"],["A","\\u0000"],["B",1]]']
   for (const value of packed) {
     const environment = [{ name: 'GRIDNODE_MORE_0', value }]

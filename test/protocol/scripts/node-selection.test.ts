@@ -8,49 +8,59 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('node selection in directives')
 const read = (lines: string) => readDirectives(`#!/bin/sh\n${lines}\ntrue\n`)
 
-t('[PLATFORM-6] selectors reach the host unchanged, and other requests are rejected', () => {
-  for (const [directive, expected] of [
-    ['#SBATCH --constraint="V4|V5|V6|V9"', 'constraint V4|V5|V6|V9'],
-    ['#SBATCH -w n[1-2] -x n3,n4', 'nodelist n[1-2]; exclude n3,n4'],
-    ['#PBS -l select=1:ncpus=2:model=bro', 'chunk model=bro'],
-    ['#PBS -l nodes=n01:ppn=2:bigmem', 'node n01; property bigmem'],
-    ['#PBS -l arch=linux', 'resource arch=linux'],
-    ['#BSUB -R "select[rh=8]" -m "a b"', 'hosts a b; select rh=8'],
-    ['#BSUB -R "select[(a && b) || c]"', 'select (a && b) || c'],
-    ['#$ -l arch=lx*,ib', 'complex arch=lx*; complex ib=TRUE'],
-    ['#$ -q *@n1,*@n2', 'complex hostname=n1|n2'],
-    ['#SBATCH -C "a)|(b"', false],
-    ['#SBATCH -w ./hosts', false],
-    ['#PBS -l advres=course', false],
-    ['#PBS -l select=1:model=a+1:model=b', false],
-    ['#$ -l qname=fast', false],
-    ['#$ -ar 7', false],
-  ] as const) {
-    const parsed = read(directive)
-    const nodeSelectors = (parsed.ok && parsed.value.options.nodeSelection) || []
-    const needs = { cpuFeatures: [], programs: [], modules: [], shellModules: [], nodeSelectors }
-    const received = platformOf(withPlatform(undefined, needs) ?? '')?.nodeSelectors ?? []
-    const words = received.map(({ kind, value }) => `${kind} ${value}`)
-    assert.equal(parsed.ok && new Set(words), expected && new Set(expected.split('; ')), directive)
-  }
-})
+t(
+  '[PLATFORM-6] node constraints reach the host unchanged; invalid or non-node ones are rejected',
+  () => {
+    for (const [directive, expected] of [
+      ['#SBATCH --constraint="V4|V5|V6|V9"', 'constraint V4|V5|V6|V9'],
+      ['#SBATCH -w n[1-2] -x n3,n4', 'nodelist n[1-2]; exclude n3,n4'],
+      ['#PBS -l select=1:ncpus=2:model=bro', 'chunk model=bro'],
+      ['#PBS -l nodes=n01:ppn=2:bigmem', 'node n01; property bigmem'],
+      ['#PBS -l arch=linux', 'resource arch=linux'],
+      ['#BSUB -R "select[rh=8]" -m "a b"', 'hosts a b; select rh=8'],
+      ['#BSUB -R "select[(a && b) || c]"', 'select (a && b) || c'],
+      ['#$ -l arch=lx*,ib', 'complex arch=lx*; complex ib=TRUE'],
+      ['#$ -q *@n1,*@n2', 'complex hostname=n1|n2'],
+      ['#SBATCH -C "a)|(b"', false],
+      ['#SBATCH -w ./hosts', false],
+      ['#PBS -l advres=course', false],
+      ['#PBS -l select=1:model=a+1:model=b', false],
+      ['#$ -l qname=fast', false],
+      ['#$ -ar 7', false],
+    ] as const) {
+      const parsed = read(directive)
+      const nodeSelectors = (parsed.ok && parsed.value.options.nodeSelection) || []
+      const needs = { cpuFeatures: [], programs: [], modules: [], shellModules: [], nodeSelectors }
+      const received = platformOf(withPlatform(undefined, needs) ?? '')?.nodeSelectors ?? []
+      const words = received.map(({ kind, value }) => `${kind} ${value}`)
+      assert.equal(
+        parsed.ok && new Set(words),
+        expected && new Set(expected.split('; ')),
+        directive,
+      )
+    }
+  },
+)
 
-t('[PLATFORM-6] a host accepts no selector that requests more than nodes', () => {
-  const words = [
-    'qos:high',
-    'complex:h_rt=99',
-    'complex:excl=true',
-    'complex:a=b,q=c',
-    'chunk:ncpus=9',
-    'select:a]%20rusage[b=1',
-    'hosts:-U',
-  ]
-  for (const word of words) {
-    assert.equal(platformOf(`"platform: nodes=${word}" != ""`)?.nodeSelectors, undefined, word)
-  }
-})
+t(
+  '[PLATFORM-6] a host discards node constraints that also request resources, a queue or a QOS',
+  () => {
+    const words = [
+      'qos:high',
+      'complex:h_rt=99',
+      'complex:excl=true',
+      'complex:a=b,q=c',
+      'chunk:ncpus=9',
+      'select:a]%20rusage[b=1',
+      'hosts:-U',
+    ]
+    for (const word of words) {
+      assert.equal(platformOf(`"platform: nodes=${word}" != ""`)?.nodeSelectors, undefined, word)
+    }
+  },
+)
 
-t('[PLATFORM-6] the job stays at its home if it can', () => {
+t('[PLATFORM-6] a job with node constraints is restricted to its home if it may run there', () => {
   for (const [lines, scheduler, expected] of [
     ['-C ib', 'slurm', 'applied'],
     ['-C ib', 'embedded', 'unapplied'],

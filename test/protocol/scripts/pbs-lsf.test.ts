@@ -8,7 +8,7 @@ import {
 } from '../../../protocol/scripts/directives.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('scripts of PBS and LSF')
+const t = suite('PBS, LSF and Grid Engine directives')
 
 /** Returns a short summary of the parsed options, or the first error. */
 function meant(dialect: Dialect, script: string): string {
@@ -38,7 +38,7 @@ function holds(dialect: Dialect, cases: readonly (readonly [string, string])[]):
   )
 }
 
-t('PBS Pro', () =>
+t('PBS Pro directives yield the expected job options or error', () =>
   holds('pbs', [
     ['#PBS -l ncpus=4,mem=8gb -N a', 'a 4c 8192M'],
     ['  #PBS -N indented', 'indented'],
@@ -276,20 +276,25 @@ t('LSF', () =>
   ]),
 )
 
-t('Grid Engine: a soft time limit becomes a signal, or the walltime if none is given', () => {
-  const signal = (line: string): unknown => {
-    const { options } = assert.accepted(readDirectives(`#$ ${line}\n`, { dialect: 'grid_engine' }))
-    return [options.walltimeSeconds, options.environment?.[0]?.value]
-  }
-  assert.equal(signal('-l h_rt=1:0:0,s_rt=0:55:0'), [3_600, 'B:USR1@300'])
-  assert.equal(signal('-l s_rt=0:55:0'), [3_300, undefined])
-  assert.equal(signal('-l h_rt=60,s_rt=60'), [60, undefined])
-  assert.equal(signal('-notify -l h_rt=600'), [600, 'B:USR2@60'])
-  holds('grid_engine', [['#$ -l mfree=2G,gpu=1,gpu_type=P100 -pe smp 2', '2c 4096M 2g']])
-  const either = readDirectives('#$ -l gpu=1,gpu_type=A40|A100\n', { dialect: 'grid_engine' })
-  const { gpuModel, nodeSelection } = assert.accepted(either).options
-  assert.equal([gpuModel, nodeSelection?.[0]?.value], [undefined, 'gpu_type=A40|A100'])
-})
+t(
+  'Grid Engine: a soft time limit becomes a signal, or the walltime if there is no hard limit',
+  () => {
+    const signal = (line: string): unknown => {
+      const { options } = assert.accepted(
+        readDirectives(`#$ ${line}\n`, { dialect: 'grid_engine' }),
+      )
+      return [options.walltimeSeconds, options.environment?.[0]?.value]
+    }
+    assert.equal(signal('-l h_rt=1:0:0,s_rt=0:55:0'), [3_600, 'B:USR1@300'])
+    assert.equal(signal('-l s_rt=0:55:0'), [3_300, undefined])
+    assert.equal(signal('-l h_rt=60,s_rt=60'), [60, undefined])
+    assert.equal(signal('-notify -l h_rt=600'), [600, 'B:USR2@60'])
+    holds('grid_engine', [['#$ -l mfree=2G,gpu=1,gpu_type=P100 -pe smp 2', '2c 4096M 2g']])
+    const either = readDirectives('#$ -l gpu=1,gpu_type=A40|A100\n', { dialect: 'grid_engine' })
+    const { gpuModel, nodeSelection } = assert.accepted(either).options
+    assert.equal([gpuModel, nodeSelection?.[0]?.value], [undefined, 'gpu_type=A40|A100'])
+  },
+)
 
 t("each scheduler's mail options map to notifications of the start, end and failures", () => {
   const told = (dialect: Dialect, line: string): unknown =>
@@ -301,7 +306,7 @@ t("each scheduler's mail options map to notifications of the start, end and fail
   assert.equal(told('pbs', '#PBS -m n'), [])
 })
 
-t('ambiguous requests get a note: the cores of a bare chunk, and the memory of slots', () => {
+t('a PBS chunk without ncpus and an ambiguous LSF memory request produce a notice', () => {
   const notes = (line: string): string[] =>
     assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`)).ignored.map(({ why }) => why)
   assert.match(notes('#PBS -l select=4:mem=1gb')[0]!, 'a chunk without ncpus has one core')

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('template prompts')
+const t = suite('#GRID-ASK prompts in job templates')
 const script = `#!/bin/sh
 #GRID --cores 8
 #GRID-ASK cores "How many cores?" 4 1-64
@@ -21,7 +21,7 @@ const script = `#!/bin/sh
 #GRID-ASK LATE "?"
 `
 
-t('without values the defaults apply, and the script is submitted unchanged', () => {
+t('a prompt without a supplied value sets its option or variable to the default', () => {
   const { options, lines } = assert.accepted(readDirectives(script))
   assert.equal(
     [options.cores, options.environment, lines.cores],

@@ -3,7 +3,7 @@
 import { requiredModules, shellModules } from '../../../protocol/scripts/script-modules.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('modules of a script')
+const t = suite('environment modules that a script needs')
 
 function check(cases: readonly (readonly [script: string, modules: string])[]): void {
   for (const [script, modules] of cases) {
@@ -11,7 +11,7 @@ function check(cases: readonly (readonly [script: string, modules: string])[]): 
   }
 }
 
-t('[PLATFORM-1] modules are found with their versions and levels', () => {
+t('[PLATFORM-1] loaded modules are detected with their versions and hierarchical names', () => {
   check([
     ['module load gcc/12.2 openmpi base2019 2023', 'gcc/12.2 openmpi base2019 2023'],
     ['module purge && module add "R/4.3" 2>/dev/null; R -f a.R', 'R/4.3'],
@@ -39,13 +39,16 @@ t("[PLATFORM-1] a module with a fallback, or from a user's directory, is not req
   ])
 })
 
-t('[PLATFORM-1] modules of the shell are required, except defaults and private ones', () => {
-  const env = {
-    HOME: '/home/ada',
-    LOADEDMODULES: 'StdEnv/1:gcc/9:mine/1',
-    _LMFILES_: '/apps/StdEnv/1.lua:/apps/gcc/9.lua:/home/ada/modules/mine/1.lua',
-    LMOD_SYSTEM_DEFAULT_MODULES: 'StdEnv',
-  }
-  assert.equal(shellModules('gcc a.c', env), ['gcc/9'])
-  assert.equal(shellModules('module purge\nmodule load intel', env), [])
-})
+t(
+  '[PLATFORM-1] modules loaded in the submitting shell are required, except default and private ones',
+  () => {
+    const env = {
+      HOME: '/home/ada',
+      LOADEDMODULES: 'StdEnv/1:gcc/9:mine/1',
+      _LMFILES_: '/apps/StdEnv/1.lua:/apps/gcc/9.lua:/home/ada/modules/mine/1.lua',
+      LMOD_SYSTEM_DEFAULT_MODULES: 'StdEnv',
+    }
+    assert.equal(shellModules('gcc a.c', env), ['gcc/9'])
+    assert.equal(shellModules('module purge\nmodule load intel', env), [])
+  },
+)

@@ -12,7 +12,7 @@ import { openFederation, type Federation } from '../../e2e/federation.ts'
 import { program } from '../../e2e/site.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('clients of batch schedulers')
+const t = suite('workflow tools that submit batch jobs')
 /** The installation directory of the clients. */
 const installed = process.env['GRIDNODE_TEST_CLIENTS']
 let federation: Federation
@@ -117,7 +117,7 @@ const toilOptions = [
 ]
 
 t(
-  'a DRMAA client runs an array and a reduce, and holds and terminates a job',
+  'a DRMAA client runs an array and a reduce job, and holds and terminates a job',
   async (ctx) => {
     // The module cannot be imported without a library.
     const look = 'import importlib.util, sys; sys.exit(importlib.util.find_spec("drmaa") is None)'
@@ -168,7 +168,7 @@ if (installed) {
     toil: toilOptions,
   })) {
     t(
-      `${name} finishes a map and a reduce over two sites`,
+      `${name} completes a map-reduce workflow across two sites`,
       async () => {
         const here = place(name)
         // Under its own name, the script would shadow the client's module.

@@ -68,40 +68,43 @@ rentalSuite('rentals: Slurm', (ctx) =>
   startSlurm(ctx, { partitions: ['PartitionName=rent Nodes=n1 MaxTime=1 State=UP'] }),
 )
 
-const t = suite('rentals: Slurm nodes')
+const t = suite('node reservations for rentals on Slurm')
 
-t('[RENT-7] reserves whole nodes for GPUs and where Slurm counts memory', async (ctx) => {
-  if (process.getuid?.() !== 0) ctx.skip('job accounts require root')
-  const cluster = await startSlurm(ctx, {
-    nodes: [
-      { name: 'n1', cpus: 2 },
-      { name: 'n2', cpus: 4, gpus: 1 },
-    ],
-    configuration: ['SelectTypeParameters=CR_Core'],
-    partitions: ['PartitionName=rent Nodes=n1,n2 SelectTypeParameters=CR_Core_Memory State=UP'],
-  })
-  ctx.after(() => cluster.clear())
-  const rig = openRig(ctx, cluster)
-  const driver = await rig.open()
-  driver.trackQueues?.(['rent'])
-  const { reservesWholeNodes, named } = await driver.capacity(never)
-  assert.equal([reservesWholeNodes, named?.[0]?.capacity.reservesWholeNodes], ['gpus', 'always'])
-  const one = resourcesOf(1, 600)
-  const cases = [
-    ['1', { resources: one }, / NodeCnt=1 CoreCnt=1 /],
-    ['2', { resources: { ...one, gpusPerTask: 1 } }, / Nodes=n2 NodeCnt=1 CoreCnt=4 /],
-    [
-      '3',
-      { resources: { ...one, memoryBytesPerTask: 3 * 2 ** 30 }, queue: 'rent' },
-      / Nodes=n2 NodeCnt=1 CoreCnt=4 /,
-    ],
-  ] as const
-  for (const [tag, changes, expected] of cases) {
-    const rental = rig.rental(tag, secondsFromNow(240), changes)
-    await submitted(driver, rental)
-    assert.match(await cluster.command(['scontrol', '-o', 'show', 'reservation']), expected)
-    await scriptRuns(rental)
-    await driver.forget(rental.tag)
-    await eventually(async () => (await cluster.command(['squeue', '-h'])) === '')
-  }
-})
+t(
+  '[RENT-7] reserves whole nodes for GPU rentals and in partitions that allocate memory',
+  async (ctx) => {
+    if (process.getuid?.() !== 0) ctx.skip('job accounts require root')
+    const cluster = await startSlurm(ctx, {
+      nodes: [
+        { name: 'n1', cpus: 2 },
+        { name: 'n2', cpus: 4, gpus: 1 },
+      ],
+      configuration: ['SelectTypeParameters=CR_Core'],
+      partitions: ['PartitionName=rent Nodes=n1,n2 SelectTypeParameters=CR_Core_Memory State=UP'],
+    })
+    ctx.after(() => cluster.clear())
+    const rig = openRig(ctx, cluster)
+    const driver = await rig.open()
+    driver.trackQueues?.(['rent'])
+    const { reservesWholeNodes, named } = await driver.capacity(never)
+    assert.equal([reservesWholeNodes, named?.[0]?.capacity.reservesWholeNodes], ['gpus', 'always'])
+    const one = resourcesOf(1, 600)
+    const cases = [
+      ['1', { resources: one }, / NodeCnt=1 CoreCnt=1 /],
+      ['2', { resources: { ...one, gpusPerTask: 1 } }, / Nodes=n2 NodeCnt=1 CoreCnt=4 /],
+      [
+        '3',
+        { resources: { ...one, memoryBytesPerTask: 3 * 2 ** 30 }, queue: 'rent' },
+        / Nodes=n2 NodeCnt=1 CoreCnt=4 /,
+      ],
+    ] as const
+    for (const [tag, changes, expected] of cases) {
+      const rental = rig.rental(tag, secondsFromNow(240), changes)
+      await submitted(driver, rental)
+      assert.match(await cluster.command(['scontrol', '-o', 'show', 'reservation']), expected)
+      await scriptRuns(rental)
+      await driver.forget(rental.tag)
+      await eventually(async () => (await cluster.command(['squeue', '-h'])) === '')
+    }
+  },
+)

@@ -167,7 +167,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
   t.after.each(async () => await cluster.clear())
 
   t(
-    'RENT-7, RENT-10: starts on time while other jobs wait, and leaves no reservation',
+    'RENT-7, RENT-10: a rental starts on time while other jobs wait, and leaves no reservation',
     async (ctx) => {
       const rig = openRig(ctx, cluster)
       const driver = await rig.open()
@@ -214,7 +214,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
   })
 
   t(
-    'RENT-7: reserves the exact time in a repeated hour, and refuses a second rental',
+    'RENT-7: reserves the exact time in the repeated DST hour, and refuses an overlapping rental',
     async (ctx) => {
       setTimeZone(ctx, 'Europe/Berlin')
       const rig = openRig(ctx, cluster)
@@ -241,7 +241,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
   )
 
   t(
-    'RENT-7: no reservation is repeated or left after a crash between the commands',
+    'RENT-7: a crash between reserving and submitting neither duplicates nor leaks a reservation',
     async (ctx) => {
       const rig = openRig(ctx, cluster)
       const { bench } = rig
@@ -307,7 +307,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
   )
 
   t(
-    '[RENT-7] an unprivileged user cannot reserve, but rents out a dedicated queue',
+    '[RENT-7] an unprivileged daemon cannot create reservations, but can rent out a dedicated queue',
     async (ctx) => {
       setTimeZone(ctx, 'Europe/Berlin')
       const rig = openRig(ctx, cluster)

@@ -32,7 +32,7 @@ for (const [at, liar] of sampled([...lieNames.entries()], 3)) {
   })
 }
 
-t('only a site that signs two statements with the same number is proven dishonest', () => {
+t('a site that signs two statements with the same number is accused, and no other site is', () => {
   const world = lying('equivocates', 2)
   const [liar] = world.machines.filter(({ lie }) => lie)
   const accused = honest(world.machines).flatMap(({ process }) =>
@@ -44,6 +44,6 @@ t('only a site that signs two statements with the same number is proven dishones
   assert.ok(accused.every((site) => site === liar!.identity.site))
 })
 
-t('a claim above the reports stays open', () => {
+t("a charge above the usage in the host's task reports is detected", () => {
   assert.ok(counted(lying('overcharges', 3), 'claims_beyond_reports') > 0)
 })

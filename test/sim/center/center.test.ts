@@ -8,7 +8,7 @@ import { runFairShare } from './fair-share.ts'
 import { hourMs } from './new-sites.ts'
 import { centerJobs, isHeavy } from './workload.ts'
 
-const t = suite('the workload of a center')
+const t = suite('simulated workload of an HPC center')
 
 function job(user: string, submit: number, cores: number, seconds: number, tasks = 1): TraceJob {
   const times = { submitMs: submit * 1_000, runMs: seconds * 1_000, walltimeSeconds: seconds }
@@ -30,7 +30,7 @@ t('the ideal scheduler backfills without delaying the first pending task', () =>
   assert.equal(starts([2, 1], jobs), ['a 0', 'wide 1', 'long 10', 'b 11'])
 })
 
-t('the default workload has 500 users with one home each, floods and jobs of days', () => {
+t('the default workload has 500 users with one home each, job floods and multi-day jobs', () => {
   const jobs = centerJobs(1, 12)
   assert.equal(jobs, centerJobs(1, 12))
   const users = new Set(jobs.map(({ user }) => user))
@@ -43,21 +43,24 @@ t('the default workload has 500 users with one home each, floods and jobs of day
   assert.ok(jobs.every(({ runMs, walltimeSeconds }) => runMs <= walltimeSeconds * 1_000))
 })
 
-t.slow('all tasks of a small workload run once, and the report agrees with them', () => {
-  const { jobs, sites, measures } = runCenter({ seed: 1, size: 0.1, cpuSecondsMax: Infinity })
-  const tasks = jobs.reduce((sum, one) => sum + (one.tasks ?? 1), 0)
-  assert.ok(sites.run(() => sites.ran.length === tasks && atRest(sites.machines), 24 * hourMs))
-  sites.runTo(sites.nowMs() + 60_000)
-  requireConserved(sites.machines)
-  assert.equal(sites.started.length, tasks)
-  const value = (name: string): number => measures.find((one) => one.name === name)!.value
-  assert.equal(value('tasks started'), tasks)
-  const heavy = sites.ran.filter((one) => isHeavy(one.job)).length
-  const waits = sites.ran.reduce((sum, one) => sum + (one.startMs - one.job.submitMs) / 60_000, 0)
-  const byClass =
-    heavy * value('mean wait, heavy users') + (tasks - heavy) * value('mean wait, light users')
-  assert.ok(Math.abs(byClass - waits) < 1e-6)
-  assert.ok(Math.abs(tasks * value('mean wait, all tasks') - waits) < 1e-6)
-  assert.ok(value('calls for bids per job') > 0)
-  assert.ok(measures.every(({ isLowerBound }) => !isLowerBound))
-})
+t.slow(
+  'every task of a small workload runs once, and the reported counts and waits are correct',
+  () => {
+    const { jobs, sites, measures } = runCenter({ seed: 1, size: 0.1, cpuSecondsMax: Infinity })
+    const tasks = jobs.reduce((sum, one) => sum + (one.tasks ?? 1), 0)
+    assert.ok(sites.run(() => sites.ran.length === tasks && atRest(sites.machines), 24 * hourMs))
+    sites.runTo(sites.nowMs() + 60_000)
+    requireConserved(sites.machines)
+    assert.equal(sites.started.length, tasks)
+    const value = (name: string): number => measures.find((one) => one.name === name)!.value
+    assert.equal(value('tasks started'), tasks)
+    const heavy = sites.ran.filter((one) => isHeavy(one.job)).length
+    const waits = sites.ran.reduce((sum, one) => sum + (one.startMs - one.job.submitMs) / 60_000, 0)
+    const byClass =
+      heavy * value('mean wait, heavy users') + (tasks - heavy) * value('mean wait, light users')
+    assert.ok(Math.abs(byClass - waits) < 1e-6)
+    assert.ok(Math.abs(tasks * value('mean wait, all tasks') - waits) < 1e-6)
+    assert.ok(value('calls for bids per job') > 0)
+    assert.ok(measures.every(({ isLowerBound }) => !isLowerBound))
+  },
+)

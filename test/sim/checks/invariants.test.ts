@@ -16,7 +16,7 @@ import { checkSnapshots } from './invariants-snapshots.ts'
 import { checkBytes, checkInvariants, checkMirror, checkMoney } from './invariants.ts'
 import { logOf } from './log-bytes.ts'
 
-const t = suite('the checks of the ledger invariants')
+const t = suite("the simulator's ledger invariant checks")
 
 /** Returns the logs of a run with payments. */
 function logs(): readonly Machine[] {
@@ -60,7 +60,7 @@ function replaced(kind: string, find: RegExp, by: string): (note: string) => str
 
 t('pass for a valid run', () => checkInvariants(logs()))
 
-t('detect a leaf that does not match the head', () => {
+t('detect a ledger entry that does not match the Merkle root', () => {
   const machines = logs()
   const entries = machines[1]!.disk.records('ledgerEntries') as Map<string, string>
   const [first] = inOrder(entries)
@@ -68,7 +68,7 @@ t('detect a leaf that does not match the head', () => {
   assert.throws(() => checkInvariants(machines), /I1: .* do not make the root/)
 })
 
-t('detect a gap in the numbers, and a wrong predecessor hash', () => {
+t('detect a gap in the sequence numbers, and a wrong predecessor hash', () => {
   const machines = logs()
   change(machines, replaced('hold', /"n":[0-9]+/, '"n":77'))
   assert.throws(() => checkInvariants(machines), /I2: .*77 leaves a gap/)
@@ -77,7 +77,7 @@ t('detect a gap in the numbers, and a wrong predecessor hash', () => {
   assert.throws(() => checkInvariants(others), /I2: .* follows another/)
 })
 
-t('detect a statement that only one site of a pair has', () => {
+t('detect a statement between two sites that is in only one of their ledgers', () => {
   const machines = logs()
   // The last statement received from another site. Its payments or claims may then be wrong too.
   const [one] = machines as [Machine]
@@ -93,13 +93,13 @@ t('detect a statement that only one site of a pair has', () => {
   )
 })
 
-t('detect an accepted amount above the claim', () => {
+t('detect an accepted amount above the amount that the host charged', () => {
   const machines = logs()
   change(machines, replaced('accept', /"amount":"/, '"amount":"9'))
   assert.throws(() => machines.map(logOf).forEach(checkMoney), /I5: .* accepts 9/)
 })
 
-t('detect holds above the credit limit', () => {
+t('detect credit holds above the credit limit', () => {
   const machines = logs()
   for (const { disk } of machines) {
     const entries = disk.records('ledgerEntries') as Map<string, string>
@@ -160,7 +160,7 @@ t('detect an allocation that is overspent or over-requested', () => {
   assert.throws(() => checkGrants(machines.map(logOf)), /I7: /)
 })
 
-t('detect a snapshot with a wrong sum or of different entries', () => {
+t("detect a snapshot whose hash does not match its content or the ledger's entries", () => {
   const machines = laterLogs('snapshotEveryMs', 'snapshot')
   const machine = machines.find(({ snapshots }) => snapshots.size > 0)!
   const [[size, text]] = [...machine.snapshots] as [[number, string]]
@@ -173,7 +173,7 @@ t('detect a snapshot with a wrong sum or of different entries', () => {
   assert.throws(() => checkSnapshots({ ...log, leaves }), /I10: .* its head is another/)
 })
 
-t('detect a head that is not a prefix of its log', () => {
+t("detect a stored checkpoint of a peer that does not match that peer's ledger", () => {
   const machines = logs()
   const keeper = machines.find(({ process }) => process!.loop.tables.get('heads')?.size)!
   const heads = keeper.process!.loop.tables.get('heads') as Map<string, object>
@@ -182,7 +182,7 @@ t('detect a head that is not a prefix of its log', () => {
   assert.throws(() => checkInvariants(machines), /I9: .* keeps another head/)
 })
 
-t('detect a usage record that differs from the commitment in the claim', () => {
+t('detect a usage record or task list that does not match its hash in the ledger', () => {
   const machines = logs()
   for (const machine of machines) checkDocuments(logOf(machine))
   const host = machines.find(({ disk }) => disk.records('documentLines').size > 0)!

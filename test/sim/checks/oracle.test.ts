@@ -14,7 +14,7 @@ import { checkBooks } from './accounting.ts'
 import { endedWorld } from './ended.ts'
 import { checkSent, checkSite } from './oracle.ts'
 
-const t = suite('the oracle')
+const t = suite("the simulator's invariant checker")
 
 function tableOf(machine: Machine, table: keyof CoreTables): Map<string, unknown> {
   return machine.process!.loop.tables.get(table)!
@@ -35,7 +35,7 @@ function change<K extends keyof CoreTables>(
   throw new Error(`no site has ${table}`)
 }
 
-t('detects an account that differs from the sum of its holds', () => {
+t('detects account totals that do not match the credit holds or the ledger', () => {
   const held = change(endedWorld(), 'ledgerAccounts', (books) => ({
     ...books,
     held: microcredits(books.held + 1n),
@@ -49,7 +49,7 @@ t('detects an account that differs from the sum of its holds', () => {
   assert.throws(() => checkBooks(world), /law 3: .* posted, its log makes/)
 })
 
-t('detects a hold above the credit limit, even for a site that has prepaid', () => {
+t('detects a credit hold above the credit limit, even for a site that has prepaid', () => {
   const world = endedWorld()
   for (const machine of world.machines) checkSite(machine)
   const machine = change(world, 'ledgerHolds', (hold) => hold)
@@ -68,12 +68,12 @@ t('detects a hold above the credit limit, even for a site that has prepaid', () 
   assert.throws(() => checkSite(machine), /law 3: .* holds \d+ more for/)
 })
 
-t('detects a job that counts one task too many', () => {
+t('detects a job whose count of finished tasks is one too high', () => {
   const machine = change(endedWorld(), 'jobs', (job) => ({ ...job, done: job.done + 1 }))
   assert.throws(() => checkSite(machine), /law 1: /)
 })
 
-t('detects a job that spends more than it has', () => {
+t('detects a job that spends more than its budget', () => {
   const machine = change(endedWorld(), 'jobs', (job) => ({
     ...job,
     spent: microcredits(10n ** 15n),
@@ -97,7 +97,7 @@ t('detects a statement that was sent but is not on disk', () => {
   assert.throws(() => checkSent(machine!, message), /law 4/)
 })
 
-t('detects a missing log entry', () => {
+t('detects a missing ledger entry', () => {
   const world = endedWorld()
   const entries = world.machines[0]!.disk.records('ledgerEntries') as Map<string, string>
   const [last] = [...entries.keys()].toSorted().slice(-1)
@@ -105,7 +105,7 @@ t('detects a missing log entry', () => {
   assert.throws(() => checkBooks(world), /law (3|4): /)
 })
 
-t('detects user spending that differs from the records or from the ledger', () => {
+t("detects a user's spending total that differs from the records or from the ledger", () => {
   const { world } = run(profileOf(28, { kind: 'allowances' }))
   const machine = change(world, 'spending', (amount) => microcredits(amount + 1n))
   assert.throws(() => checkAllowances(machine), /ALLOW-3: .* its records make/)

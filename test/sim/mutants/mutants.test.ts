@@ -11,7 +11,7 @@ import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
 import { edited, mutants } from './mutations.ts'
 
-const t = suite('injected bugs')
+const t = suite('bugs injected into the simulator')
 const finds = readFinds()
 const neighbours = 40
 let bundler: Bundler
@@ -30,13 +30,13 @@ t('each bug has a unique name and a run that detects it', () => {
   )
 })
 
-t('an edit that does not match the source is an error', () => {
+t("a bug's patch is rejected unless it matches the source exactly once", () => {
   const edit = { file: 'a.ts', find: 'here', replace: 'there' }
   assert.throws(() => edited('here and here', edit), /a\.ts has 2 times, not once: here/)
   assert.throws(() => edited('gone', edit), /a\.ts has 0 times, not once: here/)
 })
 
-t('every edit applies to the current sources', () => {
+t("every bug's patch applies to the current sources", () => {
   const root = join(import.meta.dirname, '../../..')
   for (const { edits } of mutants) {
     for (const edit of edits) edited(readFileSync(join(root, edit.file), 'utf8'), edit)

@@ -21,7 +21,7 @@ import {
 import { runSweep, type Sweep } from './sweep.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
-const t = suite('workload schedulers')
+const t = suite('scheduling methods for workload replay')
 
 /** The submission time, cores, run time and requested time. Times are in seconds. */
 type Row = readonly [submit: number, cores: number, run: number, walltime: number]
@@ -51,26 +51,29 @@ t('first come first served: a later job is backfilled only if it delays no earli
   assert.equal(starts(runQueue(4, early), early), [0, 10])
 })
 
-t('no job is lost, no core is used twice, and the site scheduler gives the same result', () => {
-  for (let seed = 0; seed < 40; seed++) {
-    const random = seededRandom(seed, 'queue')
-    const jobs = Array.from({ length: 30 }, () => {
-      // Millisecond resolution makes simultaneous events rare.
-      const [submit, run] = [random.int(200_000) / 1_000, random.int(40_000) / 1_000]
-      const walltime = Math.ceil(run) + random.between(1, 30)
-      return job([submit, random.between(1, 8), run, walltime])
-    }).sort((a, b) => a.submitMs - b.submitMs)
-    const ran = runQueue(8, jobs)
-    assert.equal(ran.length, jobs.length)
-    for (const { startMs } of ran) {
-      const used = ran
-        .filter((one) => one.startMs <= startMs && startMs < one.endMs)
-        .reduce((sum, { job: { cores } }) => sum + cores, 0)
-      assert.ok(used <= 8, `seed ${seed}: ${used} cores in use`)
+t(
+  'the reference queue loses no job, overcommits no core, and matches the simulated scheduler',
+  () => {
+    for (let seed = 0; seed < 40; seed++) {
+      const random = seededRandom(seed, 'queue')
+      const jobs = Array.from({ length: 30 }, () => {
+        // Millisecond resolution makes simultaneous events rare.
+        const [submit, run] = [random.int(200_000) / 1_000, random.int(40_000) / 1_000]
+        const walltime = Math.ceil(run) + random.between(1, 30)
+        return job([submit, random.between(1, 8), run, walltime])
+      }).sort((a, b) => a.submitMs - b.submitMs)
+      const ran = runQueue(8, jobs)
+      assert.equal(ran.length, jobs.length)
+      for (const { startMs } of ran) {
+        const used = ran
+          .filter((one) => one.startMs <= startMs && startMs < one.endMs)
+          .reduce((sum, { job: { cores } }) => sum + cores, 0)
+        assert.ok(used <= 8, `seed ${seed}: ${used} cores in use`)
+      }
+      assert.equal(bySiteScheduler(8, jobs), starts(ran, jobs), `seed ${seed}`)
     }
-    assert.equal(bySiteScheduler(8, jobs), starts(ran, jobs), `seed ${seed}`)
-  }
-})
+  },
+)
 
 function bySiteScheduler(cores: number, jobs: readonly TraceJob[]): (number | undefined)[] {
   const time = virtualTime(0)
@@ -115,45 +118,48 @@ t('waits, bounded slowdowns, utilization and makespan match their standard defin
   )
 })
 
-t('an idle site takes jobs from an overloaded one, as under the omniscient scheduler', () => {
-  const workloads: Workload[] = [
-    {
-      name: 'crowded',
-      processors: 4,
-      fromSeconds: 0,
-      jobs: Array.from({ length: 6 }, (_, at) => job([at, 4, 600, 900])),
-    },
-    { name: 'idle', processors: 8, fromSeconds: 0, jobs: [job([0, 1, 60, 60], 1)] },
-  ]
-  const { isolated, federation, central } = replayAll(workloads, {
-    seed: 1,
-    queueAheadPermille: 8_000,
-  })
-  assert.equal(
-    [isolated, federation.ran, central].map(({ length }) => length),
-    [7, 7, 7],
-  )
-  assert.ok(federation.ran.every(({ job: { cores }, at }) => cores <= workloads[at!]!.processors))
-  const meanWait = (ran: readonly Ran[]): number =>
-    ran.reduce((sum, one) => sum + waitSeconds(one), 0) / ran.length
-  assert.ok(meanWait(federation.ran) < meanWait(isolated) / 2)
-  // Allows a few seconds for each auction and for staging, and for one job that must wait for
-  // another.
-  assert.ok(
-    meanWait(federation.ran) < meanWait(central) + 120,
-    `${meanWait(federation.ran)} s, the omniscient ${meanWait(central)} s`,
-  )
-  // The market rules alone place the jobs at the same sites.
-  const quick = runMarket(workloads, { queueAheadPermille: 8_000 })
-  const sites = (ran: readonly Ran[]): string[] =>
-    ran.map(({ job: { site, submitMs }, at }) => `${site}/${submitMs} at ${at}`).sort()
-  assert.equal(sites(quick), sites(federation.ran))
-  assert.ok(Math.abs(meanWait(quick) - meanWait(federation.ran)) < 120)
-  const [crowded, idle] = federation.credits
-  assert.ok(crowded!.spent > 0)
-  assert.equal([crowded!.spent, idle!.spent], [idle!.earned, 0])
-  assert.ok(federation.traffic.every(({ messages, bytes }) => messages > 0 && bytes > 0))
-})
+t(
+  'an idle site takes jobs from an overloaded one, with waits near those of a central scheduler',
+  () => {
+    const workloads: Workload[] = [
+      {
+        name: 'crowded',
+        processors: 4,
+        fromSeconds: 0,
+        jobs: Array.from({ length: 6 }, (_, at) => job([at, 4, 600, 900])),
+      },
+      { name: 'idle', processors: 8, fromSeconds: 0, jobs: [job([0, 1, 60, 60], 1)] },
+    ]
+    const { isolated, federation, central } = replayAll(workloads, {
+      seed: 1,
+      queueAheadPermille: 8_000,
+    })
+    assert.equal(
+      [isolated, federation.ran, central].map(({ length }) => length),
+      [7, 7, 7],
+    )
+    assert.ok(federation.ran.every(({ job: { cores }, at }) => cores <= workloads[at!]!.processors))
+    const meanWait = (ran: readonly Ran[]): number =>
+      ran.reduce((sum, one) => sum + waitSeconds(one), 0) / ran.length
+    assert.ok(meanWait(federation.ran) < meanWait(isolated) / 2)
+    // Allows a few seconds for each auction and for staging, and for one job that must wait for
+    // another.
+    assert.ok(
+      meanWait(federation.ran) < meanWait(central) + 120,
+      `${meanWait(federation.ran)} s, the omniscient ${meanWait(central)} s`,
+    )
+    // The market rules alone place the jobs at the same sites.
+    const quick = runMarket(workloads, { queueAheadPermille: 8_000 })
+    const sites = (ran: readonly Ran[]): string[] =>
+      ran.map(({ job: { site, submitMs }, at }) => `${site}/${submitMs} at ${at}`).sort()
+    assert.equal(sites(quick), sites(federation.ran))
+    assert.ok(Math.abs(meanWait(quick) - meanWait(federation.ran)) < 120)
+    const [crowded, idle] = federation.credits
+    assert.ok(crowded!.spent > 0)
+    assert.equal([crowded!.spent, idle!.spent], [idle!.earned, 0])
+    assert.ok(federation.traffic.every(({ messages, bytes }) => messages > 0 && bytes > 0))
+  },
+)
 
 /** Each site has its own peak hour, in which it needs the other sites. */
 const busyInTurns = [0, 1, 2].map((site): Workload => ({
@@ -180,39 +186,46 @@ t('sites with different pricing strategies all buy and sell, and credits are con
   assert.ok(Math.abs(left) < 1e-6, `${left} credits come from nowhere`)
 })
 
-t('with rules only, each pricing strategy conserves credits, and every job runs in time', () => {
-  for (const { name, jobs, ran, earned, spent } of runScenes(busyInTurns, 8_000)) {
-    const sum = (amounts: readonly bigint[]): bigint => amounts.reduce((all, one) => all + one, 0n)
-    assert.equal([name, ran.length, sum(earned) - sum(spent)], [name, jobs, 0n])
-    assert.ok(
-      earned.every((amount) => amount > 0n),
-      `${name}: ${earned.join()}`,
-    )
-    for (const {
-      job: { deadlineMs = Infinity },
-      endMs,
-    } of ran)
-      assert.ok(endMs <= deadlineMs)
-  }
-})
+t(
+  'in the market-only model, each pricing strategy conserves credits and meets all deadlines',
+  () => {
+    for (const { name, jobs, ran, earned, spent } of runScenes(busyInTurns, 8_000)) {
+      const sum = (amounts: readonly bigint[]): bigint =>
+        amounts.reduce((all, one) => all + one, 0n)
+      assert.equal([name, ran.length, sum(earned) - sum(spent)], [name, jobs, 0n])
+      assert.ok(
+        earned.every((amount) => amount > 0n),
+        `${name}: ${earned.join()}`,
+      )
+      for (const {
+        job: { deadlineMs = Infinity },
+        endMs,
+      } of ran)
+        assert.ok(endMs <= deadlineMs)
+    }
+  },
+)
 
-t('a sweep delays a local job by its run time or by the notice, and lost work is counted', () => {
-  // The sweep takes the core that the first job leaves idle.
-  const jobs = [job([0, 1, 1_000, 1_000]), job([1_000, 2, 1_000, 1_000])]
-  const run = (kind: Sweep['kind']) => {
-    const sweep = { kind, taskMs: 3_000_000, windowMs: 2_000_000, queueAheadPermille: 1_000 }
-    const { ran, shares, preemptions } = runSweep(
-      [{ name: 'a', processors: 2, fromSeconds: 0, jobs }],
-      sweep,
-    )
-    const coreSeconds = [shares.useful, shares.lost].map((share) => Math.round(share * 4_000))
-    return [waitSeconds(ran[1]!), ...coreSeconds, preemptions]
-  }
-  assert.equal(run('none'), [0, 0, 0, 0])
-  assert.equal(run('ordinary'), [2_000, 2_000, 0, 0])
-  assert.equal(run('interruptible'), [120, 0, 1_120, 1])
-  assert.equal(run('checkpoints'), [120, 1_000, 120, 1])
-})
+t(
+  'a filler task delays a local job until it ends or is preempted, and lost work is counted',
+  () => {
+    // The sweep takes the core that the first job leaves idle.
+    const jobs = [job([0, 1, 1_000, 1_000]), job([1_000, 2, 1_000, 1_000])]
+    const run = (kind: Sweep['kind']) => {
+      const sweep = { kind, taskMs: 3_000_000, windowMs: 2_000_000, queueAheadPermille: 1_000 }
+      const { ran, shares, preemptions } = runSweep(
+        [{ name: 'a', processors: 2, fromSeconds: 0, jobs }],
+        sweep,
+      )
+      const coreSeconds = [shares.useful, shares.lost].map((share) => Math.round(share * 4_000))
+      return [waitSeconds(ran[1]!), ...coreSeconds, preemptions]
+    }
+    assert.equal(run('none'), [0, 0, 0, 0])
+    assert.equal(run('ordinary'), [2_000, 2_000, 0, 0])
+    assert.equal(run('interruptible'), [120, 0, 1_120, 1])
+    assert.equal(run('checkpoints'), [120, 1_000, 120, 1])
+  },
+)
 
 t('the plot has one panel per site and one curve per scheduling method', () => {
   const curves = ['a', 'b', 'c'].map((label) => ({ label, waitSeconds: [0, 5, 4_000] }))
@@ -226,7 +239,7 @@ t('the plot has one panel per site and one curve per scheduling method', () => {
   assert.equal([...svg.matchAll(/stroke-width="1.6"/g)].length, 6)
 })
 
-t('the plot of 20,000 jobs stays small', () => {
+t('the SVG plot of 20,000 jobs is smaller than 20,000 characters', () => {
   const waitSeconds = Array.from({ length: 20_000 }, (_, at) => at)
   const svg = waitsPlot('many', [{ title: 'all', curves: [{ label: 'a', waitSeconds }] }])
   assert.ok(svg.length < 20_000, `${svg.length} characters`)

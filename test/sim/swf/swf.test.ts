@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 import { parseSwf, readSwf } from './swf.ts'
 import { offeredLoad, windowAt, workload } from './workload.ts'
 
-const t = suite('workload logs')
+const t = suite('Standard Workload Format parser')
 
 const text = `; Version: 2.2
 ;MaxNodes: 338 (batch partition; 512 total)
@@ -55,12 +55,15 @@ t('parses fields, whitespace, fractions and unknown values, and counts invalid l
   )
 })
 
-t('accepts extra columns and CRLF; without a header the largest job sets the size', () => {
-  const row = '1 0 -1 10 4 -1 -1 4 20 -1 1 1 1 1 1 -1 -1 -1 77 some.text'
-  const { processors, jobs } = parseSwf(`${row}\r\n${row.replace('10 4', '10 6')}\r\n`)
-  assert.equal([processors, jobs.length], [6, 2])
-  assert.equal(parseSwf('; MaxProcs: 100\n').processors, 100)
-})
+t(
+  'accepts extra columns and CRLF; without a header the largest job sets the processor count',
+  () => {
+    const row = '1 0 -1 10 4 -1 -1 4 20 -1 1 1 1 1 1 -1 -1 -1 77 some.text'
+    const { processors, jobs } = parseSwf(`${row}\r\n${row.replace('10 4', '10 6')}\r\n`)
+    assert.equal([processors, jobs.length], [6, 2])
+    assert.equal(parseSwf('; MaxProcs: 100\n').processors, 100)
+  },
+)
 
 t('reads compressed and uncompressed files, and reports a file without jobs', (ctx) => {
   const path = join(ctx.tmp(), 'log')
@@ -72,7 +75,7 @@ t('reads compressed and uncompressed files, and reports a file without jobs', (c
   assert.throws(() => readSwf(path), /expected jobs in the Standard Workload Format in .*log/)
 })
 
-t('parses the three real logs', () => {
+t('parses the KTH, NASA and CTC workload logs', () => {
   const logs = ['KTH-SP2-1996-2.1', 'NASA-iPSC-1993-3.1', 'CTC-SP2-1996-3.1'].map((name) =>
     readSwf(`test/fixtures/traces/${name}-cln.swf.gz`),
   )

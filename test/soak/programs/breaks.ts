@@ -3,7 +3,7 @@
 import { suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
-const t = suite('planted')
+const t = suite('deliberately failing soak property')
 
 t('no number is above 980', () => {
   always(

@@ -15,7 +15,7 @@ import {
 import { fixtureNode, refused, run, type Answer, type Routes } from '../../fixture-node.ts'
 import { peerRows } from '../../fixtures.ts'
 
-const t = suite('audit')
+const t = suite('gridnode audit')
 
 const [peerRow] = peerRows
 
@@ -90,33 +90,36 @@ t('passes for two honest sites', async (ctx) => {
   )
 })
 
-t('accepts a peer log that is newer, but fails if the peer hides statements', async (ctx) => {
-  const both = world()
-  const { home, host } = both
-  const older = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
-  tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(9) })
-  tell(home, host, tariffInput({ task: 0, core: 1, gib: 0 }))
-  tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10) })
-  const newer = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
-  const audited = async (files: { readonly home: Files; readonly host: Files }) => {
-    const logs = { home: fromFiles(files.home), host: fromFiles(files.host) }
-    const { directory } = await fixtureNode(ctx, routes(both, logs))
-    const ran = await run(ctx, ['audit', '--json', '--dir', directory, 'host.example'])
-    const { verdict, findings, notes } = JSON.parse(ran.out) as {
-      verdict: string
-      findings: { site: string; rule: string }[]
-      notes: string[]
+t(
+  "accepts a peer's log read later than the local one, but fails if the peer hides statements",
+  async (ctx) => {
+    const both = world()
+    const { home, host } = both
+    const older = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
+    tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(9) })
+    tell(home, host, tariffInput({ task: 0, core: 1, gib: 0 }))
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10) })
+    const newer = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
+    const audited = async (files: { readonly home: Files; readonly host: Files }) => {
+      const logs = { home: fromFiles(files.home), host: fromFiles(files.host) }
+      const { directory } = await fixtureNode(ctx, routes(both, logs))
+      const ran = await run(ctx, ['audit', '--json', '--dir', directory, 'host.example'])
+      const { verdict, findings, notes } = JSON.parse(ran.out) as {
+        verdict: string
+        findings: { site: string; rule: string }[]
+        notes: string[]
+      }
+      return { code: ran.code, verdict, findings, notes: notes.join('\n') }
     }
-    return { code: ran.code, verdict, findings, notes: notes.join('\n') }
-  }
-  const later = await audited({ home: older.home, host: newer.host })
-  assert.equal([later.code, later.verdict, later.findings], [0, 'holds', []])
-  assert.match(later.notes, /comparisons? skipped: the other ledger was read slightly later/)
-  const hiding = await audited({ home: newer.home, host: older.host })
-  assert.equal([hiding.code, hiding.verdict], [1, 'broken'])
-  assert.ok(hiding.findings.length > 0)
-  for (const { site, rule } of hiding.findings) assert.equal([site, rule], ['host.example', 'I3'])
-})
+    const later = await audited({ home: older.home, host: newer.host })
+    assert.equal([later.code, later.verdict, later.findings], [0, 'holds', []])
+    assert.match(later.notes, /comparisons? skipped: the other ledger was read slightly later/)
+    const hiding = await audited({ home: newer.home, host: older.host })
+    assert.equal([hiding.code, hiding.verdict], [1, 'broken'])
+    assert.ok(hiding.findings.length > 0)
+    for (const { site, rule } of hiding.findings) assert.equal([site, rule], ['host.example', 'I3'])
+  },
+)
 
 t('detects a changed byte', async (ctx) => {
   const both = world()

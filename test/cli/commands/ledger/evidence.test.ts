@@ -14,7 +14,7 @@ import { credits, federation, start, tell } from '../../../protocol/rules/ledger
 import { fixtureEpochMs, fixtureNode, run } from '../../fixture-node.ts'
 import { offerRow, peerRows } from '../../fixtures.ts'
 
-const t = suite('evidence')
+const t = suite('gridnode evidence')
 const wide = { columns: 100 }
 
 const row: EvidenceRow = {
@@ -45,7 +45,7 @@ function node(ctx: Context): ReturnType<typeof fixtureNode> {
   })
 }
 
-t('lists all evidence, or that of one site or document', async (ctx) => {
+t('lists all evidence, or only that matching a site name or an evidence hash', async (ctx) => {
   const { directory } = await node(ctx)
   const all = await run(ctx, ['evidence', '--dir', directory], wide)
   assert.equal([all.code, all.err], [0, ''])
@@ -61,7 +61,7 @@ t('lists all evidence, or that of one site or document', async (ctx) => {
   assert.match(none.err, /no evidence found for 'z\.example'/)
 })
 
-t('writes one document, and never overwrites a file', async (ctx) => {
+t('writes one piece of evidence to a file, and never overwrites a file', async (ctx) => {
   const { directory } = await node(ctx)
   const file = join(ctx.tmp(), 'lie.json')
   const args = ['evidence', '--dir', directory, '--export', file]
@@ -73,7 +73,7 @@ t('writes one document, and never overwrites a file', async (ctx) => {
   assert.match(again.err, /cannot write /)
 })
 
-t('verifies a document using only exported ledgers', async (ctx) => {
+t('check verifies an evidence file using only exported ledgers', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example')
   const first = tell(host!, home!, {
     kind: 'credit',

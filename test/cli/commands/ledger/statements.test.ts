@@ -27,62 +27,72 @@ async function asks(ctx: Context, ...words: readonly string[]): Promise<unknown>
   return asked
 }
 
-t('send the corresponding request to the daemon', async (ctx) => {
-  const file = join(ctx.tmp(), 'file')
-  writeFileSync(file, 'bytes\n')
-  assert.equal(await asks(ctx, 'accept', id), { verb: 'accept', hold: id })
-  assert.equal(await asks(ctx, 'accept', id, '0.5'), { verb: 'accept', hold: id, amount: '500000' })
-  assert.equal(await asks(ctx, 'dispute', id, '--contest', '1', '--reason', 'no', '--doc', file), {
-    verb: 'dispute',
-    hold: id,
-    contested: '1000000',
-    reason: 'no',
-    doc: sha256Hex('bytes\n'),
-  })
-  assert.equal(await asks(ctx, 'resolve', id, '--offer', '2'), {
-    verb: 'offer',
-    hold: id,
-    amount: '2000000',
-  })
-  assert.equal(await asks(ctx, 'resolve', id, '--agree'), { verb: 'agree', hold: id })
-  assert.equal(await asks(ctx, 'resolve', id, '2', '--agree'), {
-    verb: 'agree',
-    hold: id,
-    amount: '2000000',
-  })
-  assert.equal(await asks(ctx, 'resolve', id, '--clause'), { verb: 'clause', hold: id })
-  assert.equal(await asks(ctx, 'resolve', id, '--ruling', file), {
-    verb: 'ruling',
-    hold: id,
-    note: 'bytes\n',
-  })
-  assert.equal(await asks(ctx, 'forgive', id, '1'), {
-    verb: 'forgive_claim',
-    hold: id,
-    amount: '1000000',
-  })
-  assert.equal(await asks(ctx, 'forgive', 'b.example', '1', '--reference', 'gift'), {
-    verb: 'forgive_balance',
-    site: 'b.example',
-    amount: '1000000',
-    reference: 'gift',
-  })
-  assert.equal(await asks(ctx, 'rule', sid, '3'), { verb: 'rule', hold: sid, amount: '3000000' })
-  const paid = ['settle', 'b.example', '20', '--paid-by', 'us', '--reference', 'bank 17']
-  assert.equal(await asks(ctx, ...paid), {
-    verb: 'settle',
-    site: 'b.example',
-    amount: '20000000',
-    payer: 'us',
-    reference: 'bank 17',
-  })
-  assert.equal(await asks(ctx, 'settle', '--agree', id), { verb: 'settle_agree', settle: id })
-  assert.equal(await asks(ctx, 'close', 'b.example', '--forgive'), {
-    verb: 'close',
-    site: 'b.example',
-    forgive: 1,
-  })
-})
+t(
+  'accept, dispute, resolve and the others send the corresponding request to the daemon',
+  async (ctx) => {
+    const file = join(ctx.tmp(), 'file')
+    writeFileSync(file, 'bytes\n')
+    assert.equal(await asks(ctx, 'accept', id), { verb: 'accept', hold: id })
+    assert.equal(await asks(ctx, 'accept', id, '0.5'), {
+      verb: 'accept',
+      hold: id,
+      amount: '500000',
+    })
+    assert.equal(
+      await asks(ctx, 'dispute', id, '--contest', '1', '--reason', 'no', '--doc', file),
+      {
+        verb: 'dispute',
+        hold: id,
+        contested: '1000000',
+        reason: 'no',
+        doc: sha256Hex('bytes\n'),
+      },
+    )
+    assert.equal(await asks(ctx, 'resolve', id, '--offer', '2'), {
+      verb: 'offer',
+      hold: id,
+      amount: '2000000',
+    })
+    assert.equal(await asks(ctx, 'resolve', id, '--agree'), { verb: 'agree', hold: id })
+    assert.equal(await asks(ctx, 'resolve', id, '2', '--agree'), {
+      verb: 'agree',
+      hold: id,
+      amount: '2000000',
+    })
+    assert.equal(await asks(ctx, 'resolve', id, '--clause'), { verb: 'clause', hold: id })
+    assert.equal(await asks(ctx, 'resolve', id, '--ruling', file), {
+      verb: 'ruling',
+      hold: id,
+      note: 'bytes\n',
+    })
+    assert.equal(await asks(ctx, 'forgive', id, '1'), {
+      verb: 'forgive_claim',
+      hold: id,
+      amount: '1000000',
+    })
+    assert.equal(await asks(ctx, 'forgive', 'b.example', '1', '--reference', 'gift'), {
+      verb: 'forgive_balance',
+      site: 'b.example',
+      amount: '1000000',
+      reference: 'gift',
+    })
+    assert.equal(await asks(ctx, 'rule', sid, '3'), { verb: 'rule', hold: sid, amount: '3000000' })
+    const paid = ['settle', 'b.example', '20', '--paid-by', 'us', '--reference', 'bank 17']
+    assert.equal(await asks(ctx, ...paid), {
+      verb: 'settle',
+      site: 'b.example',
+      amount: '20000000',
+      payer: 'us',
+      reference: 'bank 17',
+    })
+    assert.equal(await asks(ctx, 'settle', '--agree', id), { verb: 'settle_agree', settle: id })
+    assert.equal(await asks(ctx, 'close', 'b.example', '--forgive'), {
+      verb: 'close',
+      site: 'b.example',
+      forgive: 1,
+    })
+  },
+)
 
 t('report missing and invalid arguments', async (ctx) => {
   const { directory } = await fixtureNode(ctx, {})
@@ -103,15 +113,18 @@ t('report missing and invalid arguments', async (ctx) => {
   }
 })
 
-t('print only the ruling, so that it can be redirected to a file', async (ctx) => {
-  const { directory } = await fixtureNode(ctx, {
-    'POST /v1/ledger/word': { json: { sids: [], detail: 'ruled', note: 'a\n\nb\n', left: [] } },
-  })
-  const ran = await run(ctx, ['ledger', '--dir', directory, 'rule', sid, '3'])
-  assert.equal(ran.out, 'a\n\nb\n')
-})
+t(
+  'ledger rule prints only the signed ruling, so that it can be redirected to a file',
+  async (ctx) => {
+    const { directory } = await fixtureNode(ctx, {
+      'POST /v1/ledger/word': { json: { sids: [], detail: 'ruled', note: 'a\n\nb\n', left: [] } },
+    })
+    const ran = await run(ctx, ['ledger', '--dir', directory, 'rule', sid, '3'])
+    assert.equal(ran.out, 'a\n\nb\n')
+  },
+)
 
-t('list open items with their age and the suggested action', async (ctx) => {
+t('ledger open lists unsettled items with their age and the suggested action', async (ctx) => {
   const row: OpenRow = {
     kind: 'claim',
     sid,

@@ -51,7 +51,7 @@ import {
   type TestSite,
 } from '../../../protocol/rules/ledger/sites.ts'
 
-const t = suite('verify')
+const t = suite('gridnode verify')
 
 interface World {
   readonly home: TestSite
@@ -254,23 +254,26 @@ t('notes statements in transit, and detects statements that their issuer hides',
   assert.match(text(hidden), /host\.example has 5 of its statements, but its own log has only 4/)
 })
 
-t('two exports of one ledger agree, or prove a fork', async (ctx) => {
-  const { home, host } = world()
-  const older = await exportOf(home, ctx.tmp())
-  const branch: TestSite = { ...home, tables: copyOf(home) }
-  say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
-  say(home, tariffInput({ task: 1, core: 1, gib: 1 }))
-  const newer = await exportOf(home, ctx.tmp())
-  assert.equal((await verifyFiles(older, newer)).verdict, 'holds')
-  say(branch, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
-  const forked = await verifyFiles(newer, await exportOf(branch, ctx.tmp()))
-  assert.equal(
-    forked.findings.map(({ rule }) => rule),
-    ['I9'],
-  )
-})
+t(
+  'two exports of one ledger pass if one extends the other, and otherwise prove a fork',
+  async (ctx) => {
+    const { home, host } = world()
+    const older = await exportOf(home, ctx.tmp())
+    const branch: TestSite = { ...home, tables: copyOf(home) }
+    say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
+    say(home, tariffInput({ task: 1, core: 1, gib: 1 }))
+    const newer = await exportOf(home, ctx.tmp())
+    assert.equal((await verifyFiles(older, newer)).verdict, 'holds')
+    say(branch, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
+    const forked = await verifyFiles(newer, await exportOf(branch, ctx.tmp()))
+    assert.equal(
+      forked.findings.map(({ rule }) => rule),
+      ['I9'],
+    )
+  },
+)
 
-t("a head recorded by another site must be in the log's history", async (ctx) => {
+t("detects a log head, recorded by another site, that is not in the log's history", async (ctx) => {
   const { home, host } = world()
   const seen = must(parseCheckpointOf(await exportOf(host, ctx.tmp())))
   const { origin, size } = seen
@@ -299,30 +302,33 @@ t("a head recorded by another site must be in the log's history", async (ctx) =>
   )
 })
 
-t("checks documents against the ledger's commitments, and reports invalid lines", async (ctx) => {
-  const { home, host, deal } = world()
-  const document = { salt: '11'.repeat(16), tasks: '1-10' }
-  tell(home, host, holdInput(deal, 100, { doc: trancheCommitment(document) }))
-  const path = join(ctx.tmp(), 'documents')
-  const line = formatDocument({ kind: 'tranche', ...document })
-  writeFileSync(path, `${line}\n`)
-  const logs = [memoryFiles('home', await exportOf(home, ctx.tmp()))]
-  const report = async () => verifyLogs(logs, { documents: await readDocumentFiles([path]) })
-  const good = await report()
-  assert.equal([good.verdict, good.documents], ['holds', { given: 1, opened: 1 }])
-  writeFileSync(path, `\ufeff${line}\r\n\r\n`)
-  assert.equal(await report(), good, 'with a byte order mark and CRLF line ends')
-  writeFileSync(path, `${line}\nno document\n${line.replace('1-10', '1-11')}`)
-  const bad = await report()
-  assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
-  assert.match(text(bad), /log I13: line 2: invalid document: not JSON/)
-  assert.match(
-    text(bad),
-    /log I13: line 3: no entry in these ledgers commits to this tranche document/,
-  )
-})
+t(
+  'checks disclosed documents against their hashes in the ledger, and reports invalid lines',
+  async (ctx) => {
+    const { home, host, deal } = world()
+    const document = { salt: '11'.repeat(16), tasks: '1-10' }
+    tell(home, host, holdInput(deal, 100, { doc: trancheCommitment(document) }))
+    const path = join(ctx.tmp(), 'documents')
+    const line = formatDocument({ kind: 'tranche', ...document })
+    writeFileSync(path, `${line}\n`)
+    const logs = [memoryFiles('home', await exportOf(home, ctx.tmp()))]
+    const report = async () => verifyLogs(logs, { documents: await readDocumentFiles([path]) })
+    const good = await report()
+    assert.equal([good.verdict, good.documents], ['holds', { given: 1, opened: 1 }])
+    writeFileSync(path, `\ufeff${line}\r\n\r\n`)
+    assert.equal(await report(), good, 'with a byte order mark and CRLF line ends')
+    writeFileSync(path, `${line}\nno document\n${line.replace('1-10', '1-11')}`)
+    const bad = await report()
+    assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
+    assert.match(text(bad), /log I13: line 2: invalid document: not JSON/)
+    assert.match(
+      text(bad),
+      /log I13: line 3: no entry in these ledgers commits to this tranche document/,
+    )
+  },
+)
 
-t('detects two statements with the same number across ledgers', async (ctx) => {
+t('detects two statements with the same sequence number in different ledgers', async (ctx) => {
   const { home, host } = world()
   const branch: TestSite = { ...home, tables: copyOf(home) }
   const told = say(branch, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
@@ -365,7 +371,7 @@ t('detects an entry that breaks a rule, even if the tree and signatures are vali
   )
 })
 
-t('a log of several tiles verifies tile by tile', async (ctx) => {
+t('a log that spans several Merkle tiles passes, and a damaged tile is detected', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   for (let limit = 0; limit < 600; limit++) {
     tell(host, home, { kind: 'credit', to: home.name, at: start + limit, limit: credits(limit) })
@@ -379,7 +385,7 @@ t('a log of several tiles verifies tile by tile', async (ctx) => {
   assert.match(text(broken), /hash 1 of tile\/1\/000\.p\/2 does not match the entries below it/)
 })
 
-t('detects entry bundles that were replaced by those of another log or by junk', async (ctx) => {
+t('detects entry files that were replaced by those of another log or by junk', async (ctx) => {
   const { home, host } = world()
   const files = await exportOf(home, ctx.tmp())
   const others = await exportOf(host, ctx.tmp())

@@ -75,7 +75,7 @@ t('text that a task writes to its output file by name appears there once', async
   }
 })
 
-t('explain names the streams that are appended to, and the directive', () => {
+t('explain shows which output streams are appended, and the directive that causes it', () => {
   const explained = (lines: string, args: readonly string[] = []): unknown => {
     const dialect = lines.startsWith('#BSUB') ? 'lsf' : 'slurm'
     const result = readDirectives(`#!/bin/sh\n${lines}\ntrue\n`, { dialect, args })

@@ -29,7 +29,7 @@ function refusalOf(root: string): string {
   }
 }
 
-t('ignores what git ignores, also by files in subdirectories', (ctx) => {
+t('ignores the same paths as git, also with ignore files in subdirectories', (ctx) => {
   const random = seededRandom(seed, 'ignore files')
   const pieces = [
     'a',
@@ -102,7 +102,7 @@ t('ignores what git ignores, also by files in subdirectories', (ctx) => {
   assert.ok(ignored > 1_000)
 })
 
-t('keeps ignoring what released versions ignored', (ctx) => {
+t('still ignores the paths that earlier gridnode versions ignored', (ctx) => {
   const text =
     '\ufeffsecret.env\r\n' + '  *.pem\t\r\n\t/big \n  # a note\nrun[1].log\nmy data\nx/y\nlogs/'
   const ignores = readIgnored(rootWith(ctx, text))
@@ -169,7 +169,7 @@ t('rejects likely mistakes, and reports the line and the fix', (ctx) => {
   assert.match(refusalOf(root), /line 1: .*write '\/secret.env'\n.*line 2: .*write 'keys\/\*.pem'$/)
 })
 
-t('accepts the escapes that its errors suggest, and lines of common templates', (ctx) => {
+t('accepts the escapes that its error messages suggest, and common .gitignore lines', (ctx) => {
   const names = {
     'a\\{1,2}': 'a{1,2}',
     'take \\#1': 'take #1',
@@ -230,7 +230,7 @@ t('selects the files that sbatch sends, and an invalid line prevents submission'
 })
 
 t(
-  'a line that becomes invalid after submission delays the results, with a message',
+  'a line that becomes invalid after submission blocks copy-back until fixed, with a message',
   async (ctx) => {
     const rig = await openRig(ctx)
     await rig.call('slurm/sbatch', '--wrap', 'true')

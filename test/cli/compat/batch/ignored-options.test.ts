@@ -29,17 +29,20 @@ t('are reported on standard error, from the script and from the command line', a
   assert.equal(await named('lsf/bsub', '-We', '5', 'true'), ['-We'])
 })
 
-t('options for the submitting command itself are applied', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, { 'job.sh': '#!/bin/sh\n#$ -terse\ntrue\n' })
-  assert.match((await rig.call('grid_engine/qsub', '-verify', 'job.sh')).out, 'not submitted')
-  assert.throws(() => rig.job(), /no job was/)
-  assert.match((await rig.call('grid_engine/qsub', 'job.sh')).out, /^\d+\n$/)
-  for (const [command, option] of [
-    ['posix/qsub', '-z'],
-    ['slurm/sbatch', '-Q'],
-  ] as const) {
-    const { code, out } = await rig.call(command, option, 'job.sh')
-    assert.equal([code, out], [0, ''])
-  }
-})
+t(
+  'options that control the command itself (-terse, -verify, -z, -Q) are not ignored',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { 'job.sh': '#!/bin/sh\n#$ -terse\ntrue\n' })
+    assert.match((await rig.call('grid_engine/qsub', '-verify', 'job.sh')).out, 'not submitted')
+    assert.throws(() => rig.job(), /no job was/)
+    assert.match((await rig.call('grid_engine/qsub', 'job.sh')).out, /^\d+\n$/)
+    for (const [command, option] of [
+      ['posix/qsub', '-z'],
+      ['slurm/sbatch', '-Q'],
+    ] as const) {
+      const { code, out } = await rig.call(command, option, 'job.sh')
+      assert.equal([code, out], [0, ''])
+    }
+  },
+)

@@ -24,7 +24,7 @@ import { withoutAttributes } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 import { listDirectory, openRig, put, sent } from './submit-rig.ts'
 
-const t = suite('the directory of a batch job')
+const t = suite('directory transfer for batch jobs')
 
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 
@@ -174,25 +174,28 @@ t("a file changed locally is kept, and the task's version is saved next to it", 
   assert.equal(readFileSync(join(rig.cwd, `made.gridnode-${id}`), 'utf8'), 'of another')
 })
 
-t('keeps only the first of many conflicting versions of a file, and reports that', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, script)
-  await rig.call('slurm/sbatch', 'job.sh')
-  const { id } = rig.job()
-  rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
-  const { err } = await rig.call('slurm/squeue', '-h')
-  assert.equal(
-    err.split('\n').filter((line) => line.includes('too many tasks')),
-    [
-      `gridnode: job ${decimalOf(id)}: too many tasks changed ${rig.cwd}/made to keep a copy ` +
-        `for each; download all versions with 'gridnode fetch ${id}'`,
-    ],
-  )
-  const texts = readdirSync(rig.cwd)
-    .filter((name) => name.startsWith('made'))
-    .map((name) => readFileSync(join(rig.cwd, name), 'utf8'))
-  assert.equal(new Set(texts), new Set(Array.from({ length: 17 }, (_, task) => `by ${task}`)))
-})
+t(
+  'saves only the first few of many conflicting versions of a file, and reports the limit',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, script)
+    await rig.call('slurm/sbatch', 'job.sh')
+    const { id } = rig.job()
+    rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
+    const { err } = await rig.call('slurm/squeue', '-h')
+    assert.equal(
+      err.split('\n').filter((line) => line.includes('too many tasks')),
+      [
+        `gridnode: job ${decimalOf(id)}: too many tasks changed ${rig.cwd}/made to keep a copy ` +
+          `for each; download all versions with 'gridnode fetch ${id}'`,
+      ],
+    )
+    const texts = readdirSync(rig.cwd)
+      .filter((name) => name.startsWith('made'))
+      .map((name) => readFileSync(join(rig.cwd, name), 'utf8'))
+    assert.equal(new Set(texts), new Set(Array.from({ length: 17 }, (_, task) => `by ${task}`)))
+  },
+)
 
 t('no result is written outside the directory, by its path or through a link', async (ctx) => {
   const rig = await openRig(ctx)
@@ -210,14 +213,17 @@ t('no result is written outside the directory, by its path or through a link', a
   assert.equal([readdirSync(outside), existsSync(join(rig.cwd, '../escaped'))], [[], false])
 })
 
-t('a job submitted in a subdirectory starts in that subdirectory', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
-  await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
-  const { body } = rig.job()
-  assert.equal([body['seen_at'], 'data' in sent(rig)], [rig.cwd, true])
-  assert.equal(body['script'], `#!/bin/bash\ncd '${rig.cwd}/sub' || exit 1\npwd\n`)
-})
+t(
+  'a job with --chdir to a subdirectory starts there, and also gets the files above it',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
+    await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
+    const { body } = rig.job()
+    assert.equal([body['seen_at'], 'data' in sent(rig)], [rig.cwd, true])
+    assert.equal(body['script'], `#!/bin/bash\ncd '${rig.cwd}/sub' || exit 1\npwd\n`)
+  },
+)
 
 t('rejects a system directory such as /etc', async (ctx) => {
   const rig = await openRig(ctx)
@@ -227,7 +233,7 @@ t('rejects a system directory such as /etc', async (ctx) => {
   assert.match(system.err, 'cannot send all of /etc with the job; submit from a project directory')
 })
 
-t('submits commands and scripts in each dialect', async (ctx) => {
+t('sbatch, qsub and bsub submit both commands and scripts', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { ...script, plain: 'echo $1\n' })
   const said = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
@@ -278,67 +284,73 @@ t('bsub notes that it runs a job script as a command', async (ctx) => {
   )
 })
 
-t('sbatch variables override the script, which overrides qsub and bsub defaults', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, {
-    'slurm.sh': '#!/bin/sh\n#SBATCH -J own -t 10 -c 2 -C ib\ntrue\n',
-    'ge.sh': '#!/bin/sh\n#$ -N own -l h_rt=600\ntrue\n',
-    'lsf.sh': '#!/bin/sh\n#BSUB -P own\ntrue\n',
-    '.sge_request': '# of this directory\n-N late -l h_rt=60\n',
-  })
-  writeFileSync(join(rig.env['HOME']!, '.sge_request'), '-P theirs -pe smp 3\n')
-  const asked = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
-    const ran = await rig.call(as, ...args)
-    assert.equal([ran.code, ran.err], [0, ''], ran.err)
-    const { body } = rig.job()
-    return [body['name'], body['project'], body['queue'], body['cores'], body['walltime_seconds']]
-  }
-  assert.match((await rig.call('slurm/sbatch', 'slurm.sh')).err, 'line 2: #SBATCH -C')
-  Object.assign(rig.env, {
-    SBATCH_TIMELIMIT: '20',
-    SBATCH_ACCOUNT: 'theirs',
-    SBATCH_JOB_NAME: 'x',
-    SBATCH_NO_REQUEUE: '',
-    GRIDNODE_BATCH_OPTIONS: '--require true --cores 9',
-    LSB_DEFAULTQUEUE: 'long',
-    LSB_DEFAULTPROJECT: 'theirs',
-  })
-  assert.equal(await asked('slurm/sbatch', '-J', 'y', 'slurm.sh'), [
-    'y',
-    'theirs',
-    undefined,
-    2,
-    1_200,
-  ])
-  assert.equal(await asked('grid_engine/qsub', 'ge.sh'), ['own', 'theirs', undefined, 3, 600])
-  assert.equal((await asked('lsf/bsub', '-J', 'z', 'true')).slice(0, 3), ['z', 'theirs', 'long'])
-})
+t(
+  'SBATCH_* variables override directives, and directives override qsub and bsub defaults',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, {
+      'slurm.sh': '#!/bin/sh\n#SBATCH -J own -t 10 -c 2 -C ib\ntrue\n',
+      'ge.sh': '#!/bin/sh\n#$ -N own -l h_rt=600\ntrue\n',
+      'lsf.sh': '#!/bin/sh\n#BSUB -P own\ntrue\n',
+      '.sge_request': '# of this directory\n-N late -l h_rt=60\n',
+    })
+    writeFileSync(join(rig.env['HOME']!, '.sge_request'), '-P theirs -pe smp 3\n')
+    const asked = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
+      const ran = await rig.call(as, ...args)
+      assert.equal([ran.code, ran.err], [0, ''], ran.err)
+      const { body } = rig.job()
+      return [body['name'], body['project'], body['queue'], body['cores'], body['walltime_seconds']]
+    }
+    assert.match((await rig.call('slurm/sbatch', 'slurm.sh')).err, 'line 2: #SBATCH -C')
+    Object.assign(rig.env, {
+      SBATCH_TIMELIMIT: '20',
+      SBATCH_ACCOUNT: 'theirs',
+      SBATCH_JOB_NAME: 'x',
+      SBATCH_NO_REQUEUE: '',
+      GRIDNODE_BATCH_OPTIONS: '--require true --cores 9',
+      LSB_DEFAULTQUEUE: 'long',
+      LSB_DEFAULTPROJECT: 'theirs',
+    })
+    assert.equal(await asked('slurm/sbatch', '-J', 'y', 'slurm.sh'), [
+      'y',
+      'theirs',
+      undefined,
+      2,
+      1_200,
+    ])
+    assert.equal(await asked('grid_engine/qsub', 'ge.sh'), ['own', 'theirs', undefined, 3, 600])
+    assert.equal((await asked('lsf/bsub', '-J', 'z', 'true')).slice(0, 3), ['z', 'theirs', 'long'])
+  },
+)
 
-t('qsub honors the directive prefix, bsub quiet mode, and both read job-defaults', async (ctx) => {
-  const rig = await openRig(ctx)
-  writeFileSync(join(rig.node.directory, 'job-defaults'), '--walltime 2h --project ours\n')
-  put(rig, { 'pbs.sh': '#!/bin/sh\n#PBS -N one\n#OTHER -N two -l walltime=60\ntrue\n' })
-  const asked = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
-    const ran = await rig.call(as, ...args)
-    assert.equal([ran.code, ran.err], [0, ''], ran.err)
-    const { body } = rig.job()
-    return [body['name'], body['project'], body['walltime_seconds']]
-  }
-  for (const flavour of ['posix', 'torque']) {
-    delete rig.env['PBS_DPREFIX']
-    assert.equal(await asked(`${flavour}/qsub`, 'pbs.sh'), ['one', 'ours', 7_200])
-    rig.env['PBS_DPREFIX'] = '#OTHER'
-    assert.equal(await asked(`${flavour}/qsub`, 'pbs.sh'), ['two', 'ours', 60])
-    assert.equal(await asked(`${flavour}/qsub`, '-C', '#PBS', 'pbs.sh'), ['one', 'ours', 7_200])
-  }
-  rig.env['BSUB_STDERR'] = 'y'
-  const loud = await rig.call('lsf/bsub', '-J', 'n', 'true')
-  assert.equal([loud.out, loud.err.startsWith('Job <')], ['', true])
-  rig.env['BSUB_QUIET'] = ''
-  assert.equal(await rig.call('lsf/bsub', '-J', 'n', 'true'), { code: 0, out: '', err: '' })
-})
+t(
+  'qsub honors PBS_DPREFIX and job-defaults, and bsub honors BSUB_QUIET and BSUB_STDERR',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    writeFileSync(join(rig.node.directory, 'job-defaults'), '--walltime 2h --project ours\n')
+    put(rig, { 'pbs.sh': '#!/bin/sh\n#PBS -N one\n#OTHER -N two -l walltime=60\ntrue\n' })
+    const asked = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
+      const ran = await rig.call(as, ...args)
+      assert.equal([ran.code, ran.err], [0, ''], ran.err)
+      const { body } = rig.job()
+      return [body['name'], body['project'], body['walltime_seconds']]
+    }
+    for (const flavour of ['posix', 'torque']) {
+      delete rig.env['PBS_DPREFIX']
+      assert.equal(await asked(`${flavour}/qsub`, 'pbs.sh'), ['one', 'ours', 7_200])
+      rig.env['PBS_DPREFIX'] = '#OTHER'
+      assert.equal(await asked(`${flavour}/qsub`, 'pbs.sh'), ['two', 'ours', 60])
+      assert.equal(await asked(`${flavour}/qsub`, '-C', '#PBS', 'pbs.sh'), ['one', 'ours', 7_200])
+    }
+    rig.env['BSUB_STDERR'] = 'y'
+    const loud = await rig.call('lsf/bsub', '-J', 'n', 'true')
+    assert.equal([loud.out, loud.err.startsWith('Job <')], ['', true])
+    rig.env['BSUB_QUIET'] = ''
+    assert.equal(await rig.call('lsf/bsub', '-J', 'n', 'true'), { code: 0, out: '', err: '' })
+  },
+)
 
-t('hashes are cached until a file changes', async (ctx) => {
+t('the hash of an input file is cached until the file changes', async (ctx) => {
   const [root, home] = [ctx.tmp(), ctx.tmp()]
   for (let i = 0; i < 250; i++) writeFileSync(join(root, `f${i}`), `text ${i}`)
   const terminal = {

@@ -40,7 +40,7 @@ async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Prom
   }
 }
 
-t('a file written just after submission reaches the job', async (ctx) => {
+t("a file written just after submission is added to the job's inputs by a rescan", async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   const look = await helper(ctx, rig)
@@ -62,37 +62,43 @@ t('a file written just after submission reaches the job', async (ctx) => {
   assert.equal(rig.requests[1]?.['change'], { begin_ms: fixtureEpochMs + 3_600_000 })
 })
 
-t('the next command reports a rescan that fails, with its reason', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, script)
-  rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
-  const rescan = await helper(ctx, rig)
-  const stale = 'does not see the changes to its directory since it was sent: '
-  const messageAfter = async (late: Record<string, string>): Promise<string> => {
-    assert.equal((await rig.call('slurm/sbatch', 'job.sh')).code, 0)
-    put(rig, late)
-    await rescan(rescanDelayMs)
-    return (await rig.call('slurm/squeue')).err
-  }
-  rig.refusal = 'the spool is full'
-  assert.equal(await messageAfter({}), '')
-  assert.match(await messageAfter({ small: 'x' }), `${stale}the spool is full`)
-  const { omissions } = openRecords({ env: rig.env } as unknown as Terminal).get(rig.job().id)!
-  assert.equal(omissions, [`the job ${stale}the spool is full`])
-  delete rig.refusal
-  assert.match(await messageAfter({ large: 'x'.repeat(1_025) }), `${stale}the directory now`)
-})
+t(
+  'a failed rescan of the directory is reported by the next command, with the reason',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, script)
+    rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
+    const rescan = await helper(ctx, rig)
+    const stale = 'does not see the changes to its directory since it was sent: '
+    const messageAfter = async (late: Record<string, string>): Promise<string> => {
+      assert.equal((await rig.call('slurm/sbatch', 'job.sh')).code, 0)
+      put(rig, late)
+      await rescan(rescanDelayMs)
+      return (await rig.call('slurm/squeue')).err
+    }
+    rig.refusal = 'the spool is full'
+    assert.equal(await messageAfter({}), '')
+    assert.match(await messageAfter({ small: 'x' }), `${stale}the spool is full`)
+    const { omissions } = openRecords({ env: rig.env } as unknown as Terminal).get(rig.job().id)!
+    assert.equal(omissions, [`the job ${stale}the spool is full`])
+    delete rig.refusal
+    assert.match(await messageAfter({ large: 'x'.repeat(1_025) }), `${stale}the directory now`)
+  },
+)
 
-t('a job has no start delay if the command waits for it or has no helper', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, script)
-  await rig.call('slurm/sbatch', 'job.sh')
-  assert.equal(rig.job().body['begin_ms'], undefined)
-  await helper(ctx, rig)
-  rig.left = {}
-  await rig.call('slurm/sbatch', '-W', 'job.sh')
-  assert.equal(rig.job().body['begin_ms'], undefined)
-})
+t(
+  "a job's start is not delayed for a rescan with sbatch -W or without the background helper",
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, script)
+    await rig.call('slurm/sbatch', 'job.sh')
+    assert.equal(rig.job().body['begin_ms'], undefined)
+    await helper(ctx, rig)
+    rig.left = {}
+    await rig.call('slurm/sbatch', '-W', 'job.sh')
+    assert.equal(rig.job().body['begin_ms'], undefined)
+  },
+)
 
 t('reports each kind of file that is not sent, and preserves internal links', async (ctx) => {
   const rig = await openRig(ctx)

@@ -17,7 +17,7 @@ for _ in range(2):
     print(code, error.value.decode())
 `
 
-t('every call reports the exit status or signal of a helper that has ended', (ctx) => {
+t('after the helper process dies, every call reports its exit status or signal', (ctx) => {
   const directory = ctx.tmp()
   buildLibrary(directory)
   const reportAfter = (end: string): string => {

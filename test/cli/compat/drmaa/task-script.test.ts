@@ -97,26 +97,29 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
     }
   })
 
-  t(`${name}: a command that handles a signal finishes`, async (ctx) => {
-    const cwd = ctx.tmp()
-    const args = ['-c', 'trap "exit 5" USR1; echo ready; while :; do sleep 0.05; done']
-    writeFileSync(join(cwd, 'script'), scriptIn(cwd, { command: 'bash', args }))
-    for (const isForScript of [false, true]) {
-      const child = spawn(shell, [...flags, 'script'], {
-        cwd,
-        stdio,
-        detached: true,
-        env: { ...env, ...(isForScript && { GRIDNODE_SIGNAL: 'B:USR1@60' }) },
-      })
-      const ended = once(child, 'exit')
-      await Promise.race([once(child.stdout, 'data'), ended])
-      process.kill(isForScript ? child.pid! : -child.pid!, 'SIGUSR1')
-      assert.equal(await ended, [5, null])
-    }
-  })
+  t(
+    `${name}: a command that traps a signal runs its handler and sets the exit code`,
+    async (ctx) => {
+      const cwd = ctx.tmp()
+      const args = ['-c', 'trap "exit 5" USR1; echo ready; while :; do sleep 0.05; done']
+      writeFileSync(join(cwd, 'script'), scriptIn(cwd, { command: 'bash', args }))
+      for (const isForScript of [false, true]) {
+        const child = spawn(shell, [...flags, 'script'], {
+          cwd,
+          stdio,
+          detached: true,
+          env: { ...env, ...(isForScript && { GRIDNODE_SIGNAL: 'B:USR1@60' }) },
+        })
+        const ended = once(child, 'exit')
+        await Promise.race([once(child.stdout, 'data'), ended])
+        process.kill(isForScript ? child.pid! : -child.pid!, 'SIGUSR1')
+        assert.equal(await ended, [5, null])
+      }
+    },
+  )
 }
 
-t('the input of each task is sent, also from outside the directory', (ctx) => {
+t('the stdin file of each task is sent, even from outside the job directory', (ctx) => {
   const top = ctx.tmp()
   for (const name of ['in.1', 'in.2', 'in.3']) writeFileSync(join(top, name), '')
   const directory = join(top, 'run')

@@ -74,26 +74,29 @@ t("attributes map to options, and placeholders to the scheduler's patterns", () 
   })
 })
 
-t('only the three placeholders are replaced in the path of an output file', () => {
-  const text = 'a%j %J%I%% $PBS_JOBID ^array_index^ \\ $GN_X25 $&'
-  for (const dialect of ['slurm', 'pbs', 'torque', 'lsf'] as const) {
-    const { stdoutPath = '' } = readTemplate({
-      dialect,
-      tasks: '7-7:1',
-      cwd: '/100%x',
-      pairs: [
-        'drmaa_remote_command',
-        'fit',
-        'drmaa_output_path',
-        `:$drmaa_wd_ph$/${text}.$drmaa_incr_ph$`,
-      ],
-    }).generated.options
-    const facts = { dialect, job: '0000000000ff', name: 'fit', user: 'ada', array: true }
-    assert.equal(expandPattern(facts, { task: 7, site: 'a' }, stdoutPath), `/100%x/${text}.7`)
-  }
-})
+t(
+  'only DRMAA placeholders are expanded in an output path, not scheduler patterns such as %j',
+  () => {
+    const text = 'a%j %J%I%% $PBS_JOBID ^array_index^ \\ $GN_X25 $&'
+    for (const dialect of ['slurm', 'pbs', 'torque', 'lsf'] as const) {
+      const { stdoutPath = '' } = readTemplate({
+        dialect,
+        tasks: '7-7:1',
+        cwd: '/100%x',
+        pairs: [
+          'drmaa_remote_command',
+          'fit',
+          'drmaa_output_path',
+          `:$drmaa_wd_ph$/${text}.$drmaa_incr_ph$`,
+        ],
+      }).generated.options
+      const facts = { dialect, job: '0000000000ff', name: 'fit', user: 'ada', array: true }
+      assert.equal(expandPattern(facts, { task: 7, site: 'a' }, stdoutPath), `/100%x/${text}.7`)
+    }
+  },
+)
 
-t('tasks with separate working directories share their parent directory', () => {
+t('if each task has its own working directory, the job runs from their common parent', () => {
   const { generated, inTaskDirectory } = from(
     [
       'drmaa_remote_command',
@@ -132,7 +135,7 @@ t('a time with a UTC offset is the same instant in every time zone', () => {
   )
 })
 
-t('mail goes to a list of addresses, unless it is blocked', () => {
+t('mail is requested for all drmaa_v_email addresses, unless drmaa_block_email is set', () => {
   const pairs = [
     'drmaa_remote_command',
     'fit',

@@ -136,7 +136,7 @@ ge(
   },
 )
 
-ge('qstat -j shows an open job, and reports a finished one as nonexistent', async (ctx) => {
+ge('qstat -j shows an unfinished job, and reports a finished one as nonexistent', async (ctx) => {
   const open = await call(ctx, 'grid_engine/qstat', ['-j', '1002'])
   assert.match(open.out, /^=+\njob_number: +1002\n/)
   const over = await call(ctx, 'grid_engine/qstat', ['-j', '1003'])

@@ -33,16 +33,27 @@ t('squeue prints the default format', async (ctx) => {
   )
 })
 
-t('squeue expands arrays, filters by state, and accepts long names', async (ctx) => {
-  const each = await call(ctx, 'slurm/squeue', ['-hr', '-t', 'PD', '-o', '%i|%r', '-n', 'many'])
-  const reasons = ['4', '5', '6', '7', '8', '9'].map((task) => `1007_${task}|Resources\n`).join('')
-  assert.equal(each.out, `${reasons}1007_10|JobHeldUser\n`)
-  const words = ['--noheader', '-t', 'all', '-o', '%i %t', '-u', 'alice']
-  const all = await call(ctx, 'slurm/squeue', words)
-  assert.match(all.out, '1003 CD\n1004 F\n1005 CA\n1006 TO\n')
-  const long = await call(ctx, 'slurm/squeue', ['-h', '-O', 'jobid:6,state:.9,name', '-j', '1002'])
-  assert.equal(long.out, `1002    RUNNING${'runs'.padEnd(20)}\n`)
-})
+t(
+  'squeue expands arrays, filters by state, and accepts long option and field names',
+  async (ctx) => {
+    const each = await call(ctx, 'slurm/squeue', ['-hr', '-t', 'PD', '-o', '%i|%r', '-n', 'many'])
+    const reasons = ['4', '5', '6', '7', '8', '9']
+      .map((task) => `1007_${task}|Resources\n`)
+      .join('')
+    assert.equal(each.out, `${reasons}1007_10|JobHeldUser\n`)
+    const words = ['--noheader', '-t', 'all', '-o', '%i %t', '-u', 'alice']
+    const all = await call(ctx, 'slurm/squeue', words)
+    assert.match(all.out, '1003 CD\n1004 F\n1005 CA\n1006 TO\n')
+    const long = await call(ctx, 'slurm/squeue', [
+      '-h',
+      '-O',
+      'jobid:6,state:.9,name',
+      '-j',
+      '1002',
+    ])
+    assert.equal(long.out, `1002    RUNNING${'runs'.padEnd(20)}\n`)
+  },
+)
 
 t('squeue filters jobs by account, node and quality of service', async (ctx) => {
   const ids = async (...words: readonly string[]): Promise<string> =>
@@ -62,13 +73,16 @@ t("a task's resource usage is shown if its site measured it", async (ctx) => {
   assert.match(lsf.out, /^61.2 second\(s\) +3 Mbytes$/m)
 })
 
-t('an id is never truncated, because its prefix could identify another task', async (ctx) => {
-  const some = ['-h', '-j', '1007']
-  const listed = await call(ctx, 'slurm/squeue', [...some, '-t', 'R', '-o', '%.5i %.3t'])
-  assert.equal(listed.out, '1007_2   R\n')
-  const told = await call(ctx, 'slurm/sacct', ['-n', '-j', '1002', '-o', 'JobID%3,ArrayJobID%2'])
-  assert.equal(told.out, '1002 1002 \n')
-})
+t(
+  'a job id is never truncated to the field width, because a prefix could name another task',
+  async (ctx) => {
+    const some = ['-h', '-j', '1007']
+    const listed = await call(ctx, 'slurm/squeue', [...some, '-t', 'R', '-o', '%.5i %.3t'])
+    assert.equal(listed.out, '1007_2   R\n')
+    const told = await call(ctx, 'slurm/sacct', ['-n', '-j', '1002', '-o', 'JobID%3,ArrayJobID%2'])
+    assert.equal(told.out, '1002 1002 \n')
+  },
+)
 
 t('squeue reports an unknown job, and rejects unknown fields and options', async (ctx) => {
   const none = await call(ctx, 'slurm/squeue', ['-j', '4711'])

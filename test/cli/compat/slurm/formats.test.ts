@@ -5,7 +5,7 @@ import { assert, suite } from '../../../harness.ts'
 import { offerRows } from '../../fixtures.ts'
 import { call, rows } from '../batch/rows.ts'
 
-const t = suite('Slurm formats')
+const t = suite('output formats of Slurm commands')
 
 t('squeue -O supports every documented field, and field suffixes', async (ctx) => {
   const names =
@@ -124,7 +124,7 @@ t('scontrol expands and compresses host lists', async (ctx) => {
   assert.equal([bad.code, bad.out], [1, ''])
 })
 
-t('sinfo prints its long fields, its summary and numbers', async (ctx) => {
+t('sinfo supports -O fields, the -s summary and the numeric field %p', async (ctx) => {
   const sinfo = async (...args: readonly string[]): Promise<string> =>
     (await call(ctx, 'slurm/sinfo', args, { 'GET /v1/offers': { json: offerRows } })).out
   assert.equal((await sinfo('-h', '-o', '%p')).split('\n')[0], '1')

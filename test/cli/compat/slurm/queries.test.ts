@@ -7,7 +7,7 @@ import { fixtureEpochMs } from '../../fixture-node.ts'
 import { offerRows } from '../../fixtures.ts'
 import { call, rows } from '../batch/rows.ts'
 
-const t = suite('Slurm queries')
+const t = suite('job queries with Slurm commands')
 const hour = 3_600_000
 
 /** The first job has the id 1001 and is the newest, as the daemon lists them. */
@@ -32,22 +32,25 @@ const queuedAt = (site: string): Partial<BatchRow> => ({
   taskRows: [{ task: 0, state: 'queued', site, contract: 'c' }],
 })
 
-t('squeue derives the reason from the reason code, or else from the note', async (ctx) => {
-  assert.equal(
-    (
-      await out(ctx, 'squeue -h -o %r', [
-        { wait: { reason: 'allowance' }, note: 'waits for its begin' },
-        { wait: { reason: 'memory' } },
-        { ...parked, parkedWait: { reason: 'begin_time' }, note: 'reworded' },
-        { ...parked, note: 'waits for its begin at 2026-12-24 18:00:00Z' },
-        { ...queuedAt('b.example'), wait: { reason: 'budget' } },
-      ])
+t(
+  "squeue derives a pending reason from the daemon's reason code, or else from its message",
+  async (ctx) => {
+    assert.equal(
+      (
+        await out(ctx, 'squeue -h -o %r', [
+          { wait: { reason: 'allowance' }, note: 'waits for its begin' },
+          { wait: { reason: 'memory' } },
+          { ...parked, parkedWait: { reason: 'begin_time' }, note: 'reworded' },
+          { ...parked, note: 'waits for its begin at 2026-12-24 18:00:00Z' },
+          { ...queuedAt('b.example'), wait: { reason: 'budget' } },
+        ])
+      )
+        .trim()
+        .split('\n'),
+      ['AssocGrpBillingMinutes', 'PartitionConfig', 'BeginTime', 'BeginTime', 'Resources'],
     )
-      .trim()
-      .split('\n'),
-    ['AssocGrpBillingMinutes', 'PartitionConfig', 'BeginTime', 'BeginTime', 'Resources'],
-  )
-})
+  },
+)
 
 t('squeue --start lists pending jobs by their expected start', async (ctx) => {
   const [soon, later] = [fixtureEpochMs + hour, fixtureEpochMs + 2 * hour]
@@ -64,47 +67,56 @@ t('squeue --start lists pending jobs by their expected start', async (ctx) => {
   assert.match(await out(ctx, 'squeue --start', []), /START_TIME +NODES SCHEDNODES +NODELIST/)
 })
 
-t("squeue --start shows the home's order, with priorities and reasons", async (ctx) => {
-  const at = (position: number, effectivePriority: number): Partial<BatchRow> => ({
-    scheduling: { position, pendingJobs: 2 },
-    effectivePriority,
-    wait: { reason: position === 1 ? 'resources' : 'priority' },
-  })
-  const placed = queuedAt('b.example')
-  assert.equal(
-    await out(ctx, 'squeue --start -h -o %i,%Q,%r', [at(2, 6_000), at(1, 11_024), placed]),
-    '1003,1024,Resources\n1002,11024,Resources\n1001,6000,Priority\n',
-  )
-})
+t(
+  "squeue --start lists jobs in the home's queue order, with priorities and reasons",
+  async (ctx) => {
+    const at = (position: number, effectivePriority: number): Partial<BatchRow> => ({
+      scheduling: { position, pendingJobs: 2 },
+      effectivePriority,
+      wait: { reason: position === 1 ? 'resources' : 'priority' },
+    })
+    const placed = queuedAt('b.example')
+    assert.equal(
+      await out(ctx, 'squeue --start -h -o %i,%Q,%r', [at(2, 6_000), at(1, 11_024), placed]),
+      '1003,1024,Resources\n1002,11024,Resources\n1001,6000,Priority\n',
+    )
+  },
+)
 
-t('sacct lists the oldest job first, and Eligible is the time of the release', async (ctx) => {
-  const released = fixtureEpochMs - 2_000
-  assert.equal(
-    await out(ctx, 'sacct -nP -a -o JobID,Eligible', [
-      { eligibleEpochMs: released },
-      { waiting: '', onHold: '0' },
-      {},
-    ]),
-    `1003|${slurmInstant(fixtureEpochMs - 12_000)}\n1002|Unknown\n` +
-      `1001|${slurmInstant(released)}\n`,
-  )
-})
+t(
+  'sacct lists the oldest job first, and Eligible is the time when a held job was released',
+  async (ctx) => {
+    const released = fixtureEpochMs - 2_000
+    assert.equal(
+      await out(ctx, 'sacct -nP -a -o JobID,Eligible', [
+        { eligibleEpochMs: released },
+        { waiting: '', onHold: '0' },
+        {},
+      ]),
+      `1003|${slurmInstant(fixtureEpochMs - 12_000)}\n1002|Unknown\n` +
+        `1001|${slurmInstant(released)}\n`,
+    )
+  },
+)
 
-t('-M selects the jobs at a site, and those that wait for it', async (ctx) => {
-  const jobs = [queuedAt('b.example'), queuedAt('c.example'), { allowedSites: ['b.example'] }, {}]
-  assert.equal(
-    await out(ctx, 'squeue -M b.example,c.example -o %i', jobs),
-    'CLUSTER: b.example\nJOBID\n1001\n1003\n\nCLUSTER: c.example\nJOBID\n1002\n',
-  )
-  assert.equal(
-    await out(ctx, 'sacct -nP -a -M c.example -o JobID,Cluster', jobs),
-    '1002|c.example\n',
-  )
-  assert.equal(await out(ctx, 'squeue -h -M gridnode -o %i', jobs), '1001\n1002\n1003\n1004\n')
-  const unknown = await call(ctx, 'slurm/squeue', ['-M', 'nosuch'])
-  assert.equal(unknown.code, 0)
-  assert.match(unknown.err, '--clusters=nosuch is ignored: no such site')
-})
+t(
+  '-M selects the jobs placed at a site, and the pending jobs restricted to that site',
+  async (ctx) => {
+    const jobs = [queuedAt('b.example'), queuedAt('c.example'), { allowedSites: ['b.example'] }, {}]
+    assert.equal(
+      await out(ctx, 'squeue -M b.example,c.example -o %i', jobs),
+      'CLUSTER: b.example\nJOBID\n1001\n1003\n\nCLUSTER: c.example\nJOBID\n1002\n',
+    )
+    assert.equal(
+      await out(ctx, 'sacct -nP -a -M c.example -o JobID,Cluster', jobs),
+      '1002|c.example\n',
+    )
+    assert.equal(await out(ctx, 'squeue -h -M gridnode -o %i', jobs), '1001\n1002\n1003\n1004\n')
+    const unknown = await call(ctx, 'slurm/squeue', ['-M', 'nosuch'])
+    assert.equal(unknown.code, 0)
+    assert.match(unknown.err, '--clusters=nosuch is ignored: no such site')
+  },
+)
 
 t('sinfo shows the GPUs of each site', async (ctx) => {
   const json = [

@@ -3,9 +3,9 @@
 import { assert, suite } from '../../../harness.ts'
 import { scanIn, summary } from './scan-fixture.ts'
 
-const t = suite('the scan of followed files')
+const t = suite('scan of files that a script uses')
 
-t('follows the wrappers of each task in a Nextflow array', (ctx) => {
+t('scans the wrapper scripts of each task in a Nextflow array for paths', (ctx) => {
   const home = ctx.tmp()
   const task = (name: string): Record<string, string> => ({
     [`${name}/.command.run`]: `#!/bin/bash
@@ -68,10 +68,12 @@ t('reports the directories through which Toil and submitit exchange files', (ctx
   ])
 })
 
-t('finds the literals and imports of Python, and the files that its settings name', (ctx) => {
-  const home = ctx.tmp()
-  const files = {
-    'train.py': `"""Reads @@/ref/unused."""
+t(
+  'finds paths in Python string literals, imports and the config files that a script reads',
+  (ctx) => {
+    const home = ctx.tmp()
+    const files = {
+      'train.py': `"""Reads @@/ref/unused."""
 import os, sys, pkg.model
 sys.path.append('../lib')
 from shared import f
@@ -81,24 +83,25 @@ b = load(Path.home() / 'ref' / f'b_{n}.npy')
 c = load(os.environ['SCRATCH'] + '/c')
 print('@@/ref/unused', name.split('/'), '/not/here')
 frame.to_csv('../out.csv')`,
-    'pkg/model.py': 'from . import layers',
-    'pkg/layers.py': '',
-    '../lib/shared.py': '',
-    'run.yaml': 'samples: s.tsv\nout_dir: ~/res\nurl: https://a.example/b\n',
-    's.tsv': 'id\tfile\nx\t@@/ref/x y.fq\n',
-    '../ref/b_1.npy': '',
-    '../ref/x y.fq': '',
-    '../scratch/c': '',
-  }
-  assert.equal(
-    summary(home, scanIn(home, files, 'python3 train.py --config run.yaml')).join('; '),
-    'parent ~/ref?; read run.yaml; read s.tsv?; read ~/ref/a.npy?; read ~/ref/b_1.npy?; ' +
-      'read ~/ref/x y.fq?; read ~/scratch/c?; run pkg/layers.py; run pkg/model.py; run train.py; ' +
-      'run ~/lib/shared.py; search ~/lib?; write ~/out.csv?; write ~/res?',
-  )
-})
+      'pkg/model.py': 'from . import layers',
+      'pkg/layers.py': '',
+      '../lib/shared.py': '',
+      'run.yaml': 'samples: s.tsv\nout_dir: ~/res\nurl: https://a.example/b\n',
+      's.tsv': 'id\tfile\nx\t@@/ref/x y.fq\n',
+      '../ref/b_1.npy': '',
+      '../ref/x y.fq': '',
+      '../scratch/c': '',
+    }
+    assert.equal(
+      summary(home, scanIn(home, files, 'python3 train.py --config run.yaml')).join('; '),
+      'parent ~/ref?; read run.yaml; read s.tsv?; read ~/ref/a.npy?; read ~/ref/b_1.npy?; ' +
+        'read ~/ref/x y.fq?; read ~/scratch/c?; run pkg/layers.py; run pkg/model.py; run train.py; ' +
+        'run ~/lib/shared.py; search ~/lib?; write ~/out.csv?; write ~/res?',
+    )
+  },
+)
 
-t('finds the literals and sourced files of R', (ctx) => {
+t('finds paths in the string literals and sourced files of an R script', (ctx) => {
   const home = ctx.tmp()
   const files = {
     'a.R': '.libPaths("~/rlib")\nsource("b.R")\n',
@@ -117,7 +120,7 @@ t('reads no file that the caller excludes', (ctx) => {
   assert.equal(summary(home, scan), ['read list', 'run a.sh'])
 })
 
-t('traces the arguments of the job through option parsers', (ctx) => {
+t('traces path arguments of a job through getopts and case loops', (ctx) => {
   const home = ctx.tmp()
   const args = ['-i', '/a/in', '-o', '/a/out']
   for (const parser of [
@@ -129,32 +132,38 @@ t('traces the arguments of the job through option parsers', (ctx) => {
   }
 })
 
-t('lists commands without their wrappers, and the variables that are read', (ctx) => {
-  const home = ctx.tmp()
-  const script = `mpirun -np $N --mca a b env X=1 timeout 5 solver $USER : -n 1 other
+t(
+  'lists commands without launchers such as mpirun and srun, and the variables that are read',
+  (ctx) => {
+    const home = ctx.tmp()
+    const script = `mpirun -np $N --mca a b env X=1 timeout 5 solver $USER : -n 1 other
     srun --ntasks=1 -c 2 conda run -n e tool x$RANDOM`
-  const scan = scanIn(home, {}, script)
-  assert.equal(
-    scan.commands.map(({ line, words }) => `${line} ${words.join(' ')}`),
-    ['1 solver ada', '1 other', '2 conda run -n e tool x*', '2 tool x*'],
-  )
-  assert.equal([...scan.variables], ['USER'])
-})
+    const scan = scanIn(home, {}, script)
+    assert.equal(
+      scan.commands.map(({ line, words }) => `${line} ${words.join(' ')}`),
+      ['1 solver ada', '1 other', '2 conda run -n e tool x*', '2 tool x*'],
+    )
+    assert.equal([...scan.variables], ['USER'])
+  },
+)
 
-t('reports the limit that it reaches', (ctx) => {
-  const home = ctx.tmp()
-  const limits = [
-    ['tool $SCRATCH/$NAME', /^an unknown name in .*scratch\/\*$/],
-    ['tool ~no-such-user/x', /^an unknown home directory/],
-    ['$('.repeat(10_000), /nested/],
-    [`A=x; ${'A=$A$A; '.repeat(40)}`, /^a word of more than/],
-    [
-      Array.from({ length: 30 }, (_, at) => `f${at}() { f${at + 1}; f${at + 1}; }\n`).join('') +
-        'f0',
-      /words$/,
-    ],
-  ] as const
-  for (const [script, limit] of limits) {
-    assert.match(scanIn(home, { '../scratch/x': '' }, script).incomplete ?? '', limit)
-  }
-})
+t(
+  'reports why a scan is incomplete: an unknown name, deep nesting or too large an expansion',
+  (ctx) => {
+    const home = ctx.tmp()
+    const limits = [
+      ['tool $SCRATCH/$NAME', /^an unknown name in .*scratch\/\*$/],
+      ['tool ~no-such-user/x', /^an unknown home directory/],
+      ['$('.repeat(10_000), /nested/],
+      [`A=x; ${'A=$A$A; '.repeat(40)}`, /^a word of more than/],
+      [
+        Array.from({ length: 30 }, (_, at) => `f${at}() { f${at + 1}; f${at + 1}; }\n`).join('') +
+          'f0',
+        /words$/,
+      ],
+    ] as const
+    for (const [script, limit] of limits) {
+      assert.match(scanIn(home, { '../scratch/x': '' }, script).incomplete ?? '', limit)
+    }
+  },
+)

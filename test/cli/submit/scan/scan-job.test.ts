@@ -116,7 +116,7 @@ const cases: readonly (readonly [script: string, paths: string])[] = [
 const t = suite('the scan of a job script')
 
 for (const [script, paths] of cases) {
-  t(`reports the paths of ${JSON.stringify(script)}`, (ctx) => {
+  t(`finds the paths used by ${JSON.stringify(script)}`, (ctx) => {
     const home = ctx.tmp()
     const scan = scanIn(home, files, script)
     assert.equal(summary(home, scan).join('; '), paths)

@@ -6,7 +6,7 @@ import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { scanIn } from './scan-fixture.ts'
 
-const t = suite('shell words')
+const t = suite('word expansion in the script scan')
 
 const variables = `A=one; B='two  words'; E=; P=/d/e.tar.gz; L=(x 'y z'); set -- p 'q r'\n`
 // oxfmt-ignore
@@ -21,7 +21,7 @@ const pieces = [
   ' ~/x ', '"~"',
 ]
 
-t('expand as they do in bash', (ctx) => {
+t('quotes, variables, braces and command substitutions expand as in bash', (ctx) => {
   const home = ctx.tmp()
   const line = fc.array(fc.constantFrom(...pieces), { maxLength: 6 }).map((all) => all.join(''))
   const property = fc.property(fc.array(line, { minLength: 1, maxLength: 8 }), (lines) => {

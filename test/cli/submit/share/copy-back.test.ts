@@ -6,7 +6,7 @@ import { assert, suite } from '../../../harness.ts'
 import { venv } from '../software/software-bench.ts'
 import { shareBench } from './share-bench.ts'
 
-const t = suite('copy-back to roots')
+const t = suite('copy-back outside the job directory')
 
 const layout = {
   ...venv('~/env', '/usr/bin/python3'),
@@ -30,7 +30,7 @@ for (const [share, paths] of [
   ['~/', protectedPaths.filter((path) => path !== '~/other/kept')],
 ] as const) {
   t(
-    `reports a result outside the writable roots and does not write it${share && ', with the home directory shared'}`,
+    `a result outside the writable paths is reported and not written${share && ', with the home directory shared'}`,
     async (ctx) => {
       const { rig, absolute, wrap, call } = await shareBench(ctx, layout, { cwd: '@/scratch/job' })
       const contentOf = (path: string) =>
@@ -51,7 +51,7 @@ for (const [share, paths] of [
   )
 }
 
-t('deletes only within the writable roots', async (ctx) => {
+t("a job's deletions are applied only within its writable paths", async (ctx) => {
   const { rig, absolute, wrap, call } = await shareBench(ctx, layout)
   await wrap(`${script}; rm @/scratch/out/old; cat @/scratch/out/old`)
   rig.left = {}
@@ -62,7 +62,7 @@ t('deletes only within the writable roots', async (ctx) => {
   assert.equal(missing, ['@/scratch/out/old'])
 })
 
-t('does not write programs and settings that the job only runs', async (ctx) => {
+t('a host cannot overwrite programs and start-up files that the job only runs', async (ctx) => {
   const own = { '~/bin/tool': '#!/bin/sh\n', '~/.cargo/env': '', '~/dotfiles/bashrc': '' }
   const links = { '~/.bashrc': '-> dotfiles/bashrc', '~/dotfiles/a': '' }
   const { rig, absolute, wrap, call } = await shareBench(
@@ -83,13 +83,16 @@ t('does not write programs and settings that the job only runs', async (ctx) => 
   assert.equal(['~/bin/ssh', '~/.profile'].map(absolute).filter(existsSync), [])
 })
 
-t("submit copies back to roots, and leaves the job's directory unchanged", async (ctx) => {
-  const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
-  const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }
-  const { rig, absolute, submit, call } = await shareBench(ctx, layout)
-  await submit('submit', 'job.sh')
-  rig.left = { state: 'host', [rootsDirectory + absolute('~/out/r')]: 'host' }
-  await call('squeue', '-h')
-  const contents = ['~/job/state', '~/out/r'].map((path) => readFileSync(absolute(path), 'utf8'))
-  assert.equal(contents, ['own', 'host'])
-})
+t(
+  'gridnode submit copies back results in outside paths, but leaves the job directory unchanged',
+  async (ctx) => {
+    const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
+    const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }
+    const { rig, absolute, submit, call } = await shareBench(ctx, layout)
+    await submit('submit', 'job.sh')
+    rig.left = { state: 'host', [rootsDirectory + absolute('~/out/r')]: 'host' }
+    await call('squeue', '-h')
+    const contents = ['~/job/state', '~/out/r'].map((path) => readFileSync(absolute(path), 'utf8'))
+    assert.equal(contents, ['own', 'host'])
+  },
+)

@@ -6,7 +6,7 @@ import { linksSent, sent } from '../../compat/batch/submit-rig.ts'
 import { venv, type Layout } from '../software/software-bench.ts'
 import { shareBench } from './share-bench.ts'
 
-const t = suite('share of a job')
+const t = suite('selection of files sent with a job')
 
 const task = '~/project/work/ab/cd'
 /** The name, the layout, the script, and the files that are sent from outside the task's directory. */
@@ -85,7 +85,7 @@ t('Nextflow: sends an environment and an input that are both in work/', async (c
   assert.equal([files, layers], [['~/project/work/ef/in'], ['~/project/work/env']])
 })
 
-t('does not take the operator =~ for the home directory', async (ctx) => {
+t('does not mistake the operator =~ for the home directory', async (ctx) => {
   const bench = await shareBench(ctx, {})
   const { err, roots } = await bench.wrap('if [[ $n =~ ^[0-9]+$ ]]; then :; fi')
   assert.equal([err, roots], ['', undefined])
@@ -105,7 +105,7 @@ t('follows links to inputs and results in $SCRATCH', async (ctx) => {
   assert.equal(roots?.directories, ['~', '@/scratch/raw', '@/scratch/res'])
 })
 
-t('sends a file that a helper script names, with its indexes', async (ctx) => {
+t('sends a file that a helper script names, with index files such as ref.fa.fai', async (ctx) => {
   const names = ['ref.dict', 'ref.fa', 'ref.fa.fai'].map((name) => `~/index/${name}`)
   const bench = await shareBench(ctx, {
     ...Object.fromEntries([...names, '~/index/other.fa'].map((name) => [name, ''])),
@@ -156,7 +156,7 @@ t('never sends credentials or start-up files', async (ctx) => {
   }
 })
 
-t('sends only the named files of the home directory', async (ctx) => {
+t('a job submitted from the home directory is sent only the files that it names', async (ctx) => {
   const bench = await shareBench(ctx, { '~/a': '', '~/b': '' }, { cwd: '~/' })
   assert.equal((await bench.wrap('cat a')).files, ['~/a'])
 })
@@ -193,28 +193,34 @@ t('Snakemake: sends the inputs of a step, and only the names of other results', 
 
 const shared = { '@/scratch/db/a': '', '@/scratch/db/b': '', '@/scratch/c/c': '' }
 
-t('--share PATH,readonly becomes a layer, from a directive or the environment', async (ctx) => {
-  const script = '#!/bin/sh\n#GRID --share $SCRATCH/db,readonly\ntrue\n'
-  const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
-  assert.equal((await bench.submit('sbatch', 'job.sh')).layers, ['@/scratch/db'])
-  const option = await bench.submit('submit', '--share', '@/scratch/db,readonly', '--', 'true')
-  assert.equal(option.layers, ['@/scratch/db'])
-  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
-  assert.equal((await bench.wrap('true')).layers, ['@/scratch/db'])
-})
+t(
+  '--share PATH,readonly sends a read-only archive, from an option, directive or variable',
+  async (ctx) => {
+    const script = '#!/bin/sh\n#GRID --share $SCRATCH/db,readonly\ntrue\n'
+    const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
+    assert.equal((await bench.submit('sbatch', 'job.sh')).layers, ['@/scratch/db'])
+    const option = await bench.submit('submit', '--share', '@/scratch/db,readonly', '--', 'true')
+    assert.equal(option.layers, ['@/scratch/db'])
+    bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
+    assert.equal((await bench.wrap('true')).layers, ['@/scratch/db'])
+  },
+)
 
-t('--share PATH adds a writable root, and sends a directory above the job whole', async (ctx) => {
-  const bench = await shareBench(ctx, { ...shared, '~/project/x': '' }, { cwd: task })
-  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/c:~/project')
-  const { files, roots } = await bench.wrap('cat @/scratch/c/c')
-  assert.equal(
-    [files, roots?.directories],
-    [
-      ['@/scratch/c/c', '~/project/x'],
-      ['~', '@/scratch/c'],
-    ],
-  )
-})
+t(
+  '--share PATH makes a path writable, and sends all of a parent directory of the job',
+  async (ctx) => {
+    const bench = await shareBench(ctx, { ...shared, '~/project/x': '' }, { cwd: task })
+    bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/c:~/project')
+    const { files, roots } = await bench.wrap('cat @/scratch/c/c')
+    assert.equal(
+      [files, roots?.directories],
+      [
+        ['@/scratch/c/c', '~/project/x'],
+        ['~', '@/scratch/c'],
+      ],
+    )
+  },
+)
 
 t('--no-share sends nothing from outside the directory, and warns', async (ctx) => {
   const script = '#!/bin/sh\n#GRID --no-share\ncat @/scratch/db/a\n'
@@ -224,45 +230,61 @@ t('--no-share sends nothing from outside the directory, and warns', async (ctx) 
   assert.match(err, "warning: line 3: @/scratch/db/a is outside the job's directory")
 })
 
-t('data.no_export keeps a job at its home, however the job reaches the path', async (ctx) => {
-  const layout = { ...shared, '~/links/a': '-> @/scratch/db/a' }
-  const bench = await shareBench(ctx, layout, { noExport: ['@/scratch/db'] })
-  for (const args of [
-    ['--', 'cat', '@/scratch/db/a'],
-    ['--', 'cat', '~/links/a'],
-    ['--in', '@/scratch/db/a', '--', 'true'],
-    ['--in', '@/scratch', '--', 'true'],
-    ['--share', '@/scratch,readonly', '--', 'true'],
-  ]) {
-    const { place, err } = await bench.submit('submit', ...args)
-    assert.equal(place, 'home', args.join(' '))
-    assert.match(err, '@/scratch/db must not leave this site (data.no_export)')
-    const refused = await bench.call('submit', '--sites', 'b.example', ...args)
-    assert.match(refused.err, 'but the job uses it and may not run here')
-  }
-  assert.equal((await bench.wrap('cat @/scratch/c/c')).place, 'anywhere')
-})
+t(
+  'a job that uses a data.no_export path runs at its home site, however it names the path',
+  async (ctx) => {
+    const layout = { ...shared, '~/links/a': '-> @/scratch/db/a' }
+    const bench = await shareBench(ctx, layout, { noExport: ['@/scratch/db'] })
+    for (const args of [
+      ['--', 'cat', '@/scratch/db/a'],
+      ['--', 'cat', '~/links/a'],
+      ['--in', '@/scratch/db/a', '--', 'true'],
+      ['--in', '@/scratch', '--', 'true'],
+      ['--share', '@/scratch,readonly', '--', 'true'],
+    ]) {
+      const { place, err } = await bench.submit('submit', ...args)
+      assert.equal(place, 'home', args.join(' '))
+      assert.match(err, '@/scratch/db must not leave this site (data.no_export)')
+      const refused = await bench.call('submit', '--sites', 'b.example', ...args)
+      assert.match(refused.err, 'but the job uses it and may not run here')
+    }
+    assert.equal((await bench.wrap('cat @/scratch/c/c')).place, 'anywhere')
+  },
+)
 
-t('sends part of a directory that exceeds the limit, and reports that', async (ctx) => {
-  const bench = await shareBench(ctx, { '~/job/small': 'x', '~/job/large': 'x'.repeat(5_000) })
-  bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
-  const { files, err } = await bench.wrap('true')
-  assert.equal(files, ['~/job/small'])
-  assert.match(err, 'too large to send, except for the files that the job names: large')
-  const named = await bench.wrap('cat large')
-  assert.equal(
-    [named.place, named.roots?.in_place],
-    ['home', [{ path: '~/job/large', kind: 'file' }]],
-  )
-})
+t(
+  'sends only part of a directory that exceeds the size limit, and reports the omitted files',
+  async (ctx) => {
+    const bench = await shareBench(ctx, { '~/job/small': 'x', '~/job/large': 'x'.repeat(5_000) })
+    bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
+    const { files, err } = await bench.wrap('true')
+    assert.equal(files, ['~/job/small'])
+    assert.match(err, 'too large to send, except for the files that the job names: large')
+    const named = await bench.wrap('cat large')
+    assert.equal(
+      [named.place, named.roots?.in_place],
+      ['home', [{ path: '~/job/large', kind: 'file' }]],
+    )
+  },
+)
 
-t('rejects a named file over the limit if the home cannot read the original', async (ctx) => {
-  const bench = await shareBench(ctx, { '~/data/a': 'x'.repeat(5_000) }, { homeAccess: 'sandbox' })
-  bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
-  assert.match((await bench.call('sbatch', '--wrap', 'cat ~/data/a')).err, '~/data/a does not fit')
-})
+t(
+  'rejects a named file over the size limit if the home site cannot read it in place',
+  async (ctx) => {
+    const bench = await shareBench(
+      ctx,
+      { '~/data/a': 'x'.repeat(5_000) },
+      { homeAccess: 'sandbox' },
+    )
+    bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
+    assert.match(
+      (await bench.call('sbatch', '--wrap', 'cat ~/data/a')).err,
+      '~/data/a does not fit',
+    )
+  },
+)
 
-t('packs a layer to the same archive, and only once while it is unchanged', async (ctx) => {
+t('packs a read-only directory reproducibly, and repacks it only when it changes', async (ctx) => {
   const bench = await shareBench(ctx, shared)
   const { node, env } = bench.rig
   env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
@@ -279,22 +301,25 @@ t('packs a layer to the same archive, and only once while it is unchanged', asyn
   assert.ok((await archive()) !== first)
 })
 
-t('warns that the image of a step is not sent', async (ctx) => {
+t('warns that an image in srun --container-image is not sent', async (ctx) => {
   const bench = await shareBench(ctx, {})
   assert.match((await bench.wrap('srun --container-image=x true')).err, /warning: .*--image/)
 })
 
-t('a tilde gives the job its home directory', async (ctx) => {
-  const layout = { '~/p/in': '', '~/p/job/read.py': 'open(expanduser("~~/p/in"))\n' }
-  const bench = await shareBench(ctx, layout, { cwd: '~/p/job' })
+t(
+  "a script that uses ~ or a bare cd gets the user's home directory path at the host",
+  async (ctx) => {
+    const layout = { '~/p/in': '', '~/p/job/read.py': 'open(expanduser("~~/p/in"))\n' }
+    const bench = await shareBench(ctx, layout, { cwd: '~/p/job' })
 
-  for (const script of ['cat ~~/p/in', 'cd; cat p/in', 'python3 read.py']) {
-    const { roots, files } = await bench.wrap(script)
-    assert.equal([roots?.home, files.includes('~/p/in')], ['~', true], script)
-  }
-})
+    for (const script of ['cat ~~/p/in', 'cd; cat p/in', 'python3 read.py']) {
+      const { roots, files } = await bench.wrap(script)
+      assert.equal([roots?.home, files.includes('~/p/in')], ['~', true], script)
+    }
+  },
+)
 
-t('keeps a job that names the home directory of an account at its home', async (ctx) => {
+t('a job that refers to ~USER runs at its home site', async (ctx) => {
   const bench = await shareBench(ctx, {})
   const { place, err } = await bench.wrap('cat ~daemon/a')
   assert.equal(place, 'home')
@@ -353,7 +378,7 @@ t('--in DIR omits credentials with a warning, but --in FILE sends one', async (c
   assert.equal((await bench.submit('submit', '--in', 'd/k', '--', 'true')).files, ['~/job/d/k'])
 })
 
-t('a batch command rejects an --in that its directory does not provide', async (ctx) => {
+t('sbatch rejects an --in file outside the job directory', async (ctx) => {
   const script = '#!/bin/sh\n#GRID --in @/scratch/c/c\ncat c\n'
   const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
   assert.match((await bench.call('sbatch', 'job.sh')).err, 'input @/scratch/c/c must be a file')
@@ -387,21 +412,34 @@ t('data.no_export applies below a link into an ignored directory', async (ctx) =
   assert.equal((await bench.wrap('true')).place, 'home')
 })
 
-t('a layer of data follows .gridnodeignore, and reports its credentials', async (ctx) => {
-  const layout = { '~/d/.gridnodeignore': 'large\n', '~/d/large': 'x'.repeat(999), '~/d/c.p12': '' }
-  const bench = await shareBench(ctx, layout)
-  const { err } = await bench.submit('submit', '--json', '--share', '~/d,readonly', '--', 'true')
-  assert.match(err, /sending 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
-})
+t(
+  'a read-only shared directory honors .gridnodeignore, and omitted credentials are reported',
+  async (ctx) => {
+    const layout = {
+      '~/d/.gridnodeignore': 'large\n',
+      '~/d/large': 'x'.repeat(999),
+      '~/d/c.p12': '',
+    }
+    const bench = await shareBench(ctx, layout)
+    const { err } = await bench.submit('submit', '--json', '--share', '~/d,readonly', '--', 'true')
+    assert.match(err, /sending 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
+  },
+)
 
-t('reports that a storage directory is not sent in full', async (ctx) => {
-  const bench = await shareBench(ctx, shared)
-  assert.match((await bench.wrap('tool $SCRATCH')).err, '@/scratch is not sent: the job gets only')
-  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('~/,readonly')
-  assert.match((await bench.wrap('true')).err, 'warning: --share ~,readonly sends only the files')
-})
+t(
+  'warns that all of $SCRATCH or the home directory is not sent, only the named files',
+  async (ctx) => {
+    const bench = await shareBench(ctx, shared)
+    assert.match(
+      (await bench.wrap('tool $SCRATCH')).err,
+      '@/scratch is not sent: the job gets only',
+    )
+    bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('~/,readonly')
+    assert.match((await bench.wrap('true')).err, 'warning: --share ~,readonly sends only the files')
+  },
+)
 
-t('keeps a job that installs packages into an existing venv at its home', async (ctx) => {
+t('a job that installs packages into an existing venv runs at its home site', async (ctx) => {
   const layout = { ...venv('~/env', '/usr/bin/python3'), '~/env/bin/pip': '#!~/env/bin/python\n' }
   const bench = await shareBench(ctx, layout)
   for (const pip of ['pip', 'python -m pip']) {
@@ -417,18 +455,21 @@ t('recreates the link through which a script sources its .bashrc', async (ctx) =
   assert.equal([place, roots?.links], ['anywhere', [{ path: '@/users/ada', target: '~' }]])
 })
 
-t("sends the software of the user's modules, and requires the others of a host", async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '~/modules/a/1': '#%Module\nset root $env(HOME)/sw/a\nprepend-path PATH $root/bin\n',
-    '~/modules/b.lua': 'prepend_path("PATH", pathJoin(os.getenv("HOME"), "sw/b/bin"))\n',
-    '~/modules/c': '#%Module\nprepend-path PATH [exec locate-c]\n',
-    ...Object.fromEntries(
-      ['a', 'b', 'c'].map((name) => [`~/sw/${name}/bin/${name}`, '#!/bin/sh\n']),
-    ),
-  })
-  const { files, layers, place } = await bench.wrap('module use ~/modules; module load a b gcc/9')
-  const software = [...files, ...layers].flatMap((path) => /^~\/sw\/(\w)/.exec(path)?.[1] ?? [])
-  assert.equal([software.toSorted(), place], [['a', 'b'], 'anywhere'])
-  assert.match(bench.rig.job().body['requirements'] as string, /platform: [^"]*module=gcc\/9"/)
-  assert.match((await bench.wrap('MODULEPATH=~/modules; ml c')).err, 'computes the path of its')
-})
+t(
+  "sends the software of the user's own modules, and requires other modules of the host",
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '~/modules/a/1': '#%Module\nset root $env(HOME)/sw/a\nprepend-path PATH $root/bin\n',
+      '~/modules/b.lua': 'prepend_path("PATH", pathJoin(os.getenv("HOME"), "sw/b/bin"))\n',
+      '~/modules/c': '#%Module\nprepend-path PATH [exec locate-c]\n',
+      ...Object.fromEntries(
+        ['a', 'b', 'c'].map((name) => [`~/sw/${name}/bin/${name}`, '#!/bin/sh\n']),
+      ),
+    })
+    const { files, layers, place } = await bench.wrap('module use ~/modules; module load a b gcc/9')
+    const software = [...files, ...layers].flatMap((path) => /^~\/sw\/(\w)/.exec(path)?.[1] ?? [])
+    assert.equal([software.toSorted(), place], [['a', 'b'], 'anywhere'])
+    assert.match(bench.rig.job().body['requirements'] as string, /platform: [^"]*module=gcc\/9"/)
+    assert.match((await bench.wrap('MODULEPATH=~/modules; ml c')).err, 'computes the path of its')
+  },
+)

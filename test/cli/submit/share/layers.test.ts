@@ -9,7 +9,7 @@ import { uploadLayer } from '../../../../cli/submit/share/pack-layer.ts'
 import type { PathRules } from '../../../../cli/submit/share/path-rules.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('layers')
+const t = suite('read-only archives of software')
 const software = { label: '', isSoftware: true, omitted: [], nested: [], bytesMax: 2 ** 20 }
 const rules: PathRules = {
   home: '/home/ada',
@@ -19,7 +19,7 @@ const rules: PathRules = {
   namesOf: (path) => [path],
 }
 
-t('cached bytecode is packed, but only a change to a source changes the key', (ctx) => {
+t("Python bytecode is packed, but only a source change alters the archive's cache key", (ctx) => {
   const path = ctx.tmp()
   const request = { ...software, path }
   writeFileSync(join(path, 'tool.py'), 'value = 1\n')
@@ -32,7 +32,7 @@ t('cached bytecode is packed, but only a change to a source changes the key', (c
   assert.ok(listLayer(request, rules)!.key !== key)
 })
 
-t('a conda base has one key, whichever of its environments a job uses', (ctx) => {
+t('a conda base has one cache key, whichever of its environments a job uses', (ctx) => {
   const path = ctx.tmp()
   const [a, b] = [join(path, 'envs/a'), join(path, 'envs/b')]
   for (const one of [a, b]) mkdirSync(join(one, 'bin'), { recursive: true })
@@ -41,7 +41,7 @@ t('a conda base has one key, whichever of its environments a job uses', (ctx) =>
   assert.equal(new Set(keys).size, 1)
 })
 
-t('only one of several concurrent submissions packs the layer', async (ctx) => {
+t('only one of several concurrent submissions packs an archive', async (ctx) => {
   const path = ctx.tmp()
   writeFileSync(join(path, 'tool.py'), 'value = 1\n')
   const layer = listLayer({ ...software, path }, rules)!

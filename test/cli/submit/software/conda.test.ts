@@ -4,7 +4,7 @@ import { assert, suite } from '../../../harness.ts'
 import { elfSample } from './elf-sample.ts'
 import { condaBase, condaEnvironment, softwareBench } from './software-bench.ts'
 
-const test = suite('software of a job: conda')
+const test = suite("detection of a job's conda environments")
 
 const layout = {
   ...condaBase('~/conda'),
@@ -94,7 +94,7 @@ test('a login shell gets the settings of .bashrc that it uses, and no active env
   assert.equal(activated.shellSetup, `${setup}conda activate ~/conda/envs/b\n`)
 })
 
-test("a name is resolved in conda's order, even without the files that are not sent", (ctx) => {
+test("an environment name resolves in conda's order, even though conda's config files are not sent", (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
     ...condaEnvironment('~/.conda/envs/b'),
@@ -133,7 +133,7 @@ test('micromamba is sent as one file', (ctx) => {
   assert.equal(found.variables, { MAMBA_ROOT_PREFIX: '~/root' })
 })
 
-test("the site's base is provided by a module, unless the script names its path", (ctx) => {
+test("the site's conda base is left to the host's module, unless the script names its path", (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaBase('/site/conda'),
     ...condaEnvironment('/site/conda/envs/shared'),
@@ -160,7 +160,7 @@ test("the site's base is provided by a module, unless the script names its path"
   )
 })
 
-test('an unknown name or an install is an obstacle, unless the script creates the env', (ctx) => {
+test('an unknown environment or an install prevents remote runs, unless the script creates the environment', (ctx) => {
   const bench = softwareBench(ctx, { ...layout, '~/job/env.yml': 'name: new\n' })
   const obstacles = (script: string): readonly string[] => bench.find(script, inBase).obstacles
   assert.equal(obstacles('conda activate c'), ['line 1: the conda environment c was not found'])

@@ -9,7 +9,7 @@ import { assert, suite } from '../../../harness.ts'
 import { writeFiles } from '../data-bench.ts'
 import { elfSample } from './elf-sample.ts'
 
-const test = suite('ELF files')
+const test = suite('reading ELF files')
 
 test('both word sizes and byte orders are read', (ctx) => {
   const root = realpathSync(ctx.tmp())
@@ -44,7 +44,7 @@ test('packed relocations require version 2.36 of the C library', (ctx) => {
   assert.equal(readElf(join(root, 'a'))?.libc, '2.36')
 })
 
-test('returns nothing for other files and for GPU code', (ctx) => {
+test('returns nothing for non-ELF files and for GPU code', (ctx) => {
   const root = ctx.tmp()
   writeFiles(root, {
     empty: '',

@@ -6,12 +6,12 @@ import { assert, suite } from '../../../harness.ts'
 import { elfSample } from './elf-sample.ts'
 import { condaBase, condaEnvironment, python, softwareBench, venv } from './software-bench.ts'
 
-const test = suite('software of a job')
+const test = suite("detection of a job's software")
 
 /** Represents an interpreter of the distribution, and exists on every machine. */
 const systemInterpreter = '/usr/bin/env'
 
-test('an installation is the nearest environment or prefix, never a general directory', (ctx) => {
+test("a program's installation is its nearest environment or prefix, never a directory like ~ or /usr", (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaEnvironment('~/env'),
     ...Object.fromEntries(
@@ -35,7 +35,7 @@ test('an installation is the nearest environment or prefix, never a general dire
   }
 })
 
-test("a venv includes its base interpreter, or requires the distribution's", (ctx) => {
+test('a venv is sent with its base interpreter, or requires the same Linux distribution', (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('/site/python'),
     ...python('~/.local/share/uv/python/3.11.9'),
@@ -221,7 +221,7 @@ test("an interpreter is sent with the user's packages for it", (ctx) => {
   assert.match(bench.find('export JULIA_DEPOT_PATH=~/.julia; julia').obstacles.join(), 'read-only')
 })
 
-test('Julia cannot run from juliaup, or with the depot of a conda environment', (ctx) => {
+test('Julia from juliaup, or with a depot in a conda environment, cannot run at other sites', (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaBase('~/conda'),
     '~/conda/bin/julia': elfSample(),
@@ -234,7 +234,7 @@ test('Julia cannot run from juliaup, or with the depot of a conda environment', 
   assert.equal(bench.find('~/conda/bin/julia').obstacles, [])
 })
 
-test('R is sent with the library of its version, of its start-up files, or of renv', (ctx) => {
+test("R is sent with the user's package library for its version, from .Renviron, or from renv", (ctx) => {
   const library = '~/R/x86_64-pc-linux-gnu-library'
   const bench = softwareBench(ctx, {
     '/site/R/bin/Rscript': elfSample(),

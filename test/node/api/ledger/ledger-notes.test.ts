@@ -5,7 +5,7 @@ import type { Store } from '../../../../node/store/level.ts'
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('ledger notes')
+const t = suite('streaming of ledger entries')
 
 /** Returns a store with `size` entries that records its read requests. */
 function storeOf(size: number): Pick<Store, 'range'> & { readonly asked: string[] } {
@@ -35,7 +35,7 @@ async function indexes(
   return found
 }
 
-t('streams all entries in pages, and stops at the head', async () => {
+t('streams all entries in pages, and stops at the requested ledger size', async () => {
   const store = storeOf(1_000)
   assert.equal(
     await indexes(store, 0, 600),

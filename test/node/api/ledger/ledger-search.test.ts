@@ -53,7 +53,7 @@ t('filters entries by kind and site, newest first, in pages', async () => {
   assert.equal((await searchEntries(logWith(true, 5), { limit: 1_000 })).rows.at(-1)!.index, 5)
 })
 
-t('finds the entries of a hold by a prefix of its sid', async () => {
+t('finds the entries of a credit reservation by a prefix of its statement ID', async () => {
   const holds = rows.filter(({ kind }) => kind === 'hold')
   assert.ok(holds.length > 1)
   for (const { sid } of holds) {
@@ -71,25 +71,28 @@ t('finds the entries of a hold by a prefix of its sid', async () => {
   )
 })
 
-t('traces a hold from its contract to its final statement, starting at any entry', async () => {
-  const paid = rows.find(({ kind, body }) => kind === 'accept' && body['final'] === 1)!
-  const sid = paid.body['hold']
-  const hold = rows.find((row) => row.sid === sid)!
-  const terms = hold.body['contract']
-  const way = rows.filter(
-    (row) =>
-      row.index <= paid.index &&
-      (row.sid === sid ||
-        row.sid === terms ||
-        row.body['hold'] === sid ||
-        (row.kind === 'contract' && row.body['contract'] === terms)),
-  )
-  assert.ok(way.length >= 6)
-  for (const known of [true, false]) {
-    for (const { index } of way.filter(({ kind }) => kind !== 'contract')) {
-      assert.equal(await holdWalk(logWith(known), index), way, `from entry ${index}`)
+t(
+  'traces a credit reservation from its contract to its final payment, starting at any entry',
+  async () => {
+    const paid = rows.find(({ kind, body }) => kind === 'accept' && body['final'] === 1)!
+    const sid = paid.body['hold']
+    const hold = rows.find((row) => row.sid === sid)!
+    const terms = hold.body['contract']
+    const way = rows.filter(
+      (row) =>
+        row.index <= paid.index &&
+        (row.sid === sid ||
+          row.sid === terms ||
+          row.body['hold'] === sid ||
+          (row.kind === 'contract' && row.body['contract'] === terms)),
+    )
+    assert.ok(way.length >= 6)
+    for (const known of [true, false]) {
+      for (const { index } of way.filter(({ kind }) => kind !== 'contract')) {
+        assert.equal(await holdWalk(logWith(known), index), way, `from entry ${index}`)
+      }
     }
-  }
-  assert.equal(await holdWalk(logWith(true), 0), [], 'no hold')
-  assert.equal(await holdWalk(logWith(true), notes.length), [], 'no entry')
-})
+    assert.equal(await holdWalk(logWith(true), 0), [], 'no hold')
+    assert.equal(await holdWalk(logWith(true), notes.length), [], 'no entry')
+  },
+)

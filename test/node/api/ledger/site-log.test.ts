@@ -4,10 +4,10 @@ import { ownLogFile } from '../../../../node/api/ledger/site-log.ts'
 import { StoreError } from '../../../../node/store/store-error.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite("the site's own log")
+const t = suite("serving the site's ledger to browsers")
 
 t(
-  '[DELIVER-8] waits for the head of a daemon that has just started, instead of failing',
+  '[DELIVER-8] a checkpoint request just after the daemon starts waits instead of failing',
   async () => {
     const head = { kind: 'checkpoint', bytes: Buffer.from('head') } as const
     const after = (...codes: ('EARLY' | 'QUARANTINE')[]): Promise<unknown> =>

@@ -11,7 +11,7 @@ import { ok } from '../../../../protocol/base/outcome.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { startRange, startScriptedServer } from '../../data/scripted-server.ts'
 
-const t = suite('data of console drafts')
+const t = suite('remote inputs in the submit form')
 const context = {
   user: 'ada',
   key: '98'.repeat(32),
@@ -43,7 +43,7 @@ async function openSite(ctx: Context) {
 }
 
 t(
-  'the inputs of the script and the form are pinned, and a query stays out of the list',
+  "input URLs are pinned by size and ETag, and a URL's query string is stored as a secret",
   async (ctx) => {
     const { server, lookups } = await openSite(ctx)
     const options = optionsOf('--in data:genomes/hg38', `${server.origin}/a%20b.csv?key=k`)
@@ -74,57 +74,67 @@ t(
   },
 )
 
-t('the daemon contacts only allowed servers, and uses no files or credentials', async (ctx) => {
-  const { server, other, lookups } = await openSite(ctx)
-  const errorOf = async (directives: string): Promise<string> => {
-    const data = await resolveDraftData(lookups('ada'), optionsOf(directives), undefined)
-    return data.ok ? '' : data.refusal.text
-  }
-  const image = `docker://${new URL(other.origin).host}/lab/tiny:1`
-  for (const one of [`--in ${other.origin}/a`, `--in ${server.origin}/moved`, `--image ${image}`]) {
-    assert.match(await errorOf(one), /does not allow this address.*data\.from/)
-  }
-  const personal = [
-    `--in ${server.origin}/a,token=HOME`,
-    '--in s3://b/k',
-    '--image a.sif',
-    "--each '*'",
-  ]
-  for (const one of personal) assert.match(await errorOf(one), "with 'gridnode submit'")
-  assert.equal([other.connections(), server.requests.length], [0, 1])
-  // Comparing checksums of single bytes would reveal a file.
-  assert.equal(await errorOf(`--in ${server.origin}/a,bytes=0-0,sha256=${'0'.repeat(64)}`), '')
-})
+t(
+  "the daemon contacts only allowed servers, and rejects inputs that need a user's files or credentials",
+  async (ctx) => {
+    const { server, other, lookups } = await openSite(ctx)
+    const errorOf = async (directives: string): Promise<string> => {
+      const data = await resolveDraftData(lookups('ada'), optionsOf(directives), undefined)
+      return data.ok ? '' : data.refusal.text
+    }
+    const image = `docker://${new URL(other.origin).host}/lab/tiny:1`
+    for (const one of [
+      `--in ${other.origin}/a`,
+      `--in ${server.origin}/moved`,
+      `--image ${image}`,
+    ]) {
+      assert.match(await errorOf(one), /does not allow this address.*data\.from/)
+    }
+    const personal = [
+      `--in ${server.origin}/a,token=HOME`,
+      '--in s3://b/k',
+      '--image a.sif',
+      "--each '*'",
+    ]
+    for (const one of personal) assert.match(await errorOf(one), "with 'gridnode submit'")
+    assert.equal([other.connections(), server.requests.length], [0, 1])
+    // Comparing checksums of single bytes would reveal a file.
+    assert.equal(await errorOf(`--in ${server.origin}/a,bytes=0-0,sha256=${'0'.repeat(64)}`), '')
+  },
+)
 
-t('a resubmission keeps the earlier inputs, and pins a changed file again', async (ctx) => {
-  const { file, server, other, lookups } = await openSite(ctx)
-  const source = (path: string, origin: string) =>
-    ({ kind: 'source', path, url: `${origin}/${path}`, size_bytes: 7, etag: '"1"' }) as const
-  const entries = [
-    source('a', server.origin),
-    source('b', other.origin),
-    { kind: 'local', path: 'c', task: 0 } as const,
-  ]
-  const declared = optionsOf("--each '*' --image a.sif")
-  const earlier: EarlierData = {
-    list: { entries, each: ['c'], image: { kind: 'file', format: 'sif', offset: 0 } },
-    image: { name: 'a.sif', archs: [], sizeBytes: 1 },
-    origins: [server.origin, other.origin],
-    declared,
-  }
-  file.etag = '"2"'
-  const data = await resolveDraftData(lookups('ada'), declared, earlier)
-  assert.ok(data.ok && data.value)
-  const { list, image, origins, notes } = data.value
-  assert.equal(list, {
-    ...earlier.list,
-    entries: [{ ...entries[0]!, etag: '"2"' }, ...entries.slice(1)],
-  })
-  assert.equal([image, origins], [earlier.image, earlier.origins])
-  assert.match(notes.join(), '/a has changed since the earlier job')
-})
+t(
+  "a resubmission reuses the earlier job's inputs, and pins the new ETag of a changed file",
+  async (ctx) => {
+    const { file, server, other, lookups } = await openSite(ctx)
+    const source = (path: string, origin: string) =>
+      ({ kind: 'source', path, url: `${origin}/${path}`, size_bytes: 7, etag: '"1"' }) as const
+    const entries = [
+      source('a', server.origin),
+      source('b', other.origin),
+      { kind: 'local', path: 'c', task: 0 } as const,
+    ]
+    const declared = optionsOf("--each '*' --image a.sif")
+    const earlier: EarlierData = {
+      list: { entries, each: ['c'], image: { kind: 'file', format: 'sif', offset: 0 } },
+      image: { name: 'a.sif', archs: [], sizeBytes: 1 },
+      origins: [server.origin, other.origin],
+      declared,
+    }
+    file.etag = '"2"'
+    const data = await resolveDraftData(lookups('ada'), declared, earlier)
+    assert.ok(data.ok && data.value)
+    const { list, image, origins, notes } = data.value
+    assert.equal(list, {
+      ...earlier.list,
+      entries: [{ ...entries[0]!, etag: '"2"' }, ...entries.slice(1)],
+    })
+    assert.equal([image, origins], [earlier.image, earlier.origins])
+    assert.match(notes.join(), '/a has changed since the earlier job')
+  },
+)
 
-t("one user's slow lookups leave capacity for others", async (ctx) => {
+t("one user's slow URL lookups leave capacity for other users", async (ctx) => {
   const { server, lookups } = await openSite(ctx)
   const pin = (user: string, name: number) => lookups(user).pin({ url: `${server.origin}/${name}` })
   const greedy = Array.from({ length: 120 }, (_, name) => pin('eve', name))

@@ -9,7 +9,7 @@ import { assert, suite } from '../../../harness.ts'
 import { federation } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('preflight')
+const t = suite('job checks before submission')
 const cr = (credits: number) => microcredits(BigInt(credits) * 1_000_000n)
 
 function siteWith(domains: readonly string[], notifiesOwners = domains.length > 0) {
@@ -24,7 +24,7 @@ function siteWith(domains: readonly string[], notifiesOwners = domains.length > 
   return { self: home!.self, tables: home!.tables, mailDomains: () => domains }
 }
 
-t('a draft of the web form gets the default budget, unless it sets one', () => {
+t('a job from the web form gets the default budget, unless it sets one', () => {
   const site = siteWith([])
   const drafted = (directives: string) => {
     const { job, rows, notes } = withPreflight(
@@ -54,7 +54,7 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
   assert.equal(drafted('--budget 9'), ['9000000', '9.00 cr', false])
 })
 
-t('reports every address that will get no mail', () => {
+t('warns of every notification address that the site will not send mail to', () => {
   const { document: job } = jobWith({})
   const notesOf = (site: ReturnType<typeof siteWith>, wishes: NoticeConstraints): string =>
     preflight(site, { job, wishes, hasBudget: true })

@@ -15,7 +15,7 @@ import { ok } from '../../../../protocol/base/outcome.ts'
 import { assert, suite } from '../../../harness.ts'
 import { dependenciesOf } from './draft-dependencies.ts'
 
-const t = suite('script submissions')
+const t = suite('script submission through the HTTP API')
 
 const sh = '#!/bin/sh\n'
 const context: ScriptContext = {
@@ -86,12 +86,15 @@ t("[API-1] options override directives, which override the site's defaults", () 
   )
 })
 
-t('[API-1] a scheduler script without files gets the note that submit prints', () => {
-  const job = readScriptJob({ script: `${sh}#SBATCH -c 1\n` }, { ...context, inputPaths: [] })
-  assert.equal(job.ok && job.value.notes.map(({ code }) => code), ['no_inputs'])
-})
+t(
+  '[API-1] a batch script without input files gets the same warning as with gridnode submit',
+  () => {
+    const job = readScriptJob({ script: `${sh}#SBATCH -c 1\n` }, { ...context, inputPaths: [] })
+    assert.equal(job.ok && job.value.notes.map(({ code }) => code), ['no_inputs'])
+  },
+)
 
-t('[API-1] times are in UTC', () => {
+t('[API-1] times in job options are interpreted as UTC', () => {
   const { document, constraints } = accepted({
     script: sh,
     options: { begin: '16:00', 'start-by': 'now+2days', deadline: '2031-03-01T10:00' },
@@ -103,7 +106,7 @@ t('[API-1] times are in UTC', () => {
   })
 })
 
-t('[API-1] a declared input must be among the files', () => {
+t('[API-1] an input declared with --in must be among the files of the request', () => {
   accepted({ script: `${sh}#GRID --in data --in ./data/a.txt --in /x/y=data/a.txt --in .\n` })
   assert.match(
     read({ script: `${sh}#GRID --in data/b.txt\n` }) as string,
@@ -111,7 +114,7 @@ t('[API-1] a declared input must be among the files', () => {
   )
 })
 
-t('[API-1] nothing in a request is ignored', () => {
+t('[API-1] an unknown, invalid or unsupported field is rejected instead of ignored', () => {
   const cases: readonly (readonly [object, RegExp])[] = [
     [{ script: undefined }, /^script: expected a value/],
     [{ script: 'hostname' }, /expected #!/],
@@ -149,7 +152,7 @@ t('[API-1] nothing in a request is ignored', () => {
   }
 })
 
-t('[PLATFORM-6] a script that selects nodes stays at its home, with a note', () => {
+t('[PLATFORM-6] a script that selects nodes is restricted to its home, with a warning', () => {
   const { document, notes } = accepted({ script: `${sh}#SBATCH -C ib\n` })
   assert.equal([document.place, notes[0]?.code], ['home', 'node_selection'])
   assert.match(document.requirements, 'nodes=constraint:ib')

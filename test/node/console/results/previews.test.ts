@@ -23,7 +23,7 @@ t('a table may have any of three delimiters, a BOM, CRLF and quotes', () => {
   assert.equal(cellsOf('a,b\n1,2\n3,4', false), ['a|b', '1|2'], 'a truncated row is omitted')
 })
 
-t('a table is limited in rows, columns and cell length', () => {
+t('a table preview is truncated to a maximum of rows, columns and cell length', () => {
   const { rows, columns, hasMoreRows } = parseDelimited(
     `${'x'.repeat(600)}${',a'.repeat(59)}\n`.repeat(202),
     true,
@@ -35,7 +35,7 @@ t('a table is limited in rows, columns and cell length', () => {
   assert.ok(!parseDelimited('a,b\r\n'.repeat(201), true).hasMoreRows)
 })
 
-t('SGR sequences become classes, also after a carriage return', () => {
+t('ANSI color sequences become CSS classes, also after a carriage return', () => {
   const styled = (output: string): string[] => {
     const { text, runs } = styledText(output.replaceAll('^', '\u001b'))
     return runs.map(
@@ -50,7 +50,7 @@ t('SGR sequences become classes, also after a carriage return', () => {
   assert.equal(styled('^[31m1%^[32m\r^[K2%\r\n'), ['2%\n=ansi-green'])
 })
 
-t('colors continue across blocks', () => {
+t('an ANSI color continues across the 1,000-line blocks of a log', () => {
   const { blocks } = withNewer(noText, 0, Buffer.from(`\u001b[31m${'a\n'.repeat(1_500)}`))
   assert.equal(
     blocks.map(({ lines, runs }) => [lines, runs[0]?.classes]),
@@ -61,7 +61,7 @@ t('colors continue across blocks', () => {
   )
 })
 
-t('line numbers survive eviction and the loading of earlier output', () => {
+t('line numbers stay correct when buffered output is evicted or earlier output is loaded', () => {
   const lines = (count: number): Buffer => Buffer.from(`${'x'.repeat(99)}\n`.repeat(count))
   const expected = ({ blocks }: LogText): number => blocks[0]!.from / 100 + 1
   const evicted = withNewer(withNewer(noText, 0, lines(30_000)), 3_000_000, lines(30_000))

@@ -13,7 +13,7 @@ const t = suite('rentals in the web console')
 
 const now = new Date(2030, 0, 20, 12).getTime()
 
-t('machines at several sites become one array at those sites', () => {
+t('machines requested at several sites become one job array restricted to those sites', () => {
   const form = withMachinesAt(withMachinesAt(emptyRentalForm, 'c.example', '2'), 'b.example', '1')
   const result = rentalRequest({ ...form, begin: '2030-01-20T13:00' }, now)
   assert.ok('request' in result)
@@ -30,7 +30,7 @@ t('machines at several sites become one array at those sites', () => {
   assert.equal(withMachinesAt(form, 'b.example', '').at, [{ site: 'c.example', count: '2' }])
 })
 
-t('an error names its field', () => {
+t('an error in the rental form names the invalid field', () => {
   const wrong = (change: Partial<RentalForm>): string[] => {
     const result = rentalRequest({ ...emptyRentalForm, ...change }, now)
     return 'errors' in result ? Object.keys(result.errors) : []
@@ -41,7 +41,7 @@ t('an error names its field', () => {
   assert.equal(wrong({ begin: '2030-01-20T14:00', startBy: '2030-01-20T14:00' }), [])
 })
 
-t('cancelling is free only before the start', () => {
+t('cancelling is free only before the rental starts', () => {
   const rental = { startEpochMs: now, endEpochMs: now + 3_600_000, confirmed: true }
   assert.match(cancelCostText({ rental, held: '6000000' }, now - 1), /is free.* 6\.00 cr/)
   assert.match(cancelCostText({ rental, held: '6000000' }, now + 600_000), /10m, which is charged/)

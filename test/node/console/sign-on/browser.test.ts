@@ -98,52 +98,58 @@ t(
   },
 )
 
-t('only the proxy can name a user, and only the config grants a role', async (ctx) => {
-  const port = await freePort()
-  const set = { 'console.listen': `"127.0.0.1:${port}"` }
-  const signOn = await openSignOn(ctx, site, { method: 'proxy', admins: ['cat'], set })
-  const socket = { socketPath: join(site.directory, 'console.sock') }
-  const statusOf = async (target: RequestOptions, ...values: string[]): Promise<unknown> => {
-    const headers = { 'x-gridnode-sign-on': values, 'x-remote-user': 'cat' }
-    const sent = request({ ...target, path: `/sign-on?state=${'s'.repeat(43)}`, headers }).end()
-    const [response] = (await once(sent, 'response')) as [IncomingMessage]
-    return response.resume().statusCode
-  }
-  const valid = `${signOn.secret} cat`
-  assert.equal(await statusOf(socket, valid), 303)
-  assert.equal(await statusOf(socket), 403)
-  assert.equal(await statusOf(socket, `${'0'.repeat(64)} cat`), 403)
-  assert.equal(await statusOf(socket, valid, valid), 403)
-  assert.equal(await statusOf({ host: '127.0.0.1', port }, valid), 403)
-  const headers = { 'x-gridnode-sign-on': 'forged cat' }
-  assert.equal((await page.request.get(`${signOn.url}sign-on`, { headers })).status(), 401)
-  assert.equal((await page.request.get(`${signOn.url}v1/health`, { headers })).status(), 401)
+t(
+  'only the authenticating proxy can assert a user name, and only the config grants a role',
+  async (ctx) => {
+    const port = await freePort()
+    const set = { 'console.listen': `"127.0.0.1:${port}"` }
+    const signOn = await openSignOn(ctx, site, { method: 'proxy', admins: ['cat'], set })
+    const socket = { socketPath: join(site.directory, 'console.sock') }
+    const statusOf = async (target: RequestOptions, ...values: string[]): Promise<unknown> => {
+      const headers = { 'x-gridnode-sign-on': values, 'x-remote-user': 'cat' }
+      const sent = request({ ...target, path: `/sign-on?state=${'s'.repeat(43)}`, headers }).end()
+      const [response] = (await once(sent, 'response')) as [IncomingMessage]
+      return response.resume().statusCode
+    }
+    const valid = `${signOn.secret} cat`
+    assert.equal(await statusOf(socket, valid), 303)
+    assert.equal(await statusOf(socket), 403)
+    assert.equal(await statusOf(socket, `${'0'.repeat(64)} cat`), 403)
+    assert.equal(await statusOf(socket, valid, valid), 403)
+    assert.equal(await statusOf({ host: '127.0.0.1', port }, valid), 403)
+    const headers = { 'x-gridnode-sign-on': 'forged cat' }
+    assert.equal((await page.request.get(`${signOn.url}sign-on`, { headers })).status(), 401)
+    assert.equal((await page.request.get(`${signOn.url}v1/health`, { headers })).status(), 401)
 
-  await page.goto(`${signOn.url}#/acts`)
-  await signOn.signIn(page, 'root')
-  assert.match(await alert(), 'system account')
-  await signOn.signIn(page, 'cat')
-  await page.getByText('sign-on --method proxy --role admin').waitFor()
+    await page.goto(`${signOn.url}#/acts`)
+    await signOn.signIn(page, 'root')
+    assert.match(await alert(), 'system account')
+    await signOn.signIn(page, 'cat')
+    await page.getByText('sign-on --method proxy --role admin').waitFor()
 
-  await reconfigure(ctx, { 'sign_on.admins': '[]', 'sign_on.auditors': '["cat"]' })
-  await page.reload()
-  assert.match(await alert(), 'no longer logged in')
-  const opening = page.waitForResponse((one) => one.url().endsWith('/v1/session') && one.ok())
-  await signOn.signIn(page, 'cat')
-  const { isAdmin, isAuditor } = (await (await opening).json()) as Record<string, boolean>
-  assert.equal([isAdmin, isAuditor], [false, true])
-  await logOut()
+    await reconfigure(ctx, { 'sign_on.admins': '[]', 'sign_on.auditors': '["cat"]' })
+    await page.reload()
+    assert.match(await alert(), 'no longer logged in')
+    const opening = page.waitForResponse((one) => one.url().endsWith('/v1/session') && one.ok())
+    await signOn.signIn(page, 'cat')
+    const { isAdmin, isAuditor } = (await (await opening).json()) as Record<string, boolean>
+    assert.equal([isAdmin, isAuditor], [false, true])
+    await logOut()
 
-  const issue = async (user: string): Promise<NewLink> =>
-    JSON.parse((await gridnode('users', 'link', user, '--json')).out) as NewLink
-  const [kept, revoked] = [await issue('dan'), await issue('eve')]
-  assert.match((await gridnode('users', 'unlink', revoked.id)).out, 'revoked the login link of eve')
-  await page.goto(revoked.link)
-  assert.match(await alert(), 'was used or revoked')
-  await page.goto(kept.link)
-  await page.locator('header.top').getByText('dan').waitFor()
-  await issue('fay')
-  assert.match((await gridnode('users', 'remove', 'fay')).out, 'removed the login links')
-  assert.equal(await site.client.get('/v1/links'), [])
-  assert.ok((await auditLog()).includes(`dan: login --link ${kept.id}`))
-})
+    const issue = async (user: string): Promise<NewLink> =>
+      JSON.parse((await gridnode('users', 'link', user, '--json')).out) as NewLink
+    const [kept, revoked] = [await issue('dan'), await issue('eve')]
+    assert.match(
+      (await gridnode('users', 'unlink', revoked.id)).out,
+      'revoked the login link of eve',
+    )
+    await page.goto(revoked.link)
+    assert.match(await alert(), 'was used or revoked')
+    await page.goto(kept.link)
+    await page.locator('header.top').getByText('dan').waitFor()
+    await issue('fay')
+    assert.match((await gridnode('users', 'remove', 'fay')).out, 'removed the login links')
+    assert.equal(await site.client.get('/v1/links'), [])
+    assert.ok((await auditLog()).includes(`dan: login --link ${kept.id}`))
+  },
+)

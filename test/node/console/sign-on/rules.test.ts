@@ -12,7 +12,7 @@ import { openLoginLinks } from '../../../../node/users/login-links.ts'
 import { bindSubject, unbindSubject } from '../../../../node/users/subjects.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('rules of sign-on')
+const t = suite('single sign-on rules')
 
 function configOf(keys: string, url = 'https://grid.example/') {
   const text = `[site]\nname = "a.example"\n[network]\nlisten = []\n[console]\nurl = "${url}"\n[sign_on]\n${keys}\n`
@@ -49,19 +49,22 @@ t('only the config admits a user or grants a role', async () => {
   assert.equal(await rolesOf(open, 'root', 'slurm', 'nobody', '1001', '..', ''), '- - - - - -')
 })
 
-t('a name with a domain maps to one local account', async () => {
-  const keys = 'users = ["*"]\nrequire_account = false\ndomain = "uni.example"'
-  assert.equal(await rolesOf(keys, 'Ada@Uni.Example'), 'ada:user')
-  const others = ['ada', 'ada@other.example', 'bob@uni.example', '\u212Aim@uni.example']
-  assert.equal(await rolesOf(keys, ...others), '- - - -')
-  assert.equal(
-    await identityOf('cat@uni.example', configOf(`method = "proxy"\n${keys}`), accounts),
-    {
-      ok: true,
-      value: { user: 'cat', role: 'user', account: 5_002, login: 'cat@uni.example' },
-    },
-  )
-})
+t(
+  'a name in the configured domain maps to one local account, and other names are rejected',
+  async () => {
+    const keys = 'users = ["*"]\nrequire_account = false\ndomain = "uni.example"'
+    assert.equal(await rolesOf(keys, 'Ada@Uni.Example'), 'ada:user')
+    const others = ['ada', 'ada@other.example', 'bob@uni.example', '\u212Aim@uni.example']
+    assert.equal(await rolesOf(keys, ...others), '- - - -')
+    assert.equal(
+      await identityOf('cat@uni.example', configOf(`method = "proxy"\n${keys}`), accounts),
+      {
+        ok: true,
+        value: { user: 'cat', role: 'user', account: 5_002, login: 'cat@uni.example' },
+      },
+    )
+  },
+)
 
 t("the proxy's header needs the secret and exactly one name", () => {
   const read = (...values: string[]): string => {
@@ -75,7 +78,7 @@ t("the proxy's header needs the secret and exactly one name", () => {
   assert.equal([read('secret ada', 'eve'), read('secret , eve')], ['repeated', 'repeated'])
 })
 
-t('an attempt expires, and is valid only at the daemon that issued it', () => {
+t('a sign-on attempt expires, and is valid only at the daemon that issued it', () => {
   const attempts = openAttempts()
   const { attempt, checks } = attempts.issue(0)
   assert.equal(attempts.verify(attempt, attemptMs), checks)
@@ -105,7 +108,7 @@ t('sign-on is off by default, and an incomplete config is an error', (ctx) => {
   assert.match(checkSignOnUsable(directory, configOf(proxy))!, 'at least 32')
 })
 
-t('a name belongs to its first issuer and subject until it is unbound', (ctx) => {
+t('a user name stays bound to its first OpenID issuer and subject until it is unbound', (ctx) => {
   const directory = ctx.tmp()
   const bind = (issuer: string, subject: string) =>
     bindSubject(directory, 'ada', { issuer, subject })

@@ -112,7 +112,7 @@ t('failed tasks are grouped by their last log line, which is not parsed as HTML'
   assert.equal((await home().client.get<JobDetail>(`/v1/jobs/${job}`)).failures?.length, 2)
 })
 
-t('a job that is too wide can be resubmitted with fewer cores', async () => {
+t('a job that needs more cores than any site has can be resubmitted with fewer', async () => {
   await show('--cores', '64', '--', 'true')
   await page.waitForSelector('.sentence:has-text("needs 64 cores; the largest site has 8")')
   await hasNoFaults(page)

@@ -5,7 +5,7 @@ import { referenceOf } from '../../../../node/host/data/pulled-image.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('pulled images')
+const t = suite('images that compute nodes pull')
 const sha256 = 'ab'.repeat(32) as Hash
 const reference = (repository: string, version = `sha256:${sha256}`): string =>
   referenceOf({ url: `${repository}/manifests/${version}`, sha256 })

@@ -12,7 +12,7 @@ import { ancestorsOf, archivePath, type Layer } from '../../../../protocol/rules
 import { assert, suite, type Context } from '../../../harness.ts'
 import { layerAt, withRoots } from '../../../protocol/rules/jobs/roots-sample.ts'
 
-const t = suite('mount points of roots')
+const t = suite("mount points in a task's directory")
 const fileAt = (path: string, sizeBytes = 1) => ({
   path,
   executable: 0 as const,
@@ -20,7 +20,7 @@ const fileAt = (path: string, sizeBytes = 1) => ({
   chunks: [],
 })
 
-t('[ROOT-3] a link or file of the tree at or above a mount point is removed', () => {
+t('[ROOT-3] an input file or symlink at or above a mount point is removed', () => {
   const directories = ['/home/ada/run', '/home/ada/env', '/home/ada', '/lustre/ada'].map(
     (path) => `.gridnode-roots${path}`,
   )
@@ -81,24 +81,30 @@ async function stage(ctx: Context, script: string, layers: readonly Layer[]): Pr
   )
 }
 
-t('[ROOT-3] a link or file of an archive at or above a mount point is refused', async (ctx) => {
-  const nested = [layerAt('/opt/env'), layerAt('/opt/env/a/b')]
-  assert.equal(await stage(ctx, 'mkdir -p env/a/b b', nested), '/opt/env,/opt/env/a/b')
-  for (const script of [
-    'mkdir -p b/a/b && ln -s b env',
-    'mkdir -p env b/b && ln -s ../b env/a',
-    'mkdir -p env/a b && ln -s /etc env/a/b',
-    'mkdir -p env/a b && touch env/a/b',
-  ]) {
+t(
+  '[ROOT-3] an archive with a file or symlink at or above a mount point is refused',
+  async (ctx) => {
+    const nested = [layerAt('/opt/env'), layerAt('/opt/env/a/b')]
+    assert.equal(await stage(ctx, 'mkdir -p env/a/b b', nested), '/opt/env,/opt/env/a/b')
+    for (const script of [
+      'mkdir -p b/a/b && ln -s b env',
+      'mkdir -p env b/b && ln -s ../b env/a',
+      'mkdir -p env/a b && ln -s /etc env/a/b',
+      'mkdir -p env/a b && touch env/a/b',
+    ]) {
+      assert.match(
+        await stage(ctx, script, nested),
+        /the archive of .*\/opt\/env.* has no directory/,
+        script,
+      )
+    }
     assert.match(
-      await stage(ctx, script, nested),
-      /the archive of .*\/opt\/env.* has no directory/,
-      script,
+      await stage(ctx, 'ln -s /etc/passwd f', [layerAt('/opt/f', 'file')]),
+      'has no file',
     )
-  }
-  assert.match(await stage(ctx, 'ln -s /etc/passwd f', [layerAt('/opt/f', 'file')]), 'has no file')
-})
+  },
+)
 
-t("[ROOT-3] a root that contains the site's job files is refused", async (ctx) => {
+t("[ROOT-3] a mount that would cover the site's job files is refused", async (ctx) => {
   assert.match(await stage(ctx, 'mkdir srv', [layerAt('/srv')]), "contains this site's job files")
 })

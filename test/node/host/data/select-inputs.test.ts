@@ -50,7 +50,7 @@ function selected(inputs: TrancheInputs): string[] | string {
   )
 }
 
-t('gives a task the common inputs and its own, but never the list', () => {
+t('a task gets the common inputs and its own, but never the file that lists all inputs', () => {
   const entries = [source('ref'), source('in', 0), source('in', 1), local('a', 0), local('b', 2)]
   const submitted = tree('.gridnode-data/list.json', 'a/1', 'a/2', 'b', 'big', 'run')
   const dataList = { entries, read_only: ['big', 'a/2'] }
@@ -58,7 +58,7 @@ t('gives a task the common inputs and its own, but never the list', () => {
   assert.equal(groups, ['run ref@ big@', 'a/1 in@ a/2@', 'in@'])
 })
 
-t("replaces a link to another task's file with the copy", () => {
+t("a symlink to another task's input is replaced with a copy of the file", () => {
   const links = [
     { path: 'first', target: 'a' },
     { path: 'go', target: 'run' },
@@ -68,7 +68,7 @@ t("replaces a link to another task's file with the copy", () => {
   assert.equal(groups, ['first run go@', ''])
 })
 
-t('rejects inputs of one task that overlap', () => {
+t('rejects a task whose inputs have the same or nested paths', () => {
   const submitted = tree('dir/file', 'own')
   for (const entries of [
     [source('x'), source('x')],
@@ -84,21 +84,24 @@ t('rejects inputs of one task that overlap', () => {
   }
 })
 
-t("relinks inputs that a checkpoint lacks, and a job's sources override inherited files", () => {
-  const dataList = { entries: [source('ref'), source('x'), local('a', 0)], read_only: ['r', 's'] }
-  const inputs = { dataList, submitted: tree('a', 'r', 's'), tasks: [0] }
-  const inherited = [source('up'), source('x'), source('state')]
-  const manifest = tree('a', 'r', 's!', 'state', 'x')
-  assert.equal(selected({ ...inputs, later: { kind: 'inherited', manifest, inherited } }), [
-    's state ref@ x@ r@ up@',
-    'a',
-  ])
-  const saved = tree('a!', 'state', 'x')
-  assert.equal(selected({ ...inputs, later: { kind: 'checkpoint', manifest: saved, inherited } }), [
-    'a state x ref@ r@ s@ up@',
-    '',
-  ])
-})
+t(
+  "inputs missing from a checkpoint are linked again, and a job's remote inputs override inherited ones",
+  () => {
+    const dataList = { entries: [source('ref'), source('x'), local('a', 0)], read_only: ['r', 's'] }
+    const inputs = { dataList, submitted: tree('a', 'r', 's'), tasks: [0] }
+    const inherited = [source('up'), source('x'), source('state')]
+    const manifest = tree('a', 'r', 's!', 'state', 'x')
+    assert.equal(selected({ ...inputs, later: { kind: 'inherited', manifest, inherited } }), [
+      's state ref@ x@ r@ up@',
+      'a',
+    ])
+    const saved = tree('a!', 'state', 'x')
+    assert.equal(
+      selected({ ...inputs, later: { kind: 'checkpoint', manifest: saved, inherited } }),
+      ['a state x ref@ r@ s@ up@', ''],
+    )
+  },
+)
 
 t("selects a task's inputs from a list of 100,000 entries", () => {
   const tasks = Array.from({ length: 50_000 }, (_, task) => task)
@@ -108,7 +111,7 @@ t("selects a task's inputs from a list of 100,000 entries", () => {
   assert.equal(groups.at(-1), 'l/49999 u/49999@')
 })
 
-t('rejects a list that exceeds what its job declares', () => {
+t('rejects an input list with more bytes, servers or data sets than its job declares', () => {
   const data: JobData = {
     list: sha256Hex(''),
     common_bytes: 10,

@@ -9,7 +9,7 @@ import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite("the host's launchers")
+const t = suite("wrappers for the host's parallel launchers")
 const seen = "/not/ada's work"
 
 /** Runs one line in a task's view, and returns the lines that it prints. */
@@ -63,7 +63,7 @@ const launchers = [
 ] as const
 
 for (const [jobVariable, call, how] of launchers) {
-  t(`[VAR-5] ${call}`, (ctx) => {
+  t(`[VAR-5] ${call} runs its command with the task's directory and variables`, (ctx) => {
     const [job, ...args] = printed(ctx, jobVariable, `${call} ./tool -n 1`)
     const options = call.split(' ').slice(1)
     assert.equal([job, args.slice(0, options.length)], ['host', options])
@@ -73,16 +73,19 @@ for (const [jobVariable, call, how] of launchers) {
   })
 }
 
-t('[VAR-5] each component of a heterogeneous step runs in the view', (ctx) => {
-  const [, ...args] = printed(ctx, 'SLURM_JOB_ID', 'srun -n 1 tool a : --ntasks 2 tool b')
-  const components = [args.slice(0, args.indexOf(':')), args.slice(args.indexOf(':') + 1)]
-  assert.equal(
-    components.map((words) => outside(words.slice(3))),
-    [`${seen}/sub 12 a\n`, `${seen}/sub 12 b\n`],
-  )
-})
+t(
+  "[VAR-5] each component of a heterogeneous srun step sees the task's directory and variables",
+  (ctx) => {
+    const [, ...args] = printed(ctx, 'SLURM_JOB_ID', 'srun -n 1 tool a : --ntasks 2 tool b')
+    const components = [args.slice(0, args.indexOf(':')), args.slice(args.indexOf(':') + 1)]
+    assert.equal(
+      components.map((words) => outside(words.slice(3))),
+      [`${seen}/sub 12 a\n`, `${seen}/sub 12 b\n`],
+    )
+  },
+)
 
-t('[VAR-5] without Slurm, Open MPI starts its daemons in the view', (ctx) => {
+t("[VAR-5] without Slurm, Open MPI starts its daemons in the task's mount namespace", (ctx) => {
   const [agent = ''] = printed(
     ctx,
     'LSB_JOBID',

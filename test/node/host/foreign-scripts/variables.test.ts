@@ -9,7 +9,7 @@ import { dialectPreface } from '../../../../node/host/foreign-scripts/variables.
 import type { Dialect, JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('run-time variables')
+const t = suite('scheduler variables and launchers in tasks')
 
 type Variables = Readonly<Record<string, string | undefined>>
 
@@ -123,14 +123,14 @@ t(
   },
 )
 
-t("[VAR-1] SLURM_JOB_GPUS has the numbers of the host's allocation", (ctx) => {
+t('[VAR-1] SLURM_JOB_GPUS lists the GPU indexes that the host allocated', (ctx) => {
   const gpus = (env: Variables): unknown =>
     run(ctx, 'slurm', { gpus: 2, chunks: [] }, env).variables['SLURM_JOB_GPUS']
   assert.equal(gpus({ ...hostVariables, SLURM_JOB_GPUS: '2,3', CUDA_VISIBLE_DEVICES: '0' }), '2,3')
   assert.equal(gpus({ ...hostVariables, CUDA_VISIBLE_DEVICES: '1,4' }), '1,4')
 })
 
-t('a task count that the job document sets is preserved', (ctx) => {
+t('SLURM_NTASKS is preserved if the job sets it in its environment', (ctx) => {
   const environment = [{ name: 'SLURM_NTASKS', value: '8' }]
   const { variables } = run(
     ctx,
@@ -212,24 +212,27 @@ t('[VAR-2] a multi-node PBS script keeps the variables that MPI needs on a PBS h
   )
 })
 
-t('LSF and Grid Engine scripts see the array index, or the value for a non-array job', (ctx) => {
-  const lsf = run(ctx, 'lsf').variables
-  assert.equal(
-    [lsf['LSB_JOBID'], lsf['LSB_JOBINDEX'], lsf['LSB_JOBNAME'], lsf['LSB_HOSTS']],
-    [id, '3', "it's a $job[3]", 'n1 n1 n2 n2 n3 n3 n3 n3'],
-  )
-  assert.equal(
-    [lsf['LSB_DJOB_NUMPROC'], run(ctx, 'lsf', { array: 0 }).variables['LSB_JOBINDEX']],
-    ['8', '0'],
-  )
-  const ge = run(ctx, 'grid_engine').variables
-  assert.equal(
-    [ge['JOB_ID'], ge['SGE_TASK_ID'], ge['SGE_TASK_STEPSIZE'], ge['NSLOTS']],
-    [id, '3', '2', '8'],
-  )
-  assert.match(readFileSync(ge['PE_HOSTFILE'] ?? '', 'utf8'), 'n3 4 long@n3 UNDEFINED')
-  assert.equal(run(ctx, 'grid_engine', { array: 0 }).variables['SGE_TASK_ID'], 'undefined')
-})
+t(
+  "LSF and Grid Engine scripts see the array index, or their scheduler's value for a non-array job",
+  (ctx) => {
+    const lsf = run(ctx, 'lsf').variables
+    assert.equal(
+      [lsf['LSB_JOBID'], lsf['LSB_JOBINDEX'], lsf['LSB_JOBNAME'], lsf['LSB_HOSTS']],
+      [id, '3', "it's a $job[3]", 'n1 n1 n2 n2 n3 n3 n3 n3'],
+    )
+    assert.equal(
+      [lsf['LSB_DJOB_NUMPROC'], run(ctx, 'lsf', { array: 0 }).variables['LSB_JOBINDEX']],
+      ['8', '0'],
+    )
+    const ge = run(ctx, 'grid_engine').variables
+    assert.equal(
+      [ge['JOB_ID'], ge['SGE_TASK_ID'], ge['SGE_TASK_STEPSIZE'], ge['NSLOTS']],
+      [id, '3', '2', '8'],
+    )
+    assert.match(readFileSync(ge['PE_HOSTFILE'] ?? '', 'utf8'), 'n3 4 long@n3 UNDEFINED')
+    assert.equal(run(ctx, 'grid_engine', { array: 0 }).variables['SGE_TASK_ID'], 'undefined')
+  },
+)
 
 interface Ran {
   readonly code: number
@@ -438,10 +441,13 @@ t('[VAR-2] jsrun and aprun reject unsupported requests with a message', (ctx) =>
   }
 })
 
-t("[VAR-2] a launcher that the host has is used, with the host's variables", (ctx) => {
-  const bin = ctx.tmp()
-  writeFileSync(join(bin, 'jsrun'), '#!/bin/sh\necho real $LSB_JOBID $*\n', { mode: 0o700 })
-  const { directory } = run(ctx, 'lsf', {}, { ...hostVariables, PATH: `${bin}:/usr/bin:/bin` })
-  const own = join(directory, '.gridnode/bin/jsrun')
-  assert.equal(execFileSync(own, ['-n', '2', 'x'], { encoding: 'utf8' }), 'real 7 -n 2 x\n')
-})
+t(
+  "[VAR-2] if the host has the real launcher, it is run with the host scheduler's variables",
+  (ctx) => {
+    const bin = ctx.tmp()
+    writeFileSync(join(bin, 'jsrun'), '#!/bin/sh\necho real $LSB_JOBID $*\n', { mode: 0o700 })
+    const { directory } = run(ctx, 'lsf', {}, { ...hostVariables, PATH: `${bin}:/usr/bin:/bin` })
+    const own = join(directory, '.gridnode/bin/jsrun')
+    assert.equal(execFileSync(own, ['-n', '2', 'x'], { encoding: 'utf8' }), 'real 7 -n 2 x\n')
+  },
+)

@@ -45,15 +45,18 @@ t('[API-2] within /v1, responses only gain fields and requests gain only optiona
   ])
 })
 
-t('[API-2] the check of responses finds missing, mistyped and undocumented fields', () => {
-  const operation = operationAt(document, 'GET', '/v1/jobs/3db7/tasks?limit=1')!
-  const row = { task: 0, state: 'done', site: 'a.example', contract: '' }
-  assert.equal(responseViolations(document, operation, 200, { rows: [row] }), [])
-  const wrong = { rows: [{ task: 0.5, state: 'gone', site: '', extra: 1 }] }
-  assert.equal(responseViolations(document, operation, 200, wrong), [
-    'response.rows[0].contract: missing',
-    'response.rows[0].task: unexpected 0.5',
-    'response.rows[0].state: unexpected "gone"',
-    'response.rows[0].extra: not in the schema',
-  ])
-})
+t(
+  '[API-2] the response validator of the tests finds missing, mistyped and undocumented fields',
+  () => {
+    const operation = operationAt(document, 'GET', '/v1/jobs/3db7/tasks?limit=1')!
+    const row = { task: 0, state: 'done', site: 'a.example', contract: '' }
+    assert.equal(responseViolations(document, operation, 200, { rows: [row] }), [])
+    const wrong = { rows: [{ task: 0.5, state: 'gone', site: '', extra: 1 }] }
+    assert.equal(responseViolations(document, operation, 200, wrong), [
+      'response.rows[0].contract: missing',
+      'response.rows[0].task: unexpected 0.5',
+      'response.rows[0].state: unexpected "gone"',
+      'response.rows[0].extra: not in the schema',
+    ])
+  },
+)

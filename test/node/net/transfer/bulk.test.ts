@@ -318,7 +318,7 @@ t('the reader can abort a transfer with its signal, or by leaving the loop', asy
   assert.equal(await codeOfRejection(read(aborted)), 'aborted')
 })
 
-t('a waiting source is aborted when the reader stops', async (ctx) => {
+t('a sender that is waiting for data is aborted when the reader stops', async (ctx) => {
   let told = false
   const a = await startSite(ctx, 'a.example')
   const b = await startSite(ctx, 'b.example', {

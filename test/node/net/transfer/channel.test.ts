@@ -16,7 +16,7 @@ import { openCounters } from '../../../../node/system/counters.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { codeOfRejection, openProxy, startSite } from '../site.ts'
 
-const t = suite('net: channels')
+const t = suite('net: data channels for transfers')
 const never = new AbortController().signal
 
 /** Opens a port whose original listener records the first byte of each connection. */
@@ -44,7 +44,7 @@ async function openPort(ctx: Context, bounds: NetBounds = netBounds) {
   return { door, dispatcher, others, port, open }
 }
 
-t('a ticket opens one connection, once', async (ctx) => {
+t('a ticket opens one connection and cannot be reused', async (ctx) => {
   const { door, open } = await openPort(ctx)
   const offer = door.offer()
   assert.equal(offer.ticket.length, ticketBytes)
@@ -56,7 +56,7 @@ t('a ticket opens one connection, once', async (ctx) => {
 })
 
 t(
-  'a wrong key, an unknown name and an expired or cancelled ticket open no connection',
+  'a ticket with a wrong key or name, or one that was cancelled, opens no connection',
   async (ctx) => {
     const { door, open } = await openPort(ctx)
     for (const at of [0, ticketBytes - 1]) {
@@ -75,18 +75,21 @@ t(
   },
 )
 
-t('the gateway receives TLS connections without a ticket, but not channels', async (ctx) => {
-  const { door, dispatcher, open, port } = await openPort(ctx)
-  const seen: string[] = []
-  dispatcher.onGateway((stream, address) => {
-    seen.push(`${(stream.read() as Buffer)[0]} from ${address}`)
-    stream.destroy()
-  })
-  const channel = await open(door.offer().ticket)
-  channel.socket.destroy()
-  await once(connectTls({ host: '127.0.0.1', port }), 'error')
-  assert.equal(seen, ['22 from 127.0.0.1'])
-})
+t(
+  'TLS connections without a ticket are passed to the remote API, but data channels are not',
+  async (ctx) => {
+    const { door, dispatcher, open, port } = await openPort(ctx)
+    const seen: string[] = []
+    dispatcher.onGateway((stream, address) => {
+      seen.push(`${(stream.read() as Buffer)[0]} from ${address}`)
+      stream.destroy()
+    })
+    const channel = await open(door.offer().ticket)
+    channel.socket.destroy()
+    await once(connectTls({ host: '127.0.0.1', port }), 'error')
+    assert.equal(seen, ['22 from 127.0.0.1'])
+  },
+)
 
 t('other protocols are passed to libp2p, and silent clients are disconnected', async (ctx) => {
   const { others, port } = await openPort(ctx)

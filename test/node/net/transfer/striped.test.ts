@@ -21,7 +21,7 @@ import {
   startSite,
 } from '../site.ts'
 
-const t = suite('net: striped transfers')
+const t = suite('net: transfers striped over parallel connections')
 const mebibyte = 1024 * 1024
 const never = new AbortController().signal
 const { striped } = protocolsOf(federation)
@@ -48,7 +48,7 @@ async function pair(ctx: Context, more: Partial<Record<'a' | 'b', Partial<Networ
 }
 
 t(
-  '[BULK-1] blocks from 16 connections are ordered, and a lost connection is an error',
+  '[BULK-1] blocks from 16 connections are reassembled in order, and a lost connection is an error',
   async (ctx) => {
     const b = await startSite(ctx, 'b.example', { onFetch: (_, header) => pieces(header) })
     const raw = await startRaw(ctx, 'raw')
@@ -89,40 +89,46 @@ t(
   },
 )
 
-t('[BULK-1] requests share a prepared session, which ends with the membership', async (ctx) => {
-  const { a, b, fetch } = await pair(ctx, { b: { bounds: { stripedSessionsServedMax: 1 } } })
-  a.network.prepare(b.name, Infinity)
-  await eventually(() => (b.network.counters()['stripesServed'] ?? 0) > 0)
-  for (const header of ['1', '2']) assert.equal(await fetch(header), await hashOf(pieces(header)))
-  assert.equal(b.network.counters()['stripedSessionsRefused'] ?? 0, 0)
-  // The server has no second session, so one of these is a single stream.
-  const expected = await hashOf(pieces('2'))
-  assert.equal(await Promise.all([fetch('2'), fetch('2')]), [expected, expected])
-  assert.equal(b.network.counters()['stripedSessionsRefused'], 1)
-  const parts = a.network.fetch(b.name, '1000', never, Infinity)[Symbol.asyncIterator]()
-  await parts.next()
-  b.network.setMembers([])
-  assert.equal(await codeOfRejection(hashOf({ [Symbol.asyncIterator]: () => parts })), 'broken')
-})
+t(
+  '[BULK-1] transfers reuse a session opened in advance, which closes when the peer is no longer a member',
+  async (ctx) => {
+    const { a, b, fetch } = await pair(ctx, { b: { bounds: { stripedSessionsServedMax: 1 } } })
+    a.network.prepare(b.name, Infinity)
+    await eventually(() => (b.network.counters()['stripesServed'] ?? 0) > 0)
+    for (const header of ['1', '2']) assert.equal(await fetch(header), await hashOf(pieces(header)))
+    assert.equal(b.network.counters()['stripedSessionsRefused'] ?? 0, 0)
+    // The server has no second session, so one of these is a single stream.
+    const expected = await hashOf(pieces('2'))
+    assert.equal(await Promise.all([fetch('2'), fetch('2')]), [expected, expected])
+    assert.equal(b.network.counters()['stripedSessionsRefused'], 1)
+    const parts = a.network.fetch(b.name, '1000', never, Infinity)[Symbol.asyncIterator]()
+    await parts.next()
+    b.network.setMembers([])
+    assert.equal(await codeOfRejection(hashOf({ [Symbol.asyncIterator]: () => parts })), 'broken')
+  },
+)
 
-t('[BULK-3] transfers share the limit of either end, with any transport', async (ctx) => {
-  const limit = 32 * mebibyte
-  const bandwidth = (): number => limit
-  // Without sessions, a site requests a single stream as released versions do.
-  const single = { bounds: { stripedSessionsMax: 0 } }
-  for (const [transport, more] of [
-    ['striped', { a: { bandwidth } }],
-    ['single', { a: single, b: { bandwidth } }],
-  ] as const) {
-    const { a, b, fetch } = await pair(ctx, more)
-    const expected = await hashOf(pieces('8'))
-    assert.equal(await Promise.all([fetch('8'), fetch('8')]), [expected, expected])
-    const { received } = a.network.transfersWith(b.name)
-    assert.equal(received?.transport, transport)
-    assert.ok(received!.bytesPerSecond < 0.9 * limit, `${received!.bytesPerSecond} bytes/s`)
-    await Promise.all([a.stop(), b.stop()])
-  }
-})
+t(
+  '[BULK-3] concurrent transfers, striped or not, share the bandwidth limit of the sender or receiver',
+  async (ctx) => {
+    const limit = 32 * mebibyte
+    const bandwidth = (): number => limit
+    // Without sessions, a site requests a single stream as released versions do.
+    const single = { bounds: { stripedSessionsMax: 0 } }
+    for (const [transport, more] of [
+      ['striped', { a: { bandwidth } }],
+      ['single', { a: single, b: { bandwidth } }],
+    ] as const) {
+      const { a, b, fetch } = await pair(ctx, more)
+      const expected = await hashOf(pieces('8'))
+      assert.equal(await Promise.all([fetch('8'), fetch('8')]), [expected, expected])
+      const { received } = a.network.transfersWith(b.name)
+      assert.equal(received?.transport, transport)
+      assert.ok(received!.bytesPerSecond < 0.9 * limit, `${received!.bytesPerSecond} bytes/s`)
+      await Promise.all([a.stop(), b.stop()])
+    }
+  },
+)
 
 /** Runs a window for 20 s on a line with an unlimited queue, and returns the last 10 s. */
 function simulate(line: { bytesPerMs: number; roundTripMs: number; connectionBytesPerMs: number }) {
@@ -152,16 +158,19 @@ function simulate(line: { bytesPerMs: number; roundTripMs: number; connectionByt
   return { share: delivered / (10_000 * bytesPerMs), queueMsPeak }
 }
 
-t('[BULK-2] the window fills a line and keeps its queue short', () => {
-  for (const line of [
-    { bytesPerMs: 125_000, roundTripMs: 100, connectionBytesPerMs: 30_000 },
-    { bytesPerMs: 125_000, roundTripMs: 1, connectionBytesPerMs: 1e6 },
-    { bytesPerMs: 12_500, roundTripMs: 200, connectionBytesPerMs: 15_000 },
-    // Packet loss limits each connection, so the first two are not enough.
-    { bytesPerMs: 125_000, roundTripMs: 10, connectionBytesPerMs: 10_000 },
-  ]) {
-    const { share, queueMsPeak } = simulate(line)
-    const seen = JSON.stringify({ ...line, share, queueMsPeak })
-    assert.ok(share > 0.95 && queueMsPeak < 2.5 * queueMsMax, seen)
-  }
-})
+t(
+  '[BULK-2] the transfer window saturates a simulated link and keeps the queuing delay short',
+  () => {
+    for (const line of [
+      { bytesPerMs: 125_000, roundTripMs: 100, connectionBytesPerMs: 30_000 },
+      { bytesPerMs: 125_000, roundTripMs: 1, connectionBytesPerMs: 1e6 },
+      { bytesPerMs: 12_500, roundTripMs: 200, connectionBytesPerMs: 15_000 },
+      // Packet loss limits each connection, so the first two are not enough.
+      { bytesPerMs: 125_000, roundTripMs: 10, connectionBytesPerMs: 10_000 },
+    ]) {
+      const { share, queueMsPeak } = simulate(line)
+      const seen = JSON.stringify({ ...line, share, queueMsPeak })
+      assert.ok(share > 0.95 && queueMsPeak < 2.5 * queueMsMax, seen)
+    }
+  },
+)

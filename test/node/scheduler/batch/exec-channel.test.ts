@@ -100,36 +100,39 @@ t('input, output, arguments and the exit code are passed intact', async (ctx) =>
   await eventually(() => visitsIn(task).length === 0)
 })
 
-t("a caller on the same machine does not wait for the script's next poll", async (ctx) => {
-  const directory = ctx.tmp()
-  const text = batchScript(
-    {
-      tag,
-      jobName: 'visited',
-      command: ['sleep', '7306'],
-      environment: {},
-      tasks: [{ taskIndex: 4, directory }],
-      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-    },
-    { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' },
-    {
-      graceSeconds: 1,
-      hintPath: '/dev/null',
-    },
-  ).replace('pause=1 ', 'pause=7307 ')
-  assert.match(text, /pause=7307 /)
-  const job = spawn('sh', ['-c', text], { stdio: 'ignore', env, detached: true })
-  const ended = new Promise((resolve) => job.on('exit', resolve))
-  ctx.after(async () => {
-    spawnSync('pkill', ['-fx', 'sleep 730[67]'])
-    await ended
-  })
-  await eventually(() => isThere('sleep 7307'), { unless: exitOf(job) })
-  const argv = [...execArguments(join(directory, '.gridnode', tag), undefined), 'echo', 'inside']
-  assert.equal((await run(argv, { env, cwd: '/', timeoutMs: 600_000 })).stdout, 'inside\n')
-})
+t(
+  "exec from the same machine starts without waiting for the job script's next poll",
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const text = batchScript(
+      {
+        tag,
+        jobName: 'visited',
+        command: ['sleep', '7306'],
+        environment: {},
+        tasks: [{ taskIndex: 4, directory }],
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+      },
+      { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' },
+      {
+        graceSeconds: 1,
+        hintPath: '/dev/null',
+      },
+    ).replace('pause=1 ', 'pause=7307 ')
+    assert.match(text, /pause=7307 /)
+    const job = spawn('sh', ['-c', text], { stdio: 'ignore', env, detached: true })
+    const ended = new Promise((resolve) => job.on('exit', resolve))
+    ctx.after(async () => {
+      spawnSync('pkill', ['-fx', 'sleep 730[67]'])
+      await ended
+    })
+    await eventually(() => isThere('sleep 7307'), { unless: exitOf(job) })
+    const argv = [...execArguments(join(directory, '.gridnode', tag), undefined), 'echo', 'inside']
+    assert.equal((await run(argv, { env, cwd: '/', timeoutMs: 600_000 })).stdout, 'inside\n')
+  },
+)
 
-t('exec reaches the next task of a job that runs several tasks', async (ctx) => {
+t('exec works in the second task of a scheduler job that runs several tasks', async (ctx) => {
   const root = ctx.tmp()
   const [first = '', second = ''] = ['4', '5'].map((name) => join(root, name))
   for (const directory of [first, second]) mkdirSync(directory)
@@ -173,7 +176,7 @@ t('killing the caller terminates its processes, even those in another session', 
   await eventually(() => visitsIn(task).length === 0)
 })
 
-t('no process remains of a caller whose daemon was killed', async (ctx) => {
+t('exec processes are terminated when the daemon that requested them is killed', async (ctx) => {
   const task = await running(ctx)
   const words = [...execArguments(task.base, undefined), 'sleep', '7303']
   const quoted = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')

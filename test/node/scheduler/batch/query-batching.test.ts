@@ -8,7 +8,7 @@ import { restoreTranche } from '../../../../node/scheduler/batch/tranches.ts'
 import { clock } from '../../../../node/system/clock.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('fewer calls to a scheduler')
+const t = suite('reducing scheduler queries')
 const tag = '00000000000000aa'
 
 /** `hintsIn` runs the periodic check and returns the urgency of each hint. */
@@ -50,7 +50,7 @@ function watched(ctx: Context, size: number) {
 
 const endRecord = 'end exited 0 100\n0m0.0s 0m0.0s\n0m0.0s 0m0.0s\ndone\n'
 
-t('a start or end record causes a bounded number of hints', (ctx) => {
+t("a task's start or end record triggers a bounded number of scheduler polls", (ctx) => {
   const { tasks, hintsIn } = watched(ctx, 1)
   const task = tasks[0]!
   assert.equal(hintsIn(3), [])
@@ -62,15 +62,18 @@ t('a start or end record causes a bounded number of hints', (ctx) => {
   assert.equal(hintsIn(100), [false, false, false, false])
 })
 
-t('a large tranche causes a bounded number of urgent hints once it has finished', (ctx) => {
-  const { tasks, hintsIn } = watched(ctx, 32)
-  for (const { base } of tasks.slice(1)) writeFileSync(`${base}.end`, endRecord)
-  assert.equal(hintsIn(3), [])
-  writeFileSync(`${tasks[0]!.base}.end`, endRecord)
-  assert.equal(hintsIn(100), [true, true, true, true])
-})
+t(
+  'a large tranche triggers a bounded number of urgent polls, only after all its tasks end',
+  (ctx) => {
+    const { tasks, hintsIn } = watched(ctx, 32)
+    for (const { base } of tasks.slice(1)) writeFileSync(`${base}.end`, endRecord)
+    assert.equal(hintsIn(3), [])
+    writeFileSync(`${tasks[0]!.base}.end`, endRecord)
+    assert.equal(hintsIn(100), [true, true, true, true])
+  },
+)
 
-t('identical commands within one round run once', async () => {
+t('identical scheduler commands within one polling round run only once', async () => {
   const asked: string[] = []
   const shell = memoizingShell({
     environment: {},

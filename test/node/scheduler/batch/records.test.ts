@@ -34,7 +34,7 @@ import {
 import { readEnd, readStart } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('records in the directory of a job')
+const t = suite('status records of batch tasks')
 const never = new AbortController().signal
 const end = 'end exited 0 100\n0m0.01s 0m0.01s\n0m0.02s 0m0.01s\ndone\n'
 
@@ -79,7 +79,7 @@ t('a record that a task has made inaccessible to the daemon counts as absent', (
 })
 
 t(
-  "a control message for a job's script is never written to a FIFO or a daemon's file",
+  "a control message for a job script is not written to a FIFO or a link to a daemon's file",
   async (ctx) => {
     const own = ctx.tmp()
     const key = join(own, 'key')
@@ -135,75 +135,81 @@ t('a task cannot block its cancellation by replacing its records with FIFOs', as
   }
 })
 
-t("a task is charged for its job's run time, regardless of its record", (ctx) => {
-  const directory = ctx.tmp()
-  const tag = 'feedfacefeedface'
-  const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_999 }
-  const [task] = batchTasks({
-    tag,
-    jobName: '',
-    command: ['true'],
-    environment: {},
-    resources,
-    tasks: [{ taskIndex: 0, directory }],
-  })
-  assert.ok(task)
-  mkdirSync(join(directory, '.gridnode'))
-  writeFileSync(`${task.base}.start`, 'start 7 0\n')
-  writeFileSync(`${task.base}.end`, end)
-  const hourAgo = Date.now() - 3_600_000
-  utimesSync(`${task.base}.end`, hourAgo / 1_000, hourAgo / 1_000)
-  updateStatus(
-    task,
-    {
+t(
+  'a task is charged for the run time that the scheduler reports, even if its end record is backdated',
+  (ctx) => {
+    const directory = ctx.tmp()
+    const tag = 'feedfacefeedface'
+    const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_999 }
+    const [task] = batchTasks({
       tag,
-      jobId: '7',
-      positions: undefined,
-      phase: 'exited',
-      exitCode: 0,
-      reason: '',
-      startEpochMs: hourAgo - 20_000,
-      endEpochMs: hourAgo + 1_000_000,
-    },
-    resources.walltimeSeconds,
-  )
-  const { status } = task
-  assert.ok(status.kind === 'ended')
-  assert.ok(status.endedEpochMs - status.startedEpochMs >= 1_000_000, JSON.stringify(status))
-})
+      jobName: '',
+      command: ['true'],
+      environment: {},
+      resources,
+      tasks: [{ taskIndex: 0, directory }],
+    })
+    assert.ok(task)
+    mkdirSync(join(directory, '.gridnode'))
+    writeFileSync(`${task.base}.start`, 'start 7 0\n')
+    writeFileSync(`${task.base}.end`, end)
+    const hourAgo = Date.now() - 3_600_000
+    utimesSync(`${task.base}.end`, hourAgo / 1_000, hourAgo / 1_000)
+    updateStatus(
+      task,
+      {
+        tag,
+        jobId: '7',
+        positions: undefined,
+        phase: 'exited',
+        exitCode: 0,
+        reason: '',
+        startEpochMs: hourAgo - 20_000,
+        endEpochMs: hourAgo + 1_000_000,
+      },
+      resources.walltimeSeconds,
+    )
+    const { status } = task
+    assert.ok(status.kind === 'ended')
+    assert.ok(status.endedEpochMs - status.startedEpochMs >= 1_000_000, JSON.stringify(status))
+  },
+)
 
-t('a redundant job does not affect the status of a task that another job runs', (ctx) => {
-  const tasks = batchTasks({
-    tag: 'feedfacefeedface',
-    jobName: '',
-    command: ['true'],
-    environment: {},
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 99 },
-    tasks: [0, 1].map((taskIndex) => {
-      const directory = join(ctx.tmp(), String(taskIndex))
-      mkdirSync(join(directory, '.gridnode'), { recursive: true })
-      return { taskIndex, directory }
-    }),
-  })
-  const [, second] = tasks
-  assert.ok(second)
-  writeFileSync(`${second.base}.start`, 'start 7 0\n')
-  const row = {
-    tag: 'feedfacefeedface',
-    jobId: '7',
-    positions: [1],
-    phase: 'cancelled',
-    exitCode: 143,
-    reason: '',
-    startEpochMs: 0,
-    endEpochMs: Date.now(),
-  } as const
-  updateStatus(second, row, 99)
-  assert.equal([second.status.kind, second.jobPosition], ['running', 0])
-  second.jobPosition = 1
-  updateFromAccounting(second, row)
-  assert.equal([second.status.kind, second.jobPosition], ['running', 0])
-})
+t(
+  'cancelling an array element does not affect its task if another element runs that task',
+  (ctx) => {
+    const tasks = batchTasks({
+      tag: 'feedfacefeedface',
+      jobName: '',
+      command: ['true'],
+      environment: {},
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 99 },
+      tasks: [0, 1].map((taskIndex) => {
+        const directory = join(ctx.tmp(), String(taskIndex))
+        mkdirSync(join(directory, '.gridnode'), { recursive: true })
+        return { taskIndex, directory }
+      }),
+    })
+    const [, second] = tasks
+    assert.ok(second)
+    writeFileSync(`${second.base}.start`, 'start 7 0\n')
+    const row = {
+      tag: 'feedfacefeedface',
+      jobId: '7',
+      positions: [1],
+      phase: 'cancelled',
+      exitCode: 143,
+      reason: '',
+      startEpochMs: 0,
+      endEpochMs: Date.now(),
+    } as const
+    updateStatus(second, row, 99)
+    assert.equal([second.status.kind, second.jobPosition], ['running', 0])
+    second.jobPosition = 1
+    updateFromAccounting(second, row)
+    assert.equal([second.status.kind, second.jobPosition], ['running', 0])
+  },
+)
 
 function oneTask(ctx: Context, started: string): BatchTask {
   const directory = ctx.tmp()
@@ -251,15 +257,18 @@ t('a task whose job was started twice is lost even if the scheduler has purged t
   assert.equal([task.status.how, task.status.exitCode], ['lost', -1])
 })
 
-t('a task that the site ended is lost, or cancelled if its cancellation was requested', (ctx) => {
-  const how = [false, true].map((cancelled) => {
-    const task = oneTask(ctx, '7')
-    task.cancelled = cancelled
-    updateStatus(task, { ...claimed, phase: 'lost', exitCode: 143 }, 86_400)
-    return task.status.kind === 'ended' && task.status.how
-  })
-  assert.equal(how, ['lost', 'cancelled'])
-})
+t(
+  'a task that the scheduler terminated is reported as lost, unless its cancellation was requested',
+  (ctx) => {
+    const how = [false, true].map((cancelled) => {
+      const task = oneTask(ctx, '7')
+      task.cancelled = cancelled
+      updateStatus(task, { ...claimed, phase: 'lost', exitCode: 143 }, 86_400)
+      return task.status.kind === 'ended' && task.status.how
+    })
+    assert.equal(how, ['lost', 'cancelled'])
+  },
+)
 
 t("a task is not declared lost while the scheduler's accounting is unreachable", (ctx) => {
   const halfHourMs = 1_800_000
@@ -296,34 +305,37 @@ t("a task is not declared lost while the scheduler's accounting is unreachable",
   assert.equal(judged({ missing: 3 * halfHourMs, unheard: 0 }), 'lost', 'the wait is bounded')
 })
 
-t('the end record takes precedence only as far back as an outage of the scheduler', (ctx) => {
-  const at = (seconds: number): number => 1_750_000_000_000 + seconds * 1_000
-  /**
-   * The task ran from 999 s to 1,000 s according to the record, and until 1,200 s according to the
-   * scheduler.
-   */
-  const outcome = (outage: Outage, phase: 'exited' | 'walltime' | 'lost', record = end) => {
-    const task = oneTask(ctx, '7')
-    writeFileSync(`${task.base}.end`, record)
-    utimesSync(`${task.base}.end`, at(1_000) / 1_000, at(1_000) / 1_000)
-    const row = { ...claimed, phase, exitCode: 0, startEpochMs: at(999), endEpochMs: at(1_200) }
-    updateStatus(task, markLateEnds([row], outage)[0], 60)
-    assert.ok(task.status.kind === 'ended')
-    return [task.status.how, (task.status.endedEpochMs - at(0)) / 1_000]
-  }
-  const respondingAt = (seconds: number) => afterResponse(outageAtStart(at(0)), at(seconds))
-  const down = (from: number, until: number) =>
-    afterResponse(afterFailure(afterFailure(respondingAt(from))), at(until))
-  for (const phase of ['exited', 'walltime', 'lost'] as const) {
-    assert.equal(outcome(down(990, 1_190), phase), ['exited', 1_000])
-    assert.equal(outcome(outageAtStart(at(1_300)), phase), ['exited', 1_000])
-  }
-  const twice = afterResponse(afterFailure(down(990, 1_150)), at(1_190))
-  assert.equal(outcome(twice, 'exited'), ['exited', 1_000])
-  const terminated = end.replace('exited 0', 'exited 143')
-  assert.equal(outcome(down(990, 1_190), 'walltime', terminated), ['walltime', 1_200])
-  // The record is forged in the other cases.
-  assert.equal(outcome(down(1_100, 1_190), 'exited'), ['exited', 1_090])
-  assert.equal(outcome(down(990, 1_050), 'exited'), ['exited', 1_190])
-  assert.equal(outcome(respondingAt(1_201), 'walltime'), ['walltime', 1_200])
-})
+t(
+  "a task's end record overrides the scheduler's end time only within a scheduler outage",
+  (ctx) => {
+    const at = (seconds: number): number => 1_750_000_000_000 + seconds * 1_000
+    /**
+     * The task ran from 999 s to 1,000 s according to the record, and until 1,200 s according to the
+     * scheduler.
+     */
+    const outcome = (outage: Outage, phase: 'exited' | 'walltime' | 'lost', record = end) => {
+      const task = oneTask(ctx, '7')
+      writeFileSync(`${task.base}.end`, record)
+      utimesSync(`${task.base}.end`, at(1_000) / 1_000, at(1_000) / 1_000)
+      const row = { ...claimed, phase, exitCode: 0, startEpochMs: at(999), endEpochMs: at(1_200) }
+      updateStatus(task, markLateEnds([row], outage)[0], 60)
+      assert.ok(task.status.kind === 'ended')
+      return [task.status.how, (task.status.endedEpochMs - at(0)) / 1_000]
+    }
+    const respondingAt = (seconds: number) => afterResponse(outageAtStart(at(0)), at(seconds))
+    const down = (from: number, until: number) =>
+      afterResponse(afterFailure(afterFailure(respondingAt(from))), at(until))
+    for (const phase of ['exited', 'walltime', 'lost'] as const) {
+      assert.equal(outcome(down(990, 1_190), phase), ['exited', 1_000])
+      assert.equal(outcome(outageAtStart(at(1_300)), phase), ['exited', 1_000])
+    }
+    const twice = afterResponse(afterFailure(down(990, 1_150)), at(1_190))
+    assert.equal(outcome(twice, 'exited'), ['exited', 1_000])
+    const terminated = end.replace('exited 0', 'exited 143')
+    assert.equal(outcome(down(990, 1_190), 'walltime', terminated), ['walltime', 1_200])
+    // The record is forged in the other cases.
+    assert.equal(outcome(down(1_100, 1_190), 'exited'), ['exited', 1_090])
+    assert.equal(outcome(down(990, 1_050), 'exited'), ['exited', 1_190])
+    assert.equal(outcome(respondingAt(1_201), 'walltime'), ['walltime', 1_200])
+  },
+)

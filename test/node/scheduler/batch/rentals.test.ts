@@ -35,21 +35,24 @@ function rentalOf(directory: string, startsEpochMs: number): Submission {
   }
 }
 
-t('[RENT-10] the time limit covers the wait, and fits the queue and the reservation', () => {
-  const [startsEpochMs, walltimeSeconds] = [1_900_000_000_000, 600]
-  for (const headroomSeconds of [0, 3, 299, 300, 303, 86_400]) {
-    for (const leftMs of [-90_000, 0, 1, 2_500, 299_000, 304_000, 306_000, 86_400_000]) {
-      const nowEpochMs = startsEpochMs - leftMs
-      const timing = rentalTiming({ startsEpochMs, walltimeSeconds, headroomSeconds, nowEpochMs })
-      const { beginsEpochMs = nowEpochMs, leadSeconds, endsEpochMs } = timing
-      assert.ok(beginsEpochMs >= nowEpochMs)
-      assert.ok(beginsEpochMs + leadSeconds * 1_000 >= startsEpochMs)
-      assert.ok(leadSeconds >= Math.min(300, headroomSeconds, leftMs / 1_000))
-      assert.ok(leadSeconds <= Math.min(305, headroomSeconds))
-      assert.equal(endsEpochMs, startsEpochMs + 900_000)
+t(
+  "[RENT-10] a rental's time limit covers the wait for its start, and fits the queue and the reservation",
+  () => {
+    const [startsEpochMs, walltimeSeconds] = [1_900_000_000_000, 600]
+    for (const headroomSeconds of [0, 3, 299, 300, 303, 86_400]) {
+      for (const leftMs of [-90_000, 0, 1, 2_500, 299_000, 304_000, 306_000, 86_400_000]) {
+        const nowEpochMs = startsEpochMs - leftMs
+        const timing = rentalTiming({ startsEpochMs, walltimeSeconds, headroomSeconds, nowEpochMs })
+        const { beginsEpochMs = nowEpochMs, leadSeconds, endsEpochMs } = timing
+        assert.ok(beginsEpochMs >= nowEpochMs)
+        assert.ok(beginsEpochMs + leadSeconds * 1_000 >= startsEpochMs)
+        assert.ok(leadSeconds >= Math.min(300, headroomSeconds, leftMs / 1_000))
+        assert.ok(leadSeconds <= Math.min(305, headroomSeconds))
+        assert.equal(endsEpochMs, startsEpochMs + 900_000)
+      }
     }
-  }
-})
+  },
+)
 
 t('[RENT-7] unparsable output is not treated as an empty list of reservations', () => {
   assert.equal(parseReservations('No reservations in the system\n'), [])
@@ -94,7 +97,7 @@ const schedulers = [
 ] as const
 
 for (const [name, schedulerDialect, dialect, begin] of schedulers) {
-  t.slow(`[RENT-7] ${name} rents out only a dedicated queue`, async (ctx) => {
+  t.slow(`[RENT-7] ${name} accepts a rental only in a dedicated queue`, async (ctx) => {
     const rig = await fakeRig(ctx, { dialect, schedulerDialect, query: '' })
     const driver = await rig.open()
     ctx.after(() => driver.stop())

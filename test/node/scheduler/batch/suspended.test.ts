@@ -10,32 +10,35 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('walltime of suspended jobs')
 
-t('the script excludes suspended time if the scheduler does, and otherwise uses timeout(1)', () => {
-  const submission = {
-    tag: 'feedfacefeedface',
-    jobName: 'j',
-    command: ['true'],
-    environment: {},
-    tasks: [{ taskIndex: 0, directory: '/j' }],
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 900 },
-  }
-  const config = { stateDirectory: '/s' } as never
-  const limits = [
-    slurmScript,
-    pbsDialect(config).script!,
-    lsfDialect(config).script!,
-    torqueDialect(config).script!,
-  ].map((dialect) => {
-    const script = batchScript(submission, dialect, { graceSeconds: 5, hintPath: '/dev/null' })
-    return [
-      /^limit=.*"\$limit.* -k \$grace (.*)"$/m.exec(script)?.[1],
-      script.includes('{ keep_walltime "$child"'),
-    ]
-  })
-  assert.equal(limits, [
-    ['0', true],
-    ['0', true],
-    ['0', true],
-    ['$walltime', false],
-  ])
-})
+t(
+  'the job script excludes suspended time if the scheduler does, and otherwise uses timeout(1)',
+  () => {
+    const submission = {
+      tag: 'feedfacefeedface',
+      jobName: 'j',
+      command: ['true'],
+      environment: {},
+      tasks: [{ taskIndex: 0, directory: '/j' }],
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 900 },
+    }
+    const config = { stateDirectory: '/s' } as never
+    const limits = [
+      slurmScript,
+      pbsDialect(config).script!,
+      lsfDialect(config).script!,
+      torqueDialect(config).script!,
+    ].map((dialect) => {
+      const script = batchScript(submission, dialect, { graceSeconds: 5, hintPath: '/dev/null' })
+      return [
+        /^limit=.*"\$limit.* -k \$grace (.*)"$/m.exec(script)?.[1],
+        script.includes('{ keep_walltime "$child"'),
+      ]
+    })
+    assert.equal(limits, [
+      ['0', true],
+      ['0', true],
+      ['0', true],
+      ['$walltime', false],
+    ])
+  },
+)

@@ -10,7 +10,7 @@ import type { Span } from '../../../../node/scheduler/embedded/profile.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('backfill')
+const t = suite('backfill in the embedded executor')
 
 const entry = (cores: number, walltimeMs: number, count = 1): QueueEntry => ({
   cores,
@@ -123,7 +123,7 @@ function startsAround(
   return startable({ free, running: () => running, queue, bookings, nowEpochMs: 0 })
 }
 
-t('starts no task that would overlap the cores or memory of a booking', () => {
+t('starts no task that would use the cores or memory of an advance reservation', () => {
   assert.equal(startsAround([booking(6, 100, 200)], [], [entry(1, 100, 9)]), [8])
   assert.equal(startsAround([booking(6, 100, 200)], [], [entry(1, 101, 9)]), [2])
   assert.equal(startsAround([booking(6, 100, 200)], [busy(2, 150)], [entry(1, 101)]), [0])
@@ -131,12 +131,15 @@ t('starts no task that would overlap the cores or memory of a booking', () => {
   assert.equal(startsAround([memory], [], [entry(1, 101, 9)]), [1])
 })
 
-t('backfills before a booking without delaying the task that waits for its end', () => {
-  const queue = [entry(8, 150), entry(2, 201), entry(2, 200), entry(6, 100)]
-  assert.equal(startsAround([booking(6, 100, 200)], [], queue), [0, 0, 1, 1])
-})
+t(
+  'backfills before a reservation without delaying the task that waits for the reservation to end',
+  () => {
+    const queue = [entry(8, 150), entry(2, 201), entry(2, 200), entry(6, 100)]
+    assert.equal(startsAround([booking(6, 100, 200)], [], queue), [0, 0, 1, 1])
+  },
+)
 
-t('never overcommits at any time around bookings', () => {
+t('never overcommits before, during or after reservations', () => {
   const [cores, time] = [fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 50 })]
   const bookings = fc.array(fc.tuple(cores, time, time), { minLength: 1, maxLength: 2 })
   always(

@@ -9,7 +9,7 @@ import { inspect } from '../../../../node/scheduler/embedded/inspect.ts'
 import { trancheStore } from '../../../../node/scheduler/tranche-store.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
-const t = suite('embedded bookings')
+const t = suite('advance reservations in the embedded executor')
 const never = new AbortController().signal
 const hourMs = 3_600_000
 
@@ -72,28 +72,31 @@ async function stateOf<Kind extends TaskStatus['kind']>(
   })
 }
 
-t('refuses a booking that running tasks or other bookings leave no resources for', async (ctx) => {
-  const { open, task } = executor(ctx)
-  const driver = await open()
-  const outcome = async (request: Request): Promise<string> => {
-    const submitted = await driver.submit(task('true', request), never)
-    return submitted.ok ? 'booked' : submitted.refusal.words
-  }
-  const running = task('sleep 9999', { cores: 2, walltimeSeconds: 7_200 })
-  await driver.submit(running, never)
-  await stateOf(driver, running, 'running')
-  const [soon, later] = [Date.now() + hourMs, Date.now() + 3 * hourMs]
-  assert.match(await outcome({ cores: 3, startsEpochMs: soon }), /needs 3 cores .* only 2 cores/)
-  assert.equal(await outcome({ memoryBytes: 2 ** 32, startsEpochMs: later }), 'booked')
-  assert.match(await outcome({ startsEpochMs: later + 599_000 }), /only 3 cores and 0 ?B/)
-  assert.equal(await outcome({ cores: 4, startsEpochMs: later + 600_000 }), 'booked')
-  assert.match(await outcome({ startsEpochMs: Date.now() - 121_000 }), /has passed/)
-  const { coresFree, tasksQueued } = await driver.capacity(never)
-  assert.equal({ coresFree, tasksQueued }, { coresFree: 2, tasksQueued: 0 })
-})
+t(
+  'refuses a reservation if running tasks or other reservations leave too few resources',
+  async (ctx) => {
+    const { open, task } = executor(ctx)
+    const driver = await open()
+    const outcome = async (request: Request): Promise<string> => {
+      const submitted = await driver.submit(task('true', request), never)
+      return submitted.ok ? 'booked' : submitted.refusal.words
+    }
+    const running = task('sleep 9999', { cores: 2, walltimeSeconds: 7_200 })
+    await driver.submit(running, never)
+    await stateOf(driver, running, 'running')
+    const [soon, later] = [Date.now() + hourMs, Date.now() + 3 * hourMs]
+    assert.match(await outcome({ cores: 3, startsEpochMs: soon }), /needs 3 cores .* only 2 cores/)
+    assert.equal(await outcome({ memoryBytes: 2 ** 32, startsEpochMs: later }), 'booked')
+    assert.match(await outcome({ startsEpochMs: later + 599_000 }), /only 3 cores and 0 ?B/)
+    assert.equal(await outcome({ cores: 4, startsEpochMs: later + 600_000 }), 'booked')
+    assert.match(await outcome({ startsEpochMs: Date.now() - 121_000 }), /has passed/)
+    const { coresFree, tasksQueued } = await driver.capacity(never)
+    assert.equal({ coresFree, tasksQueued }, { coresFree: 2, tasksQueued: 0 })
+  },
+)
 
 t(
-  'keeps booked resources free after a restart, until the booking is cancelled or forgotten',
+  'keeps reserved resources free after a restart, until the reservation is cancelled or deleted',
   async (ctx) => {
     const { open, task } = executor(ctx)
     const first = await open()
@@ -114,7 +117,7 @@ t(
   },
 )
 
-t('starts a rental at its time and not before', async (ctx) => {
+t('starts a rental at its reserved time and not before', async (ctx) => {
   const { open, task } = executor(ctx)
   const driver = await open()
   const startsEpochMs = Date.now() + 1_000
@@ -123,7 +126,7 @@ t('starts a rental at its time and not before', async (ctx) => {
   assert.ok((await stateOf(driver, rental, 'running')).startedEpochMs >= startsEpochMs)
 })
 
-t('the resolution of the records does not make a rental appear early', (ctx) => {
+t('timestamp rounding in task records does not make a rental appear to start early', (ctx) => {
   const base = join(ctx.tmp(), 'task')
   const bookedEpochMs = 1_800_000_000_000
   const timesAfter = (endedAfterMs: number): unknown => {

@@ -234,34 +234,38 @@ t(
   },
 )
 
-t('a supervisor continues with the next tranche if it is of the same kind', async (ctx) => {
-  const { root, open, submission, records } = bench(ctx, { cores: 1 })
-  const driver = await open()
-  const alike = submission(
-    'while [ ! -e ../go ]; do sleep 0.05; done; ' + 'echo $GRIDNODE_TRANCHE $GRIDNODE_TASK_ID $PWD',
-  )
-  const other = submission('true')
-  const given = [alike, alike, other].map((one, i) => ({
-    ...one,
-    tag: `feedfacefeedfac${i}`,
-    tasks: [{ taskIndex: i, directory: join(root, `t${i}`) }],
-  }))
-  for (const {
-    tasks: [task],
-  } of given)
-    mkdirSync(task!.directory)
-  for (const one of given) assert.accepted(await driver.submit(one, never))
-  writeFileSync(join(root, 'go'), '')
-  await ended(driver, 3)
-  assert.equal(
-    given.map((one, i) => readOutput(one, i).stdout),
-    [`feedfacefeedfac0 0 ${join(root, 't0')}\n`, `feedfacefeedfac1 1 ${join(root, 't1')}\n`, ''],
-  )
-  const [first, second] = given.map(
-    (one, i) => readFileSync(join(records, `${one.tag}.${i}.start`), 'utf8').split(' ')[1],
-  )
-  assert.equal(first, second)
-})
+t(
+  'a supervisor process is reused for the next tranche if that tranche is of the same kind',
+  async (ctx) => {
+    const { root, open, submission, records } = bench(ctx, { cores: 1 })
+    const driver = await open()
+    const alike = submission(
+      'while [ ! -e ../go ]; do sleep 0.05; done; ' +
+        'echo $GRIDNODE_TRANCHE $GRIDNODE_TASK_ID $PWD',
+    )
+    const other = submission('true')
+    const given = [alike, alike, other].map((one, i) => ({
+      ...one,
+      tag: `feedfacefeedfac${i}`,
+      tasks: [{ taskIndex: i, directory: join(root, `t${i}`) }],
+    }))
+    for (const {
+      tasks: [task],
+    } of given)
+      mkdirSync(task!.directory)
+    for (const one of given) assert.accepted(await driver.submit(one, never))
+    writeFileSync(join(root, 'go'), '')
+    await ended(driver, 3)
+    assert.equal(
+      given.map((one, i) => readOutput(one, i).stdout),
+      [`feedfacefeedfac0 0 ${join(root, 't0')}\n`, `feedfacefeedfac1 1 ${join(root, 't1')}\n`, ''],
+    )
+    const [first, second] = given.map(
+      (one, i) => readFileSync(join(records, `${one.tag}.${i}.start`), 'utf8').split(' ')[1],
+    )
+    assert.equal(first, second)
+  },
+)
 
 t('a task whose start record is still being written is not reported as lost', async (ctx) => {
   const { open, submission, records } = bench(ctx)
@@ -313,7 +317,7 @@ t('the command receives all its variables, including those that a shell reserves
   assert.equal(readOutput(first, 0).stdout, `${Object.values(environment).join(';')};`)
 })
 
-t('runs a program whose name looks like a variable', async (ctx) => {
+t('runs a program whose file name contains an equals sign', async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   writeFileSync(join(root, 'rate=0.1'), '#!/bin/sh\necho "$1 $UID"\n', { mode: 0o755 })
@@ -335,7 +339,7 @@ t('a task is reported as lost even if the loss cannot be recorded', async (ctx) 
   assert.equal(found.kind === 'ended' && found.how, 'lost')
 })
 
-t('a task that stops its supervisor keeps its slot no longer than its walltime', async (ctx) => {
+t('a task that sends SIGSTOP to its supervisor is still ended at its walltime', async (ctx) => {
   const { open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const stopped = submission('kill -STOP $PPID; exit 5', { walltimeSeconds: 1 })
@@ -387,7 +391,7 @@ t('ends the whole process group of a task', async (ctx) => {
   await eventually(() => readProcess(child) === undefined)
 })
 
-t('a supervisor exits when its records are removed', async (ctx) => {
+t('a supervisor exits after its task ends if the records directory was removed', async (ctx) => {
   const { open, submission, records } = bench(ctx)
   const driver = await open()
   await driver.submit(submission('sleep 600'), never)
@@ -535,7 +539,7 @@ t('does not mistake an unrelated process for a supervisor', async (ctx) => {
   }
 })
 
-t('never starts a task that has been claimed', async (ctx) => {
+t('never starts a task that another supervisor has already started', async (ctx) => {
   const { root, open, submission, records } = bench(ctx)
   const own = readProcess(process.pid)
   assert.ok(own)
@@ -561,7 +565,7 @@ t('terminates a task that uses more memory than it requested', async (ctx) => {
   assert.ok((task.memoryBytesPeak ?? 0) > 2 ** 26)
 })
 
-t('limits the size of the stored output', async (ctx) => {
+t("truncates a task's stored output at the size limit", async (ctx) => {
   const { root, open, submission } = bench(ctx, { outputBytesMax: 10_000 })
   const driver = await open()
   await driver.submit(submission('yes | head -c 1000000; echo short >&2'), never)
@@ -599,16 +603,19 @@ t('rejects a submission that exceeds the limit on queued tasks', async (ctx) => 
   assert.equal(await driver.find(tag, never), undefined)
 })
 
-t('runs hundreds of tasks and leaves nothing behind once they are forgotten', async (ctx) => {
-  const { root, open, submission } = bench(ctx, { cores: 8 })
-  const driver = await open()
-  await driver.submit(submission('exit $((GRIDNODE_TASK_ID % 7))', { tasks: 300 }), never)
-  const over = await ended(driver, 300)
-  assert.equal(
-    over.map(({ exitCode }) => exitCode),
-    over.map((_, i) => i % 7),
-  )
-  await driver.forget(tag)
-  assert.equal(readdirSync(join(root, 'state/records')), [])
-  assert.equal(readdirSync(join(root, 'state/tranches')), [])
-})
+t(
+  'runs hundreds of tasks, and leaves no state files once their tranche is deleted',
+  async (ctx) => {
+    const { root, open, submission } = bench(ctx, { cores: 8 })
+    const driver = await open()
+    await driver.submit(submission('exit $((GRIDNODE_TASK_ID % 7))', { tasks: 300 }), never)
+    const over = await ended(driver, 300)
+    assert.equal(
+      over.map(({ exitCode }) => exitCode),
+      over.map((_, i) => i % 7),
+    )
+    await driver.forget(tag)
+    assert.equal(readdirSync(join(root, 'state/records')), [])
+    assert.equal(readdirSync(join(root, 'state/tranches')), [])
+  },
+)

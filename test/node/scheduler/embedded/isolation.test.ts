@@ -214,7 +214,7 @@ t('the limits on file size and open files are enforced', async (ctx) => {
   assert.equal(statSync(join(large.tasks[0]!.directory, 'large')).size, 2 ** 20)
 })
 
-t('limits are lowered and never raised', () => {
+t('resource limits of a task are never raised above those of the daemon', () => {
   const own = `Limit                     Soft Limit           Hard Limit           Units
 Max file size             unlimited            unlimited            bytes
 Max processes             2000                 3000                 processes

@@ -16,7 +16,7 @@ import { readEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { requireStrace } from '../../../reliability/strace.ts'
 
-const t = suite('embedded launch')
+const t = suite('task launch in the embedded executor')
 
 /** Runs one task, and returns its exit code, its output and the programs that it executed. */
 function trace(ctx: Context, command: readonly string[], sandbox?: SandboxOptions) {
@@ -64,7 +64,7 @@ function trace(ctx: Context, command: readonly string[], sandbox?: SandboxOption
   }
 }
 
-t('a task without a sandbox executes only its program, and never a builtin', (ctx) => {
+t('a task without a sandbox executes only its program, and never a shell builtin', (ctx) => {
   assert.equal(trace(ctx, ['true']).programs, ['true'])
   const { programs, stdout } = trace(ctx, ['printenv', 'COLOR'])
   assert.equal([programs, stdout], [['printenv'], 'deep blue\n'])
@@ -72,7 +72,7 @@ t('a task without a sandbox executes only its program, and never a builtin', (ct
 })
 
 t(
-  'the sandbox adds three programs, and hides a top-level directory without a mount',
+  'the sandbox executes only three helper programs, and hides /var without an extra mount',
   async (ctx) => {
     const config = { kind: 'auto', hide: [], show: [], view: 'system', network: true } as const
     const { sandbox } = await openSandbox(config)

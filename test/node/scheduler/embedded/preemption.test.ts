@@ -65,17 +65,17 @@ t('[SPARE-4] preempts the youngest tasks, and only as many as needed', () => {
   assert.equal(preempted([spare('large', 7), spare('young', 1)], [local('one', 4)]), ['large'])
 })
 
-t('[SPARE-4] preempts for memory', () => {
+t('[SPARE-4] preempts tasks to free memory', () => {
   const running = [{ ...spare('large', 1), memoryBytes: 8 }, spare('young', 1)]
   assert.equal(preempted(running, [{ ...local('one', 1), memoryBytes: 1 }]), ['large'])
 })
 
-t('[SPARE-4] preempts nothing for guests, or if the task still could not start', () => {
+t('[SPARE-4] preempts nothing for a guest task, or if the local task still could not start', () => {
   assert.equal(preempted([spare('all', 8)], [guest('one', 1), spare('two', 1)]), [])
   assert.equal(preempted([spare('half', 4), guest('other', 4)], [local('one', 5)]), [])
 })
 
-t('[SPARE-4] keeps the cores for the local task during the notice', () => {
+t('[SPARE-4] reserves the cores for the local task during the preemption grace period', () => {
   const taskQueue = queueOf(
     [spare('old', 3), spare('young', 3)],
     [local('one', 5), spare('next', 1), guest('long', 1)],

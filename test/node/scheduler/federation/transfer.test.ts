@@ -20,7 +20,7 @@ import { encodeToken } from '../../../../protocol/rules/jobs/users/token.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { never } from '../../../suites/driver-rig.ts'
 
-const t = suite('gateway site transfers')
+const t = suite('uploads to another federation')
 
 const name = 'b.example' as SiteName
 const pair = keyPairFromSeed(Buffer.alloc(32, 1))
@@ -144,7 +144,7 @@ t('sends four large chunks at a time', async (ctx) => {
   assert.equal([openMax, hasAll(site, files)], [4, true])
 })
 
-t('sends chunks individually to a site that has no bundles', async (ctx) => {
+t('sends chunks individually to a site that does not support bundles', async (ctx) => {
   const notFound: Response = [404, { error: { code: 'not_found', message: 'no such path' } }]
   const site = await openSite(ctx, async (one) => (one === 'PUT /v1/chunks' ? notFound : undefined))
   const files = filesOf(3, 10)
@@ -153,7 +153,7 @@ t('sends chunks individually to a site that has no bundles', async (ctx) => {
 })
 
 t(
-  'rejects an invalid list of missing chunks, and ignores hashes that it did not name',
+  'rejects a malformed list of missing chunks, and ignores hashes that are not in the upload',
   async (ctx) => {
     let missing: unknown = 'all'
     const site = await openSite(ctx, async (request) =>

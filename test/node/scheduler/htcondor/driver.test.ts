@@ -59,27 +59,30 @@ t("the job description in condor_q shows the job's owner", () => {
   assert.match(text, /^description = gridnode 00000000000000aa ada@a\.example a __x_ _b_$/m)
 })
 
-t("another account's job gets that account's variables, whether or not the daemon has them", () => {
-  const account = { name: 'ada', uid: 7, gid: 7, groups: [7], home: '/home/ada' }
-  const text = submitFile(
-    {
-      tag: '00000000000000aa',
-      jobName: 'a',
-      command: ['true'],
-      environment: {},
-      tasks: [],
-      account,
-      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
-    },
-    { path: '/j', text: '' },
-    {} as never,
-  )
-  const names = /^getenv = (.*)$/m.exec(text)?.[1]?.split(',') ?? []
-  assert.equal(
-    ['HOME', 'USER', 'LOGNAME', 'SHELL'].filter((name) => !names.includes(name)),
-    [],
-  )
-  assert.equal(new Set(names).size, names.length)
-})
+t(
+  'a job under another account gets HOME, USER, LOGNAME and SHELL even if the daemon lacks them',
+  () => {
+    const account = { name: 'ada', uid: 7, gid: 7, groups: [7], home: '/home/ada' }
+    const text = submitFile(
+      {
+        tag: '00000000000000aa',
+        jobName: 'a',
+        command: ['true'],
+        environment: {},
+        tasks: [],
+        account,
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
+      },
+      { path: '/j', text: '' },
+      {} as never,
+    )
+    const names = /^getenv = (.*)$/m.exec(text)?.[1]?.split(',') ?? []
+    assert.equal(
+      ['HOME', 'USER', 'LOGNAME', 'SHELL'].filter((name) => !names.includes(name)),
+      [],
+    )
+    assert.equal(new Set(names).size, names.length)
+  },
+)
 
 pointedAt('GRIDNODE_TEST_HTCONDOR', htcondorDialect)

@@ -84,42 +84,46 @@ t('parses job ids, and distinguishes a rejection from an unreachable scheduler',
   assert.equal(reasons, ['full', 'refused', 'refused', undefined, undefined, undefined])
 })
 
-t("recognizes a node's memory policy, jobs that ended before condor_rm, and suspensions", () => {
-  const tag = tagOf('1')
-  const rowOf = (ad: Ad): unknown => {
-    const [row] = parseJobs(JSON.stringify([{ ClusterId: 1, GridnodeTranche: tag, ...ad }])) ?? []
-    return [row?.phase, row?.exitCode, row?.suspendedMs]
-  }
-  const held = { JobStatus: 5, HoldReasonCode: 21 }
-  assert.equal(rowOf({ ...held, HoldReasonSubCode: 102 }), ['memory', undefined, undefined])
-  assert.equal(rowOf({ ...held, HoldReasonSubCode: 0 }), ['stuck', undefined, undefined])
-  const ended = { LastJobStatus: 4, ExitCode: 3, CompletionDate: 9, CommittedSuspensionTime: 7 }
-  const removed = { JobStatus: 3, RemoveReason: 'via condor_rm (by user ann)' }
-  assert.equal(rowOf({ ...removed, ...ended }), ['exited', 3, 7_000])
-  assert.equal(rowOf({ ...removed, LastJobStatus: 2, CumulativeSuspensionTime: 5 }), [
-    'cancelled',
-    undefined,
-    5_000,
-  ])
-  assert.equal(rowOf({ ...removed, ...ended, GridnodeSuspended: true }), ['exited', 3, undefined])
-  const policy = "The job attribute PeriodicRemove expression '(JobStatus == 2)' evaluated to TRUE"
-  const text = JSON.stringify(
-    [1, 2].map((last) => ({
-      ClusterId: 1,
-      GridnodeTranche: tag,
-      JobStatus: 3,
-      LastJobStatus: last,
-      RemoveReason: policy,
-    })),
-  )
-  assert.equal(
-    parseJobs(text)?.map(({ phase, reason }) => [phase, reason]),
-    [
-      ['lost', 'HTCondor would have restarted the task'],
-      ['walltime', ''],
-    ],
-  )
-})
+t(
+  'recognizes holds for exceeded memory, jobs that ended before condor_rm, and suspended time',
+  () => {
+    const tag = tagOf('1')
+    const rowOf = (ad: Ad): unknown => {
+      const [row] = parseJobs(JSON.stringify([{ ClusterId: 1, GridnodeTranche: tag, ...ad }])) ?? []
+      return [row?.phase, row?.exitCode, row?.suspendedMs]
+    }
+    const held = { JobStatus: 5, HoldReasonCode: 21 }
+    assert.equal(rowOf({ ...held, HoldReasonSubCode: 102 }), ['memory', undefined, undefined])
+    assert.equal(rowOf({ ...held, HoldReasonSubCode: 0 }), ['stuck', undefined, undefined])
+    const ended = { LastJobStatus: 4, ExitCode: 3, CompletionDate: 9, CommittedSuspensionTime: 7 }
+    const removed = { JobStatus: 3, RemoveReason: 'via condor_rm (by user ann)' }
+    assert.equal(rowOf({ ...removed, ...ended }), ['exited', 3, 7_000])
+    assert.equal(rowOf({ ...removed, LastJobStatus: 2, CumulativeSuspensionTime: 5 }), [
+      'cancelled',
+      undefined,
+      5_000,
+    ])
+    assert.equal(rowOf({ ...removed, ...ended, GridnodeSuspended: true }), ['exited', 3, undefined])
+    const policy =
+      "The job attribute PeriodicRemove expression '(JobStatus == 2)' evaluated to TRUE"
+    const text = JSON.stringify(
+      [1, 2].map((last) => ({
+        ClusterId: 1,
+        GridnodeTranche: tag,
+        JobStatus: 3,
+        LastJobStatus: last,
+        RemoveReason: policy,
+      })),
+    )
+    assert.equal(
+      parseJobs(text)?.map(({ phase, reason }) => [phase, reason]),
+      [
+        ['lost', 'HTCondor would have restarted the task'],
+        ['walltime', ''],
+      ],
+    )
+  },
+)
 
 const config = { stateDirectory: '/s' }
 
@@ -135,7 +139,7 @@ function submission(changes: Partial<Submission> = {}): Submission {
   }
 }
 
-t('writes a submit description that quotes any path and includes its own policy', () => {
+t('writes a submit description that quotes any path and includes a periodic_remove policy', () => {
   const path = `/data/it's "0" $(HOME)/x.sh`
   const text = submitFile(
     submission({
@@ -184,17 +188,20 @@ t('writes a submit description that quotes any path and includes its own policy'
   assert.equal(removes({ JobStatus: 5, HoldReasonCode: 21, HoldReasonSubCode: 0 }), false)
 })
 
-t("queries only its users' jobs, and permits a restart before it requeues", () => {
-  const dialect = htcondorDialect(config)
-  const { argv } = dialect.query({ users: ['ann', 'bob'], jobs: [], onlyTag: tagOf('1') })
-  assert.ok(
-    argv.includes(`GridnodeTranche == "${tagOf('1')}" && (Owner == "ann" || Owner == "bob")`),
-  )
-  const { resources } = submission()
-  const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources, positions: [2, 3] }
-  assert.equal(dialect.cancel(target)[0]?.argv, ['condor_rm', '12.2', '12.3'])
-  assert.equal(
-    dialect.control({ kind: 'requeue' }, target).map(({ argv: words }) => words[0]),
-    ['condor_qedit', 'condor_qedit', 'condor_vacate_job'],
-  )
-})
+t(
+  "queries only the given users' jobs, and requeues with condor_qedit before condor_vacate_job",
+  () => {
+    const dialect = htcondorDialect(config)
+    const { argv } = dialect.query({ users: ['ann', 'bob'], jobs: [], onlyTag: tagOf('1') })
+    assert.ok(
+      argv.includes(`GridnodeTranche == "${tagOf('1')}" && (Owner == "ann" || Owner == "bob")`),
+    )
+    const { resources } = submission()
+    const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources, positions: [2, 3] }
+    assert.equal(dialect.cancel(target)[0]?.argv, ['condor_rm', '12.2', '12.3'])
+    assert.equal(
+      dialect.control({ kind: 'requeue' }, target).map(({ argv: words }) => words[0]),
+      ['condor_qedit', 'condor_qedit', 'condor_vacate_job'],
+    )
+  },
+)

@@ -35,7 +35,7 @@ function manifestOf(changes: Partial<Submission> = {}, more: Partial<ManifestCon
   return { job, pod, container: pod.containers[0]! }
 }
 
-t('has one index per task, no retries, and no more pods than fit', () => {
+t('has one completion index per task, no retries, and bounded parallelism', () => {
   const { job, pod } = manifestOf({ tasks: tasksOf(1_000) })
   const { completionMode, completions, parallelism, backoffLimitPerIndex } = job.spec
   assert.equal(job.metadata.name, `gn-${tag}`)
@@ -85,20 +85,23 @@ t('requests GPUs as an extended resource, and their model by a node label', () =
   assert.equal(manifestOf().container.env, [{ name: 'NVIDIA_VISIBLE_DEVICES', value: 'void' }])
 })
 
-t('names the queue of Kueue on the Job only, and lets it admit part of an array', () => {
-  const queue = 'kueue.x-k8s.io/queue-name'
-  const labels = { [queue]: 'grid' }
-  const [array, single] = [2, 1].map((n) => manifestOf({ tasks: tasksOf(n) }, { labels }).job)
-  const partial = 'kueue.x-k8s.io/job-min-parallelism'
-  assert.equal(
-    [queue in array!.metadata.labels, queue in array!.spec.template.metadata.labels],
-    [true, false],
-  )
-  assert.equal(
-    [array!.metadata.annotations[partial], single!.metadata.annotations[partial]],
-    ['1', undefined],
-  )
-})
+t(
+  'sets the Kueue queue label on the Job but not on its pods, and allows partial admission of arrays',
+  () => {
+    const queue = 'kueue.x-k8s.io/queue-name'
+    const labels = { [queue]: 'grid' }
+    const [array, single] = [2, 1].map((n) => manifestOf({ tasks: tasksOf(n) }, { labels }).job)
+    const partial = 'kueue.x-k8s.io/job-min-parallelism'
+    assert.equal(
+      [queue in array!.metadata.labels, queue in array!.spec.template.metadata.labels],
+      [true, false],
+    )
+    assert.equal(
+      [array!.metadata.annotations[partial], single!.metadata.annotations[partial]],
+      ['1', undefined],
+    )
+  },
+)
 
 t("mounts only the script, the pod's own task directory and the read-only data", () => {
   const { container } = manifestOf({ seenAt: '/home/ada/run', readOnly: ['/volume/t.data/x'] })

@@ -8,7 +8,7 @@ import { run } from '../../../../node/scheduler/processes/exec.ts'
 import { readEnd, readStart } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('the script of a pod')
+const t = suite('task script in a Kubernetes pod')
 const tag = 'feedfacefeedface'
 
 function pod(

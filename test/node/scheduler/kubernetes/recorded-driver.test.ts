@@ -111,7 +111,7 @@ const histories: readonly Readonly<Record<string, RegExp>>[] = [
   { 'resumed again': /^lost -1: .*never runs twice/ },
 ]
 
-t('follows a task to each kind of end', async (ctx) => {
+t("reports a task's states until its end, for each way in which a pod can end", async (ctx) => {
   const site = await replay(ctx)
   for (const history of histories) {
     assert.equal(await site.submit(), { ok: true, value: { localId: `gn-${tag}` } })
@@ -139,22 +139,25 @@ t('deletes a pod whose image cannot be pulled in time, and reports why', async (
   assert.match(describe(await site.query()), /^lost -1: cannot pull the image.*absent/)
 })
 
-t('waits for a quota that is in use, but not for a policy that refuses the pod', async (ctx) => {
-  const site = await replay(ctx, { startTimeoutMs: 0 })
-  await site.submit()
-  site.setCapacity('quota exceeded')
-  await site.driver.capacity(ctx.signal)
-  assert.match(
-    describe(await site.poll('quota exceeded')),
-    /^queued: .*exceeded quota.*\(delayed\)$/,
-  )
-  assert.equal(site.calls().includes('delete'), false)
-  site.setCapacity('pod forbidden')
-  await site.driver.capacity(ctx.signal)
-  await site.poll('pod forbidden')
-  assert.match(site.calls(), /^delete pods$/m)
-  assert.match(describe(await site.query()), /^lost -1: .*maximum cpu usage/)
-})
+t(
+  'keeps a task queued while the quota is in use, but reports it lost if a policy forbids its pod',
+  async (ctx) => {
+    const site = await replay(ctx, { startTimeoutMs: 0 })
+    await site.submit()
+    site.setCapacity('quota exceeded')
+    await site.driver.capacity(ctx.signal)
+    assert.match(
+      describe(await site.poll('quota exceeded')),
+      /^queued: .*exceeded quota.*\(delayed\)$/,
+    )
+    assert.equal(site.calls().includes('delete'), false)
+    site.setCapacity('pod forbidden')
+    await site.driver.capacity(ctx.signal)
+    await site.poll('pod forbidden')
+    assert.match(site.calls(), /^delete pods$/m)
+    assert.match(describe(await site.query()), /^lost -1: .*maximum cpu usage/)
+  },
+)
 
 t('refuses a task that exceeds the quota without creating a Job', async (ctx) => {
   const site = await replay(ctx)
@@ -164,16 +167,19 @@ t('refuses a task that exceeds the quota without creating a Job', async (ctx) =>
   assert.equal(site.calls().includes('create'), false)
 })
 
-t("selects a GPU model by the nodes' name for it, and only if they have one", async (ctx) => {
-  const site = await replay(ctx)
-  for (const label of ['NVIDIA-A100-SXM4-80GB', undefined]) {
-    site.respond('nodes', section('capacity', 'idle: nodes').replace('|\n', `|${label ?? ''}\n`))
-    await site.driver.capacity(ctx.signal)
-    await site.submit({ gpusPerTask: 1, gpuModel: 'a100' })
-    assert.equal(/"nvidia.com\/gpu.product":"(.*?)"/.exec(site.manifest())?.[1], label)
-    await site.reset()
-  }
-})
+t(
+  'selects a GPU model by the value of the node label, and only if the nodes have that label',
+  async (ctx) => {
+    const site = await replay(ctx)
+    for (const label of ['NVIDIA-A100-SXM4-80GB', undefined]) {
+      site.respond('nodes', section('capacity', 'idle: nodes').replace('|\n', `|${label ?? ''}\n`))
+      await site.driver.capacity(ctx.signal)
+      await site.submit({ gpusPerTask: 1, gpuModel: 'a100' })
+      assert.equal(/"nvidia.com\/gpu.product":"(.*?)"/.exec(site.manifest())?.[1], label)
+      await site.reset()
+    }
+  },
+)
 
 t('accepts a Job that already exists', async (ctx) => {
   const site = await replay(ctx)
@@ -196,22 +202,25 @@ t('reports why the API server rejects a Job', async (ctx) => {
   }
 })
 
-t('refuses nothing and ends no task while the API server cannot be used', async (ctx) => {
-  const site = await replay(ctx)
-  site.fail('create', 'down: create')
-  site.fail('jobs', 'down: get')
-  assert.equal(await failureCode(site.submit()), 'unreachable')
-  for (const name of ['create', 'jobs']) site.recover(name)
-  await site.submit()
-  await site.poll('running')
-  const codes = { down: 'unreachable', unauthorized: 'unreachable', forbidden: 'malformed' }
-  for (const [error, code] of Object.entries(codes)) {
-    site.fail('jobs,pods', `${error}: get`)
-    assert.equal(await failureCode(site.query()), code, error)
-  }
-  site.recover('jobs,pods')
-  assert.equal(describe(await site.query()), 'running')
-})
+t(
+  'reports API server failures as errors, without rejecting a submission or ending a task',
+  async (ctx) => {
+    const site = await replay(ctx)
+    site.fail('create', 'down: create')
+    site.fail('jobs', 'down: get')
+    assert.equal(await failureCode(site.submit()), 'unreachable')
+    for (const name of ['create', 'jobs']) site.recover(name)
+    await site.submit()
+    await site.poll('running')
+    const codes = { down: 'unreachable', unauthorized: 'unreachable', forbidden: 'malformed' }
+    for (const [error, code] of Object.entries(codes)) {
+      site.fail('jobs,pods', `${error}: get`)
+      assert.equal(await failureCode(site.query()), code, error)
+    }
+    site.recover('jobs,pods')
+    assert.equal(describe(await site.query()), 'running')
+  },
+)
 
 t('needs no permission to list nodes if there is a quota', async (ctx) => {
   const site = await replay(ctx)

@@ -40,7 +40,7 @@ t('parses every listing, and rejects every truncated one', () => {
   }
 })
 
-t('reads the outcome of an index from the Job once its pod is removed', () => {
+t("reads a task's outcome from the Job once the task's pod is removed", () => {
   assert.equal(phases(listing('array without pods')), ['0,1,2,4 exited', '3 lost'])
 })
 
@@ -62,28 +62,34 @@ t('reports a pod as lost if it does not terminate, as on a failed node', () => {
   assert.equal(phases(text, hoursAfter(text, 1)), ['0 lost'])
 })
 
-t('keeps a task running while its pod outlives the Job', () => {
+t('reports a task as running while its pod outlives the Job', () => {
   assert.equal(phases(edited(listing('running'), /^Job.*\n/, '')), ['0 running'])
 })
 
-t('waits for the final phase, with which the kubelet reports an eviction', () => {
-  const text = edited(listing('evicted by the kubelet'), /Failed\|Evicted\|[^|]*/, 'Running||')
-  assert.equal(phases(text), ['0 running'])
-  assert.equal(phases(text, hoursAfter(text, 1)), ['0 exited'])
-})
+t(
+  "reports a task's end only after the pod's final phase, which may show an eviction, or a timeout",
+  () => {
+    const text = edited(listing('evicted by the kubelet'), /Failed\|Evicted\|[^|]*/, 'Running||')
+    assert.equal(phases(text), ['0 running'])
+    assert.equal(phases(text, hoursAfter(text, 1)), ['0 exited'])
+  },
+)
 
 t('reports a container as lost if CRI-O has no exit code for it', () => {
   assert.equal(phases(edited(listing('array'), '|7\n', '|-1\n'))?.[3], '3 lost')
 })
 
-t('ignores an old refusal of a pod if the Job has had a pod since', () => {
-  const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
-  const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])
-  const remaining = (hours: number): string | undefined =>
-    parseRows(text, { ...hoursAfter(text, hours), startTimeoutMs: 600_000, refusals })?.at(-1)
-      ?.phase
-  assert.equal([remaining(0), remaining(1)], ['queued', 'stuck'])
-})
+t(
+  'an old failure to create a pod does not fail a task at once if the Job has had a pod since',
+  () => {
+    const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
+    const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])
+    const remaining = (hours: number): string | undefined =>
+      parseRows(text, { ...hoursAfter(text, hours), startTimeoutMs: 600_000, refusals })?.at(-1)
+        ?.phase
+    assert.equal([remaining(0), remaining(1)], ['queued', 'stuck'])
+  },
+)
 
 t('parses quantities', () => {
   const valid = {

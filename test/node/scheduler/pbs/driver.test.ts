@@ -26,7 +26,7 @@ async function prepare(ctx: Context, history: boolean): Promise<FakeRig> {
 
 const t = suite('OpenPBS driver')
 
-t('holds an array only as a whole, and reports that for a partial hold', async (ctx) => {
+t('holds a whole job array, but refuses to hold only part of one', async (ctx) => {
   const rig = await prepare(ctx, true)
   const driver = await rig.open()
   ctx.after(() => driver.stop())
@@ -80,7 +80,7 @@ for (const [behavior, command] of [
   ['handles the signal', "trap 'exit 0' TERM; echo begun; sleep 8000 & wait"],
 ] as const) {
   t(
-    `reports walltime if the server's limit expires first and the task ${behavior}`,
+    `reports an exceeded walltime if the PBS server's limit expires first and the task ${behavior}`,
     async (ctx) => {
       const [rig, driver] = await slowLogin(ctx)
       const { submission, ended } = await endedAtWalltime(
@@ -96,14 +96,17 @@ for (const [behavior, command] of [
   )
 }
 
-t('reports a task that is deleted in the server before its limit as stopped', async (ctx) => {
-  const [rig, driver] = await slowLogin(ctx)
-  const submission = make(rig, 'echo begun; sleep 8000', { walltimeSeconds: 600 })
-  assert.accepted(await driver.submit(submission, never))
-  await eventually(() => rig.output(submission, 0).stdout !== '')
-  for (const { tasks } of rig.machine.jobs.values()) rig.machine.end(tasks[0]!, 'deleted')
-  assert.equal((await allEnded(rig, driver, submission))[0]?.how, 'stopped')
-})
+t(
+  'reports a task as stopped if it is deleted on the PBS server before its walltime',
+  async (ctx) => {
+    const [rig, driver] = await slowLogin(ctx)
+    const submission = make(rig, 'echo begun; sleep 8000', { walltimeSeconds: 600 })
+    assert.accepted(await driver.submit(submission, never))
+    await eventually(() => rig.output(submission, 0).stdout !== '')
+    for (const { tasks } of rig.machine.jobs.values()) rig.machine.end(tasks[0]!, 'deleted')
+    assert.equal((await allEnded(rig, driver, submission))[0]?.how, 'stopped')
+  },
+)
 
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
 driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false), {

@@ -179,28 +179,34 @@ t('sums the nodes of a queue, except those that are down', () => {
   )
 })
 
-t('a routing queue offers the capacity of its destinations, which are not used directly', () => {
-  const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
-  const text = fixture('openpbs', 'qstat-queues-23.06.json')
-  const queues = pbsQueues(parsePbsJson(text, 'Queue') ?? [])
-  const through = (name: string): unknown => {
-    const { queues: seen, reasons } = pbsCapacity(nodes, queues, name)
-    return [seen.map((one) => [one.name, one.coresTotal, one.coresPerNodeMax]), reasons]
-  }
-  assert.equal(through('route'), [[['route', 16, 4]], undefined])
-  assert.equal(through('behind'), [[], ['PBS queue behind accepts jobs only from a routing queue']])
-  assert.equal(through('closed'), [[], ['PBS queue closed is not accepting jobs']])
-  assert.equal(through('nosuch'), [
-    [],
-    ['PBS has no queue nosuch; it has workq, big, route, behind, closed'],
-  ])
-  const empty = queues.map((queue) =>
-    queue.name === 'route' ? { ...queue, routes: ['no'] } : queue,
-  )
-  assert.equal(pbsCapacity(nodes, empty, 'route').reasons, [
-    'PBS queue route does not route to any usable execution queue',
-  ])
-})
+t(
+  'a routing queue offers the capacity of its destinations, and a route-only queue offers none',
+  () => {
+    const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
+    const text = fixture('openpbs', 'qstat-queues-23.06.json')
+    const queues = pbsQueues(parsePbsJson(text, 'Queue') ?? [])
+    const through = (name: string): unknown => {
+      const { queues: seen, reasons } = pbsCapacity(nodes, queues, name)
+      return [seen.map((one) => [one.name, one.coresTotal, one.coresPerNodeMax]), reasons]
+    }
+    assert.equal(through('route'), [[['route', 16, 4]], undefined])
+    assert.equal(through('behind'), [
+      [],
+      ['PBS queue behind accepts jobs only from a routing queue'],
+    ])
+    assert.equal(through('closed'), [[], ['PBS queue closed is not accepting jobs']])
+    assert.equal(through('nosuch'), [
+      [],
+      ['PBS has no queue nosuch; it has workq, big, route, behind, closed'],
+    ])
+    const empty = queues.map((queue) =>
+      queue.name === 'route' ? { ...queue, routes: ['no'] } : queue,
+    )
+    assert.equal(pbsCapacity(nodes, empty, 'route').reasons, [
+      'PBS queue route does not route to any usable execution queue',
+    ])
+  },
+)
 
 t('parses the invalid JSON of versions before 22.05', () => {
   const bare = '{"pbs_version":"20.0","nodes":{"n1":{"resources_available":{"rack":07}}}}'
@@ -377,7 +383,7 @@ t('passes the owner as a variable, with spaces and commas replaced', () => {
   assert.match(torqueArguments(owned, script, config).join(' '), wanted)
 })
 
-t('requests all subjobs at once if the Torque version supports it', () => {
+t('detects whether the Torque server lets an array request an idle slot limit', () => {
   const server = (lines: string): string => `Server: head\n    server_state = Active\n${lines}\n`
   const asked = [
     '    pbs_version = 6.1.2',
@@ -401,7 +407,7 @@ t('parses the used cores and memory of a Torque node', () => {
   assert.equal([node?.memoryBytes, node?.memoryBytesBusy], [20 * 2 ** 30, 5 * 2 ** 30])
 })
 
-t('counts the GPUs of Torque that are not unallocated as busy', () => {
+t('counts Torque GPUs in the Exclusive or Shared state as busy', () => {
   const status = ['Exclusive', 'Unallocated', 'Shared']
     .map((state, at) => `gpu[${at}]=gpu_mode=Default;gpu_state=${state}`)
     .join(',')

@@ -5,7 +5,7 @@ import { awaitChild } from '../../../../node/scheduler/processes/await-child.ts'
 import { run } from '../../../../node/scheduler/processes/exec.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('waiting for a child')
+const t = suite('shell wait for a child process')
 
 for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix', '--norc']]) {
   const [name = ''] = shell

@@ -8,7 +8,7 @@ import { readDescendants, readProcess } from '../../../../node/scheduler/process
 import { openStarter, type WatchedWork } from '../../../../node/scheduler/processes/starter.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 
-const t = suite('exec')
+const t = suite('running child processes')
 const starter = openStarter()
 t.after(() => starter.close())
 const timeoutMs = 600_000
@@ -110,7 +110,7 @@ runs('concurrent commands each return their own output', async (run) => {
 })
 
 t(
-  'if the starter dies, its command is killed with an unknown outcome, and it is replaced',
+  'if the starter process dies, its command is killed with an unknown outcome, and a new starter is used',
   async (ctx) => {
     const { pid, ended } = await sleeper(starter.run, ctx)
     // Messages arrive in order, so after this response the sleeper is known and can be killed.
@@ -127,16 +127,19 @@ t(
   },
 )
 
-t('a closed starter waits for its running command, and then exits', async (ctx) => {
-  const closing = openStarter()
-  const { pid, ended } = await sleeper(closing.run, ctx)
-  const parent = parentOf(pid)
-  closing.close()
-  assert.equal(codeOf(await assert.rejects(ended, /command starter was closed/)), 'aborted')
-  assert.ok(readProcess(pid) && readProcess(parent), 'the starter waits for the command')
-  process.kill(pid)
-  await eventually(() => readProcess(pid) === undefined && readProcess(parent) === undefined)
-})
+t(
+  'after it is closed, a starter process waits for its running command and then exits',
+  async (ctx) => {
+    const closing = openStarter()
+    const { pid, ended } = await sleeper(closing.run, ctx)
+    const parent = parentOf(pid)
+    closing.close()
+    assert.equal(codeOf(await assert.rejects(ended, /command starter was closed/)), 'aborted')
+    assert.ok(readProcess(pid) && readProcess(parent), 'the starter waits for the command')
+    process.kill(pid)
+    await eventually(() => readProcess(pid) === undefined && readProcess(parent) === undefined)
+  },
+)
 
 t('leaves no process behind when the calling process is killed', async (ctx) => {
   const module = join(import.meta.dirname, '../../../../node/scheduler/processes/starter.ts')
@@ -205,7 +208,7 @@ t('reports a supervisor that cannot be started', async (ctx) => {
   assert.equal(told, [undefined])
 })
 
-t('keeps spare supervisors, which exit with the starter', async (ctx) => {
+t('keeps idle task supervisors ready, which exit with the starter process', async (ctx) => {
   const starter = openStarter({
     supervisors: {
       ...supervisors,
@@ -241,63 +244,71 @@ t('keeps spare supervisors, which exit with the starter', async (ctx) => {
   }
 })
 
-t('reports the death of a starter, and uses a new one for the next start', async (ctx) => {
-  const starter = openStarter({ supervisors })
-  ctx.after(() => starter.close())
-  const startOne = (command: string): Promise<{ pid: number; ended: Promise<unknown> }> =>
-    new Promise((resolve) => {
-      let tell: (code: number | undefined) => void = () => undefined
-      const ended = new Promise((done) => (tell = done))
-      starter.start({
-        ...workOf(command),
-        onStarted: (pid) => resolve({ pid, ended }),
-        onExit: (code) => tell(code),
+t(
+  'reports the death of the starter process, and uses a new one for the next supervisor',
+  async (ctx) => {
+    const starter = openStarter({ supervisors })
+    ctx.after(() => starter.close())
+    const startOne = (command: string): Promise<{ pid: number; ended: Promise<unknown> }> =>
+      new Promise((resolve) => {
+        let tell: (code: number | undefined) => void = () => undefined
+        const ended = new Promise((done) => (tell = done))
+        starter.start({
+          ...workOf(command),
+          onStarted: (pid) => resolve({ pid, ended }),
+          onExit: (code) => tell(code),
+        })
       })
-    })
-  const first = await startOne('exec sleep 9000')
-  ctx.after(() => process.kill(first.pid))
-  process.kill(parentOf(first.pid), 'SIGKILL')
-  assert.equal(await first.ended, undefined)
-  assert.ok(readProcess(first.pid), 'the process that it started keeps running')
-  const second = await startOne('exit 3')
-  assert.equal(await second.ended, 3)
-})
+    const first = await startOne('exec sleep 9000')
+    ctx.after(() => process.kill(first.pid))
+    process.kill(parentOf(first.pid), 'SIGKILL')
+    assert.equal(await first.ended, undefined)
+    assert.ok(readProcess(first.pid), 'the process that it started keeps running')
+    const second = await startOne('exit 3')
+    assert.equal(await second.ended, 3)
+  },
+)
 
-t('a pooled process picks up the work that is offered to it', async (ctx) => {
-  const directory = ctx.tmp()
-  const script =
-    'while read -r name; do ' +
-    'while [ ! -e "$name" ]; do sleep 0.05; done; [ "$name" != c ] || exit 9; echo; done'
-  const starter = openStarter({
-    supervisors: { ...supervisors, argv: ['sh', '-c', script], cwd: directory },
-  })
-  ctx.after(() => starter.close())
-  const told: string[] = []
-  const watched = (
-    name: string,
-  ): {
-    onStarted: (pid: number) => void
-    onExit: (code: number | undefined) => void
-  } => ({
-    onStarted: () => void told.push(`${name} started`),
-    onExit: (code) => void told.push(`${name} ended ${code}`),
-  })
-  const [a, b] = ['a', 'b', 'c'].map((name) => starter.offer({ ...workOf(name), ...watched(name) }))
-  await b!.withdraw()
-  writeFileSync(join(directory, 'first'), '')
-  starter.start({ ...workOf('first'), ...watched('first') })
-  await eventually(() => told.includes('first ended 0'))
-  await a!.withdraw()
-  writeFileSync(join(directory, 'a'), '')
-  await eventually(() => told.includes('a ended 0'))
-  writeFileSync(join(directory, 'c'), '')
-  await eventually(() => told.includes('c ended 9'))
-  assert.equal(told, [
-    'first started',
-    'a started',
-    'first ended 0',
-    'c started',
-    'a ended 0',
-    'c ended 9',
-  ])
-})
+t(
+  'a supervisor that becomes idle runs the next queued work item, unless it was withdrawn',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const script =
+      'while read -r name; do ' +
+      'while [ ! -e "$name" ]; do sleep 0.05; done; [ "$name" != c ] || exit 9; echo; done'
+    const starter = openStarter({
+      supervisors: { ...supervisors, argv: ['sh', '-c', script], cwd: directory },
+    })
+    ctx.after(() => starter.close())
+    const told: string[] = []
+    const watched = (
+      name: string,
+    ): {
+      onStarted: (pid: number) => void
+      onExit: (code: number | undefined) => void
+    } => ({
+      onStarted: () => void told.push(`${name} started`),
+      onExit: (code) => void told.push(`${name} ended ${code}`),
+    })
+    const [a, b] = ['a', 'b', 'c'].map((name) =>
+      starter.offer({ ...workOf(name), ...watched(name) }),
+    )
+    await b!.withdraw()
+    writeFileSync(join(directory, 'first'), '')
+    starter.start({ ...workOf('first'), ...watched('first') })
+    await eventually(() => told.includes('first ended 0'))
+    await a!.withdraw()
+    writeFileSync(join(directory, 'a'), '')
+    await eventually(() => told.includes('a ended 0'))
+    writeFileSync(join(directory, 'c'), '')
+    await eventually(() => told.includes('c ended 9'))
+    assert.equal(told, [
+      'first started',
+      'a started',
+      'first ended 0',
+      'c started',
+      'a ended 0',
+      'c ended 9',
+    ])
+  },
+)

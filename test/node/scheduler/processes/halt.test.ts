@@ -14,18 +14,21 @@ import { assert, eventually, suite } from '../../../harness.ts'
 
 const t = suite('terminating tasks')
 
-t('the walltime is enforced for a task that is claimed after it has expired', async (ctx) => {
-  const base = join(ctx.tmp(), 'late.0')
-  const timer = enforceWalltime({ base, walltimeMs: 10, graceMs: 0 })
-  const supervisor = spawn('sh', ['-c', 'sleep 600; exit 3'], { detached: true, stdio: 'ignore' })
-  const code = once(supervisor, 'exit')
-  ctx.after(() => {
-    timer.stop()
-    supervisor.kill('SIGKILL')
-  })
-  const pid = supervisor.pid!
-  await eventually(() => readDescendants(pid).length === 1)
-  writeFileSync(`${base}.start`, `start ${pid} ${readProcess(pid)!.born} ${bootId()}\n`)
-  assert.equal(await code, [3, null], "the supervisor's child was terminated")
-  assert.equal(readFileSync(`${base}.halt`, 'utf8'), 'walltime\n')
-})
+t(
+  "the walltime is enforced even if it expires before the task's start record is written",
+  async (ctx) => {
+    const base = join(ctx.tmp(), 'late.0')
+    const timer = enforceWalltime({ base, walltimeMs: 10, graceMs: 0 })
+    const supervisor = spawn('sh', ['-c', 'sleep 600; exit 3'], { detached: true, stdio: 'ignore' })
+    const code = once(supervisor, 'exit')
+    ctx.after(() => {
+      timer.stop()
+      supervisor.kill('SIGKILL')
+    })
+    const pid = supervisor.pid!
+    await eventually(() => readDescendants(pid).length === 1)
+    writeFileSync(`${base}.start`, `start ${pid} ${readProcess(pid)!.born} ${bootId()}\n`)
+    assert.equal(await code, [3, null], "the supervisor's child was terminated")
+    assert.equal(readFileSync(`${base}.halt`, 'utf8'), 'walltime\n')
+  },
+)

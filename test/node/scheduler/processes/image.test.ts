@@ -17,7 +17,7 @@ import {
   usesProgram,
 } from '../../../suites/image.ts'
 
-const t = suite('images in the embedded executor')
+const t = suite('container images in the embedded executor')
 const isRoot = process.getuid?.() === 0
 
 async function openDriver(ctx: Context, { isSandboxed = true } = {}): Promise<EmbeddedDriver> {
@@ -72,14 +72,17 @@ t('a task runs in its image with Apptainer', async (ctx) => {
   await checkImageTask(ctx, driver, { image: busyboxImage(ctx, 'apptainer'), seenAt: '/home/ada' })
 })
 
-t('the variables of a SIF apply before those of the job', async (ctx) => {
-  const exec = '#!/bin/sh\nexport SIF=set BOTH=sif PATH=/opt/tools:$PATH\nexec "$@"\n'
-  const image = busyboxImage(ctx, 'bubblewrap', { '.singularity.d/actions/exec': exec })
-  const more = { image: { ...image, environment: {} }, environment: { BOTH: 'job' } }
-  const task = await submitScript(ctx, await openDriver(ctx), 'greet; echo $SIF $BOTH', more)
-  await task.ended()
-  assert.equal(task.output(), 'hello\nset job\n')
-})
+t(
+  "a SIF image sets its environment variables, and the job's variables override them",
+  async (ctx) => {
+    const exec = '#!/bin/sh\nexport SIF=set BOTH=sif PATH=/opt/tools:$PATH\nexec "$@"\n'
+    const image = busyboxImage(ctx, 'bubblewrap', { '.singularity.d/actions/exec': exec })
+    const more = { image: { ...image, environment: {} }, environment: { BOTH: 'job' } }
+    const task = await submitScript(ctx, await openDriver(ctx), 'greet; echo $SIF $BOTH', more)
+    await task.ended()
+    assert.equal(task.output(), 'hello\nset job\n')
+  },
+)
 
 t(
   'links in the image do not redirect mounts, and its programs have no capabilities',
@@ -98,7 +101,7 @@ t(
   },
 )
 
-t('Python changes the root where unshare is too old', (ctx) => {
+t('the Python fallback for an old unshare changes the root directory to the image', (ctx) => {
   const { root } = busyboxImage(ctx, 'bubblewrap')
   const [program, ...args] = changeRootArguments.at(-1)!
   const command = ['/bin/sh', '-c', 'pwd; ls /; id -u']

@@ -5,7 +5,7 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { deleteFiles, nodeCleanup } from '../../../../node/scheduler/processes/leftovers.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('leftovers of a pool account')
+const t = suite('cleanup of a pool account')
 const [uid, other] = [64_101, 64_102]
 const as = (id: number): string => `setpriv --reuid=${id} --regid=${id} --clear-groups`
 
@@ -30,23 +30,26 @@ t("[ACCOUNT-5] a second account cannot leave start-up files in the account's hom
   assert.equal(stdout, `${cwd}/home/${moved}\n`)
 })
 
-t("[ACCOUNT-5] another account cannot skip a node's cleanup by creating its marker", (ctx) => {
-  requireRoot(ctx)
-  // A future assignment makes everything that is older than five seconds a leftover.
-  const assignedEpochMs = 4_000_000_000_000
-  const account = { name: 'job', uid, gid: uid, groups: [uid], home: '/' }
-  const cleanup = nodeCleanup(account, assignedEpochMs)
-  const script = `for path in /tmp /var/tmp /dev/shm; do mount -t tmpfs none $path || exit; done
+t(
+  "[ACCOUNT-5] another account cannot suppress a node's cleanup by creating the completion marker",
+  (ctx) => {
+    requireRoot(ctx)
+    // A future assignment makes everything that is older than five seconds a leftover.
+    const assignedEpochMs = 4_000_000_000_000
+    const account = { name: 'job', uid, gid: uid, groups: [uid], home: '/' }
+    const cleanup = nodeCleanup(account, assignedEpochMs)
+    const script = `for path in /tmp /var/tmp /dev/shm; do mount -t tmpfs none $path || exit; done
     ${as(other)} mkdir /tmp/.gridnode-${uid}-${assignedEpochMs}
     ${as(uid)} touch /tmp/left
     ${as(uid)} setsid sleep 9000 &
     until [ -n "$(find /tmp/left -cmin +0.11)" ]; do sleep 0.2; done
     ${as(uid)} sh -c "$0"; ls /tmp
     wait $! 2>/dev/null; echo $?`
-  const options = { cwd: '/', encoding: 'utf8' } as const
-  const { stdout, stderr } = spawnSync('unshare', ['-m', 'sh', '-c', script, cleanup], options)
-  assert.equal([stdout, stderr], ['137\n', ''])
-})
+    const options = { cwd: '/', encoding: 'utf8' } as const
+    const { stdout, stderr } = spawnSync('unshare', ['-m', 'sh', '-c', script, cleanup], options)
+    assert.equal([stdout, stderr], ['137\n', ''])
+  },
+)
 
 t("[ACCOUNT-5] a node's cleanup spares processes that start while it runs", (ctx) => {
   requireRoot(ctx)

@@ -11,7 +11,7 @@ import type { EndedTask } from '../../../../node/scheduler/driver.ts'
 import { bundled } from '../../../bundled.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('memory groups')
+const t = suite('cgroup memory limits')
 
 interface Seen {
   readonly killed: EndedTask

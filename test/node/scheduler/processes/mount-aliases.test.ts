@@ -5,7 +5,7 @@ import type { TaskMount } from '../../../../node/scheduler/driver.ts'
 import { aliasError, withoutHostLinks } from '../../../../node/scheduler/processes/mount-aliases.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('mount aliases')
+const t = suite('sandbox mounts through symbolic links')
 
 const root = (path: string): TaskMount => ({ kind: 'task', source: '', path })
 
@@ -18,7 +18,7 @@ function host(ctx: Context): string {
 }
 
 t(
-  '[ROOT-3] refuses a mount that a link places in a system directory or in another mount',
+  '[ROOT-3] refuses a mount that a symbolic link redirects into a system directory or another mount',
   (ctx) => {
     const top = host(ctx)
     assert.match(aliasError([root(`${top}/system/bin`)], [])!, 'in a system directory')
@@ -29,10 +29,13 @@ t(
   },
 )
 
-t('omits a link that the host already provides', (ctx) => {
-  const top = host(ctx)
-  const link: TaskMount = { kind: 'link', source: `${top}/lustre/a`, path: `${top}/scratch/a` }
-  const mounts = [root(link.source), link]
-  assert.equal([withoutHostLinks(mounts, []), aliasError(mounts, [])], [[mounts[0]], undefined])
-  assert.equal(withoutHostLinks(mounts, [top]), mounts)
-})
+t(
+  'does not create a symbolic link in the sandbox if the machine already has the same link',
+  (ctx) => {
+    const top = host(ctx)
+    const link: TaskMount = { kind: 'link', source: `${top}/lustre/a`, path: `${top}/scratch/a` }
+    const mounts = [root(link.source), link]
+    assert.equal([withoutHostLinks(mounts, []), aliasError(mounts, [])], [[mounts[0]], undefined])
+    assert.equal(withoutHostLinks(mounts, [top]), mounts)
+  },
+)

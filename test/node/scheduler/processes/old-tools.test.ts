@@ -14,7 +14,7 @@ import { renamedForSandbox } from '../../../../node/scheduler/processes/task-var
 import { init } from '../../../../node/site/enroll.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
-const t = suite('tools of RHEL 8')
+const t = suite('bubblewrap and coreutils of RHEL 8')
 
 const bubblewrap040 =
   'args unshare-all unshare-user unshare-user-try unshare-ipc unshare-pid ' +
@@ -62,7 +62,7 @@ async function expectSignals(prefix: readonly string[], work: string): Promise<v
   assert.equal(await ended, 5)
 }
 
-t('the sandbox works with the old tools', async (ctx) => {
+t('the sandbox works with bubblewrap 0.4.0 and coreutils 8.30', async (ctx) => {
   const bin = install(ctx, oldTools)
   const directory = ctx.tmp()
   mkdirSync(join(directory, temporaryName), { recursive: true })
@@ -81,7 +81,7 @@ t('the sandbox works with the old tools', async (ctx) => {
   )
 })
 
-t('the view works with the old tools', async (ctx) => {
+t('remapping the task directory works with bubblewrap 0.4.0 and coreutils 8.30', async (ctx) => {
   install(ctx, oldTools)
   await expectSignals(viewArguments('/not/here'), ctx.tmp())
 })

@@ -98,7 +98,7 @@ driverSuite(
   { outages: false },
 )
 
-const t = suite('sandbox')
+const t = suite('task sandbox')
 
 t('exposes the paths that the site configures, including below /tmp', async (ctx) => {
   const software = join(ctx.tmp(), 'software')
@@ -225,12 +225,15 @@ t(
   },
 )
 
-t('the task directory covers an existing path, and a missing path is created', async (ctx) => {
-  for (const seenAt of ['/opt', '/no-such-place/of/ours', '/srv/gridnode-test/w', '/var/tmp/w']) {
-    const { stdout } = await ran(ctx, bench(ctx), 'pwd; ls', { seenAt })
-    assert.equal(stdout, `${seenAt}\n`)
-  }
-})
+t(
+  'the task directory is mounted at the submission path, whether or not that path exists',
+  async (ctx) => {
+    for (const seenAt of ['/opt', '/no-such-place/of/ours', '/srv/gridnode-test/w', '/var/tmp/w']) {
+      const { stdout } = await ran(ctx, bench(ctx), 'pwd; ls', { seenAt })
+      assert.equal(stdout, `${seenAt}\n`)
+    }
+  },
+)
 
 t('rejects a task whose directory would cover a system directory', async (ctx) => {
   const here = bench(ctx)
@@ -351,7 +354,7 @@ function lures(here: Bench, directory: string): { readonly mark: string; readonl
 for (const account of [undefined, nobody]) {
   const whose = account ? 'another account' : 'no other account'
   t(
-    `a job's variables do not affect the programs that run before it, with ${whose}`,
+    `a job's variables do not affect the wrapper programs that start its command, with ${whose}`,
     async (ctx) => {
       if (account) requireRoot(ctx)
       const here = bench(ctx)
@@ -415,7 +418,7 @@ for (const account of [undefined, nobody]) {
   )
 }
 
-t('the privileged programs that enter a task load nothing from its sandbox', async (ctx) => {
+t("the privileged programs that enter a task's sandbox load no libraries from it", async (ctx) => {
   if (!lstatSync('/lib').isSymbolicLink()) ctx.skip('a task cannot replace /lib here')
   const here = bench(ctx)
   const directory = here.taskDirectory()

@@ -16,7 +16,7 @@ import {
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
-const t = suite('Slurm commands')
+const t = suite('Slurm commands and job script')
 const tag = '00000000000000ab'
 const timeoutMs = 600_000
 
@@ -113,7 +113,7 @@ t('quotes any word for a shell', async () => {
   assert.equal(stdout, words.map((word) => `${word}|`).join(''))
 })
 
-t('runs the selected task once, in its own directory', async (ctx) => {
+t("the script runs the task for its array index once, in that task's directory", async (ctx) => {
   const root = ctx.tmp()
   const tasks = [3, 8].map((taskIndex) => ({
     taskIndex,
@@ -196,39 +196,45 @@ t("records the peak memory from the job's own control group", async (ctx) => {
   )
 })
 
-t('detects the end of its command even if it starts with SIGCHLD blocked', async (ctx) => {
-  const directory = ctx.tmp()
-  // The daemon also creates this directory, so no other program starts before the script waits.
-  mkdirSync(join(directory, '.gridnode'))
-  const script = batchScript(
-    submission({
-      tasks: [{ taskIndex: 0, directory }],
-      command: ['sh', '-c', 'sleep 0.1; exit 3'],
-      resources,
-    }),
-    slurmScript,
-    { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
-  )
-  const argv = ['env', '--block-signal=CHLD', '/bin/sh', '-s']
-  const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
-  assert.equal((await run(argv, { timeoutMs, input: script, env })).code, 3)
-})
+t(
+  'the script detects the end of its command even if it starts with SIGCHLD blocked',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    // The daemon also creates this directory, so no other program starts before the script waits.
+    mkdirSync(join(directory, '.gridnode'))
+    const script = batchScript(
+      submission({
+        tasks: [{ taskIndex: 0, directory }],
+        command: ['sh', '-c', 'sleep 0.1; exit 3'],
+        resources,
+      }),
+      slurmScript,
+      { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
+    )
+    const argv = ['env', '--block-signal=CHLD', '/bin/sh', '-s']
+    const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
+    assert.equal((await run(argv, { timeoutMs, input: script, env })).code, 3)
+  },
+)
 
-t('a task cannot pretend that another job ran it', async (ctx) => {
-  const directory = ctx.tmp()
-  const command = ['sh', '-c', `rm -rf .gridnode; exit ${claimedElsewhereCode}`]
-  const script = batchScript(
-    submission({
-      tasks: [{ taskIndex: 0, directory }],
-      command,
-      resources,
-    }),
-    slurmScript,
-    { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
-  )
-  const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
-  assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 1)
-})
+t(
+  'a task cannot use the reserved exit code to pretend that another Slurm job ran it',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const command = ['sh', '-c', `rm -rf .gridnode; exit ${claimedElsewhereCode}`]
+    const script = batchScript(
+      submission({
+        tasks: [{ taskIndex: 0, directory }],
+        command,
+        resources,
+      }),
+      slurmScript,
+      { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
+    )
+    const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
+    assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 1)
+  },
+)
 
 t('enforces the walltime to the second, and records it as the cause', async (ctx) => {
   const directory = ctx.tmp()
@@ -249,36 +255,39 @@ t('enforces the walltime to the second, and records it as the cause', async (ctx
   assert.ok((end?.durationMs ?? 0) >= 1_000)
 })
 
-t('a program that is signaled before the script has time to save its data', async (ctx) => {
-  const directories = [ctx.tmp(), ctx.tmp()]
-  const [directory = '', other = ''] = directories
-  writeFileSync(
-    join(directory, 'model'),
-    `trap 'sleep 1; echo saved >saved; exit 0' TERM
+t(
+  'a program that receives SIGTERM before the job script does has time to save its data',
+  async (ctx) => {
+    const directories = [ctx.tmp(), ctx.tmp()]
+    const [directory = '', other = ''] = directories
+    writeFileSync(
+      join(directory, 'model'),
+      `trap 'sleep 1; echo saved >saved; exit 0' TERM
 echo $PPID $$ >ready
 while :; do sleep 0.1; done`,
-  )
-  const script = batchScript(
-    submission({
-      tasks: directories.map((one, taskIndex) => ({ taskIndex, directory: one })),
-      command: ['sh', '-c', 'bash model; echo >went-on'],
-      resources,
-    }),
-    slurmScript,
-    { graceSeconds: 500, hintPath: '/dev/null', worklifeSeconds: 500 },
-  )
-  const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', SLURM_ARRAY_TASK_ID: '0' }
-  const ended = run(['sh', '-s'], { timeoutMs, input: script, env })
-  const pids = await eventually(() =>
-    /^(\d+) (\d+)\n$/.exec(readFileSync(join(directory, 'ready'), 'utf8'))?.slice(1),
-  )
-  for (const pid of pids) process.kill(Number(pid), 'SIGTERM')
-  assert.equal((await ended).code, 143)
-  assert.equal(readFileSync(join(directory, 'saved'), 'utf8'), 'saved\n')
-  assert.equal(existsSync(join(directory, 'went-on')), false)
-  assert.equal(readEnd(join(directory, '.gridnode', tag))?.exitCode, 143)
-  assert.equal(existsSync(join(other, '.gridnode')), false, 'the job starts no other task')
-})
+    )
+    const script = batchScript(
+      submission({
+        tasks: directories.map((one, taskIndex) => ({ taskIndex, directory: one })),
+        command: ['sh', '-c', 'bash model; echo >went-on'],
+        resources,
+      }),
+      slurmScript,
+      { graceSeconds: 500, hintPath: '/dev/null', worklifeSeconds: 500 },
+    )
+    const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', SLURM_ARRAY_TASK_ID: '0' }
+    const ended = run(['sh', '-s'], { timeoutMs, input: script, env })
+    const pids = await eventually(() =>
+      /^(\d+) (\d+)\n$/.exec(readFileSync(join(directory, 'ready'), 'utf8'))?.slice(1),
+    )
+    for (const pid of pids) process.kill(Number(pid), 'SIGTERM')
+    assert.equal((await ended).code, 143)
+    assert.equal(readFileSync(join(directory, 'saved'), 'utf8'), 'saved\n')
+    assert.equal(existsSync(join(directory, 'went-on')), false)
+    assert.equal(readEnd(join(directory, '.gridnode', tag))?.exitCode, 143)
+    assert.equal(existsSync(join(other, '.gridnode')), false, 'the job starts no other task')
+  },
+)
 
 t('a signal that arrives before the command starts is delivered to it', async (ctx) => {
   const directory = ctx.tmp()

@@ -72,7 +72,7 @@ t('parses a job that Slurm ended at its walltime', () => {
   )
 })
 
-t('assigns each task its row, even if the row no longer has an array index', () => {
+t('matches each task to its squeue row, even if the row no longer has an array index', () => {
   const line = (index: string, state: string): string =>
     `11|${index}|${state}|gn-${tagOf(9)}|5|6|0|None|\n`
   const rows = parseJobs(line('N/A', 'CANCELLED') + line('1', 'RUNNING'))
@@ -116,21 +116,25 @@ t('recognizes every state that squeue documents', () => {
   assert.equal(phaseOf('NOT_A_STATE'), undefined)
 })
 
-t('reports a job that the site ended as lost, and one that Slurm holds as held', () => {
-  assert.equal(
-    ['PREEMPTED', 'DEADLINE', 'NODE_FAIL'].map((state) => phaseOf(state)),
-    ['lost', 'lost', 'lost'],
-  )
-  const waits = (reason: string, priority: string): unknown => phaseOf('PENDING', reason, priority)
-  assert.equal(waits('Resources', '4294901757'), 'queued')
-  assert.equal(waits('JobHeldUser', '0'), 'held')
-  assert.equal(waits('job requeued in held state', '0'), 'held')
-  assert.equal(
-    waits('launch failed requeued held', '0'),
-    'stuck',
-    'the job would never be released',
-  )
-})
+t(
+  'reports a job ended by preemption, deadline or node failure as lost, and a held job as held',
+  () => {
+    assert.equal(
+      ['PREEMPTED', 'DEADLINE', 'NODE_FAIL'].map((state) => phaseOf(state)),
+      ['lost', 'lost', 'lost'],
+    )
+    const waits = (reason: string, priority: string): unknown =>
+      phaseOf('PENDING', reason, priority)
+    assert.equal(waits('Resources', '4294901757'), 'queued')
+    assert.equal(waits('JobHeldUser', '0'), 'held')
+    assert.equal(waits('job requeued in held state', '0'), 'held')
+    assert.equal(
+      waits('launch failed requeued held', '0'),
+      'stuck',
+      'the job would never be released',
+    )
+  },
+)
 
 t('distinguishes a job that its node could not start from a cancelled one', () => {
   const line = (exit: string, nodes: string): string =>

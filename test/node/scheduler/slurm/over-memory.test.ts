@@ -101,13 +101,16 @@ t('reports out of memory whether the script or its task was killed first', async
   }
 })
 
-t('does not report out of memory if only the task was killed', async (ctx) => {
-  const directory = await recorded(ctx)
-  const exited = statusFrom(directory, shown(String(137 * 256), 'NonZeroExitCode'))
-  assert.equal(exited, ['exited', 137, undefined])
-  const unenforced = statusFrom(directory, shown('9', 'JobLaunchFailure', false))
-  assert.equal(unenforced, ['exited', 137, undefined])
-})
+t(
+  'does not report out of memory if only the task was killed, or if memory is not enforced',
+  async (ctx) => {
+    const directory = await recorded(ctx)
+    const exited = statusFrom(directory, shown(String(137 * 256), 'NonZeroExitCode'))
+    assert.equal(exited, ['exited', 137, undefined])
+    const unenforced = statusFrom(directory, shown('9', 'JobLaunchFailure', false))
+    assert.equal(unenforced, ['exited', 137, undefined])
+  },
+)
 
 t('the accounting and the job completion log also identify an out-of-memory kill', async () => {
   const gone = async (exit: string, memoryEnforced: boolean): Promise<unknown> => {

@@ -27,7 +27,7 @@ import { openStore } from '../../../../node/store/level.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { listen } from '../sponsor.ts'
 
-const t = suite('leader token')
+const t = suite("failover of a site's data directory")
 const site = 'a.example'
 const log = { warn() {}, error() {} }
 const noTimer = () => ({ stop() {} })
@@ -102,92 +102,106 @@ t('failover.after is "off" or a time from 5s to 10m', () => {
   assert.throws(() => parse('after = "601s"'), /failover.after/)
 })
 
-t('[FAILOVER-4] a replaced leader confirms and reveals nothing more', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  const old = await lead(ctx, directory)
-  await old.store.commit(put('confirmed'))
-  assert.equal(readLeader(directory)?.commit, 2)
-  const next = await lead(ctx, directory)
-  const fenced = /no longer leads a.example and ends: ENOENT/
-  await Promise.all([
-    assert.rejects(old.store.commit(put('late')), fenced),
-    assert.rejects(old.store.get('jobs', 'late'), fenced),
-    assert.rejects(collect(old.store.range('jobs', 'a', 'z')), fenced),
-    assert.rejects(collect(old.store.range('jobs', 'x', 'z')), fenced),
-    assert.rejects(old.store.loadAll(), fenced),
-    assert.rejects(old.store.copyTo(join(ctx.tmp(), 'copy')), fenced),
-    assert.rejects(old.store.confirmed!(), fenced),
-  ])
-  old.token.release()
-  assert.equal(readLeader(directory), next.token.current())
-  assert.equal(await collect(next.store.range('jobs', 'a', 'z')), [['confirmed', 'confirmed']])
-})
-
-t('[FAILOVER-6] the copy starts again if the old leader changes the manifest', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  const real = systemPorts(directory, log)
-  let isChanged = false
-  const { store } = await lead(ctx, directory, {
-    async copyFile(from, to) {
-      await real.copyFile(from, to)
-      if (isChanged) return
-      isChanged = true
-      // Opening a database writes a table and a new manifest, and deletes the old log.
-      const source = await openStore(join(directory, 'db.1'))
-      await source.commit(put('compacted'))
-      await source.close()
-    },
-  })
-  assert.equal(await store.get('jobs', 'compacted'), 'compacted')
-})
-
-t('[FAILOVER-6] generations share old tables, but none that may be incomplete', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  const old = await lead(ctx, directory)
-  await old.store.commit(put('kept'))
-  const pathsOf = (database: string, suffix: string): string[] =>
-    readdirSync(join(directory, database))
-      .filter((name) => name.endsWith(suffix))
-      .map((name) => join(directory, database, name))
-  const tables = pathsOf('db.2', '.ldb')
-  // A frozen compaction has created the files whose numbers the next database uses first.
-  const log = parseInt(basename(pathsOf('db.2', '.log')[0]!), 10)
-  const incomplete = [1, 2, 3].map((step) =>
-    join(directory, 'db.2', `${String(log + step).padStart(6, '0')}.ldb`),
-  )
-  for (const path of incomplete) writeFileSync(path, 'incomplete')
-  const { store } = await lead(ctx, directory)
-  assert.equal(await store.get('jobs', 'kept'), 'kept')
-  assert.ok(tables.length > 0 && tables.every((path) => statSync(path).nlink > 1))
-  for (const path of incomplete) assert.equal(readFileSync(path, 'utf8'), 'incomplete')
-})
-
-t('[FAILOVER-7] only a successful recovery accepts a copy that lacks commits', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  const old = await lead(ctx, directory)
-  await old.store.commit(put('lost'))
-  const writeAheadLog = readdirSync(join(directory, 'db.2')).find((name) => name.endsWith('.log'))!
-  truncateSync(join(directory, 'db.2', writeAheadLog))
-  rmSync(join(directory, 'db.2.commits'))
-  const lacking = /db.2 has 1 commits here, but 2 were confirmed/
-  await assert.rejects(lead(ctx, directory), lacking)
-  await assert.rejects(
-    recover({ directory, rootKey: { text: '11'.repeat(32) } }),
-    /not the root key/,
-  )
-  await assert.rejects(rotate({ directory }), lacking)
-  assert.equal(
-    databases(directory).filter((name) => /^db.[3-9]/.test(name)),
-    [],
-    'failed copies are removed',
-  )
-  assert.equal((await recover({ directory })).epoch, 2)
-  assert.ok(existsSync(join(directory, 'db.2')), 'the source is not deleted at once')
-  assert.equal((await rotate({ directory })).epoch, 2)
-})
+t(
+  '[FAILOVER-4] a replaced leader can no longer commit to, read or copy the database',
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    const old = await lead(ctx, directory)
+    await old.store.commit(put('confirmed'))
+    assert.equal(readLeader(directory)?.commit, 2)
+    const next = await lead(ctx, directory)
+    const fenced = /no longer leads a.example and ends: ENOENT/
+    await Promise.all([
+      assert.rejects(old.store.commit(put('late')), fenced),
+      assert.rejects(old.store.get('jobs', 'late'), fenced),
+      assert.rejects(collect(old.store.range('jobs', 'a', 'z')), fenced),
+      assert.rejects(collect(old.store.range('jobs', 'x', 'z')), fenced),
+      assert.rejects(old.store.loadAll(), fenced),
+      assert.rejects(old.store.copyTo(join(ctx.tmp(), 'copy')), fenced),
+      assert.rejects(old.store.confirmed!(), fenced),
+    ])
+    old.token.release()
+    assert.equal(readLeader(directory), next.token.current())
+    assert.equal(await collect(next.store.range('jobs', 'a', 'z')), [['confirmed', 'confirmed']])
+  },
+)
 
 t(
-  '[FAILOVER-8] lower generations are deleted, and older versions cannot open the database',
+  '[FAILOVER-6] the database copy restarts if the old leader changes the LevelDB manifest',
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    const real = systemPorts(directory, log)
+    let isChanged = false
+    const { store } = await lead(ctx, directory, {
+      async copyFile(from, to) {
+        await real.copyFile(from, to)
+        if (isChanged) return
+        isChanged = true
+        // Opening a database writes a table and a new manifest, and deletes the old log.
+        const source = await openStore(join(directory, 'db.1'))
+        await source.commit(put('compacted'))
+        await source.close()
+      },
+    })
+    assert.equal(await store.get('jobs', 'compacted'), 'compacted')
+  },
+)
+
+t(
+  "[FAILOVER-6] the new leader's database copy hard-links old tables, but none that may be incomplete",
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    const old = await lead(ctx, directory)
+    await old.store.commit(put('kept'))
+    const pathsOf = (database: string, suffix: string): string[] =>
+      readdirSync(join(directory, database))
+        .filter((name) => name.endsWith(suffix))
+        .map((name) => join(directory, database, name))
+    const tables = pathsOf('db.2', '.ldb')
+    // A frozen compaction has created the files whose numbers the next database uses first.
+    const log = parseInt(basename(pathsOf('db.2', '.log')[0]!), 10)
+    const incomplete = [1, 2, 3].map((step) =>
+      join(directory, 'db.2', `${String(log + step).padStart(6, '0')}.ldb`),
+    )
+    for (const path of incomplete) writeFileSync(path, 'incomplete')
+    const { store } = await lead(ctx, directory)
+    assert.equal(await store.get('jobs', 'kept'), 'kept')
+    assert.ok(tables.length > 0 && tables.every((path) => statSync(path).nlink > 1))
+    for (const path of incomplete) assert.equal(readFileSync(path, 'utf8'), 'incomplete')
+  },
+)
+
+t(
+  '[FAILOVER-7] a database copy that lacks confirmed commits is refused until ledger recover succeeds',
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    const old = await lead(ctx, directory)
+    await old.store.commit(put('lost'))
+    const writeAheadLog = readdirSync(join(directory, 'db.2')).find((name) =>
+      name.endsWith('.log'),
+    )!
+    truncateSync(join(directory, 'db.2', writeAheadLog))
+    rmSync(join(directory, 'db.2.commits'))
+    const lacking = /db.2 has 1 commits here, but 2 were confirmed/
+    await assert.rejects(lead(ctx, directory), lacking)
+    await assert.rejects(
+      recover({ directory, rootKey: { text: '11'.repeat(32) } }),
+      /not the root key/,
+    )
+    await assert.rejects(rotate({ directory }), lacking)
+    assert.equal(
+      databases(directory).filter((name) => /^db.[3-9]/.test(name)),
+      [],
+      'failed copies are removed',
+    )
+    assert.equal((await recover({ directory })).epoch, 2)
+    assert.ok(existsSync(join(directory, 'db.2')), 'the source is not deleted at once')
+    assert.equal((await rotate({ directory })).epoch, 2)
+  },
+)
+
+t(
+  '[FAILOVER-8] superseded database copies are deleted, and older gridnode versions cannot open the database',
   async (ctx) => {
     const { directory } = await ledSite(ctx)
     await assert.rejects(openStore(join(directory, 'db')), /db.commits records/)
@@ -213,73 +227,85 @@ t(
   },
 )
 
-t('[FAILOVER-10] a forced takeover is remembered until a daemon has recovered', async (ctx) => {
-  const { directory } = await ledSite(ctx)
-  const next = async (isRecovered: boolean) => {
+t(
+  '[FAILOVER-10] an unclean change of leader stays flagged until a daemon has completed recovery',
+  async (ctx) => {
+    const { directory } = await ledSite(ctx)
+    const next = async (isRecovered: boolean) => {
+      const held = await holdSiteAsDaemon(daemonOptions(directory))
+      await (await held.openStore()).close()
+      if (isRecovered) held.markRecovered()
+      held.release()
+      return held.leadership?.wasAbandoned
+    }
+    assert.equal(await next(false), false)
+    const failedTakeover = await holdStoppedSite(directory, site)
+    failedTakeover.release()
+    assert.equal([await next(false), await next(true), await next(false)], [true, true, false])
+  },
+)
+
+t(
+  '[FAILOVER-12] rotate, recover and restore are refused while a leader runs, and a standby waits',
+  async (ctx) => {
+    const { directory, backup } = await ledSite(ctx)
     const held = await holdSiteAsDaemon(daemonOptions(directory))
-    await (await held.openStore()).close()
-    if (isRecovered) held.markRecovered()
-    held.release()
-    return held.leadership?.wasAbandoned
-  }
-  assert.equal(await next(false), false)
-  const failedTakeover = await holdStoppedSite(directory, site)
-  failedTakeover.release()
-  assert.equal([await next(false), await next(true), await next(false)], [true, true, false])
-})
+    ctx.after(() => held.release())
+    const refusal = / leads .*\. Stop the standby first, then /
+    const rootKey = { path: join(directory, 'keys/root.key') }
+    const stop = new AbortController()
+    const off = { directory, config: readConfig(join(directory, 'gridnode.toml')), log }
+    await Promise.all([
+      assert.rejects(rotate({ directory }), refusal),
+      assert.rejects(recover({ directory }), refusal),
+      assert.rejects(restore({ directory, backup, rootKey, replace: true }), refusal),
+      assert.rejects(holdSiteAsDaemon(off), refusal),
+      assert.rejects(
+        holdSiteAsDaemon({
+          ...daemonOptions(directory),
+          signal: stop.signal,
+          onStandby: () => stop.abort(new Error('stopped')),
+        }),
+        /stopped/,
+      ),
+    ])
+    assert.equal(readStandby(directory)?.counter, 1)
+    assert.equal(readLeader(directory)?.generation, held.leadership?.generation)
+  },
+)
 
-t('[FAILOVER-12] repairs refuse a running leader; a standby waits', async (ctx) => {
-  const { directory, backup } = await ledSite(ctx)
-  const held = await holdSiteAsDaemon(daemonOptions(directory))
-  ctx.after(() => held.release())
-  const refusal = / leads .*\. Stop the standby first, then /
-  const rootKey = { path: join(directory, 'keys/root.key') }
-  const stop = new AbortController()
-  const off = { directory, config: readConfig(join(directory, 'gridnode.toml')), log }
-  await Promise.all([
-    assert.rejects(rotate({ directory }), refusal),
-    assert.rejects(recover({ directory }), refusal),
-    assert.rejects(restore({ directory, backup, rootKey, replace: true }), refusal),
-    assert.rejects(holdSiteAsDaemon(off), refusal),
-    assert.rejects(
-      holdSiteAsDaemon({
-        ...daemonOptions(directory),
-        signal: stop.signal,
-        onStandby: () => stop.abort(new Error('stopped')),
-      }),
-      /stopped/,
-    ),
-  ])
-  assert.equal(readStandby(directory)?.counter, 1)
-  assert.equal(readLeader(directory)?.generation, held.leadership?.generation)
-})
+t(
+  '[FAILOVER-12] a missing leader token is not recreated at startup, and restore repairs the directory',
+  async (ctx) => {
+    const { directory, backup } = await ledSite(ctx)
+    const leader = join(directory, 'leader')
+    rmSync(join(leader, readdirSync(leader)[0]!))
+    await assert.rejects(lead(ctx, directory), /leader\/ has no token/)
+    renameSync(leader, join(ctx.tmp(), 'leader'))
+    await assert.rejects(holdSiteAsDaemon(daemonOptions(directory)), /leader\/ has no token/)
+    await restore({ directory, backup, replace: true })
+    assert.equal(databases(directory), ['db', 'db.commits'])
+    assert.equal((await rotate({ directory })).epoch, 2)
+  },
+)
 
-t('[FAILOVER-12] no second token is created, and a restore repairs the directory', async (ctx) => {
-  const { directory, backup } = await ledSite(ctx)
-  const leader = join(directory, 'leader')
-  rmSync(join(leader, readdirSync(leader)[0]!))
-  await assert.rejects(lead(ctx, directory), /leader\/ has no token/)
-  renameSync(leader, join(ctx.tmp(), 'leader'))
-  await assert.rejects(holdSiteAsDaemon(daemonOptions(directory)), /leader\/ has no token/)
-  await restore({ directory, backup, replace: true })
-  assert.equal(databases(directory), ['db', 'db.commits'])
-  assert.equal((await rotate({ directory })).epoch, 2)
-})
-
-t('a backup is plain, and a restore keeps the token and its generations', async (ctx) => {
-  const { directory, backup } = await ledSite(ctx)
-  assert.equal(
-    [databases(backup), existsSync(join(backup, 'leader'))],
-    [['db', 'db.commits'], false],
-  )
-  await assert.rejects(openStore(join(backup, 'db')), /ledger recover/)
-  await assert.rejects(restore({ directory, backup }), /is not older than the backup/)
-  const snapshot = join(ctx.tmp(), 'snapshot')
-  cpSync(directory, snapshot, { recursive: true })
-  writeFileSync(join(directory, 'db.1/CURRENT'), 'damaged')
-  const { replaced = '' } = await restore({ directory, backup: snapshot })
-  assert.equal(databases(replaced), ['db.1'])
-  const token = readLeader(directory)
-  assert.equal([token?.generation, token?.database, token?.holder], [3, 3, 'free'])
-  assert.equal((await rotate({ directory })).epoch, 2)
-})
+t(
+  'a backup has no failover state, and restore keeps the leader token and its generation count',
+  async (ctx) => {
+    const { directory, backup } = await ledSite(ctx)
+    assert.equal(
+      [databases(backup), existsSync(join(backup, 'leader'))],
+      [['db', 'db.commits'], false],
+    )
+    await assert.rejects(openStore(join(backup, 'db')), /ledger recover/)
+    await assert.rejects(restore({ directory, backup }), /is not older than the backup/)
+    const snapshot = join(ctx.tmp(), 'snapshot')
+    cpSync(directory, snapshot, { recursive: true })
+    writeFileSync(join(directory, 'db.1/CURRENT'), 'damaged')
+    const { replaced = '' } = await restore({ directory, backup: snapshot })
+    assert.equal(databases(replaced), ['db.1'])
+    const token = readLeader(directory)
+    assert.equal([token?.generation, token?.database, token?.holder], [3, 3, 'free'])
+    assert.equal((await rotate({ directory })).epoch, 2)
+  },
+)

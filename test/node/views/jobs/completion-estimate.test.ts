@@ -129,46 +129,50 @@ t('samples tasks evenly, regardless of gaps in their numbers', () => {
   assert.equal([many.length, many[1], many.at(-1)], [2_000, 50, 99_950])
 })
 
-t('estimates the cost from the same tasks as the time, using only the records', () => {
-  const id = 'aaaabbbbcccc' as JobId
-  const runs = runsOf({ tasks: 20, slots: 1, ms: () => minute })
-  const homeTasks = new Map(
-    runs.map(({ startedMs, endedMs }, task) => [
-      taskKey(id, task),
-      {
-        job: id,
-        task,
-        state: 'done',
-        report: { started_ms: startedMs, ended_ms: endedMs },
-      },
-    ]),
-  )
-  const tables = new Map<string, Map<string, unknown>>([
-    ['homeTasks', homeTasks],
-    ['jobNotes', new Map([[id, { document: { tasks: '0-39' } }]])],
-  ]) as Tables
-  const job = {
-    id,
-    total: 40,
-    done: 20,
-    failed: 0,
-    cancelled: 0,
-    spent: 5_000_000n,
-    state: { kind: 'open' },
-  } as Job
-  assert.equal(estimateCompletion(tables, job, 20 * minute), {
-    endsAboutEpochMs: 40 * minute,
-    costsAbout: '10000000',
-  })
-  assert.equal(
-    estimateCompletion(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute),
-    {},
-  )
-  tables.get('homeTasks')!.clear()
-  const endAt = (nowMs: number): unknown => estimateCompletion(tables, job, nowMs).endsAboutEpochMs
-  assert.equal(
-    [endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)],
-    [40 * minute, undefined],
-    'open pages poll every second, but tasks are read only every 10 s',
-  )
-})
+t(
+  "estimates a job's end time and cost from its finished tasks, and caches the estimate briefly",
+  () => {
+    const id = 'aaaabbbbcccc' as JobId
+    const runs = runsOf({ tasks: 20, slots: 1, ms: () => minute })
+    const homeTasks = new Map(
+      runs.map(({ startedMs, endedMs }, task) => [
+        taskKey(id, task),
+        {
+          job: id,
+          task,
+          state: 'done',
+          report: { started_ms: startedMs, ended_ms: endedMs },
+        },
+      ]),
+    )
+    const tables = new Map<string, Map<string, unknown>>([
+      ['homeTasks', homeTasks],
+      ['jobNotes', new Map([[id, { document: { tasks: '0-39' } }]])],
+    ]) as Tables
+    const job = {
+      id,
+      total: 40,
+      done: 20,
+      failed: 0,
+      cancelled: 0,
+      spent: 5_000_000n,
+      state: { kind: 'open' },
+    } as Job
+    assert.equal(estimateCompletion(tables, job, 20 * minute), {
+      endsAboutEpochMs: 40 * minute,
+      costsAbout: '10000000',
+    })
+    assert.equal(
+      estimateCompletion(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute),
+      {},
+    )
+    tables.get('homeTasks')!.clear()
+    const endAt = (nowMs: number): unknown =>
+      estimateCompletion(tables, job, nowMs).endsAboutEpochMs
+    assert.equal(
+      [endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)],
+      [40 * minute, undefined],
+      'open pages poll every second, but tasks are read only every 10 s',
+    )
+  },
+)

@@ -35,31 +35,34 @@ function crowded(): Site {
   return home!
 }
 
-t('the batch listing returns all jobs, without blocking other requests', async () => {
-  const { tables } = crowded()
-  const asked = { jobs: undefined, state: 'open', user: undefined } as const
-  const parts: Uint8Array[] = []
-  let turns = 0
-  for await (const part of batchText(
-    { tables, self: { site: 'a.example' as never } },
-    { ...asked, limit: 10_000 },
-    'unrestricted',
-  )) {
-    parts.push(part)
-    if (part.length > 2) setImmediate(() => turns++)
-  }
-  const rows = JSON.parse(Buffer.concat(parts).toString()) as BatchRow[]
-  assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
-  assert.equal([parts.filter(({ length }) => length > 2).length, turns], [8, 7])
-  const noJobs = { ...asked, limit: 9, user: 'nobody' }
-  for await (const none of batchText(
-    { tables, self: { site: 'a.example' as never } },
-    noJobs,
-    'unrestricted',
-  )) {
-    assert.equal(JSON.parse(String(none)), [])
-  }
-})
+t(
+  'the listing for batch commands returns all jobs in parts, without blocking other requests',
+  async () => {
+    const { tables } = crowded()
+    const asked = { jobs: undefined, state: 'open', user: undefined } as const
+    const parts: Uint8Array[] = []
+    let turns = 0
+    for await (const part of batchText(
+      { tables, self: { site: 'a.example' as never } },
+      { ...asked, limit: 10_000 },
+      'unrestricted',
+    )) {
+      parts.push(part)
+      if (part.length > 2) setImmediate(() => turns++)
+    }
+    const rows = JSON.parse(Buffer.concat(parts).toString()) as BatchRow[]
+    assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
+    assert.equal([parts.filter(({ length }) => length > 2).length, turns], [8, 7])
+    const noJobs = { ...asked, limit: 9, user: 'nobody' }
+    for await (const none of batchText(
+      { tables, self: { site: 'a.example' as never } },
+      noJobs,
+      'unrestricted',
+    )) {
+      assert.equal(JSON.parse(String(none)), [])
+    }
+  },
+)
 
 t('all matching jobs are found, however many newer jobs exist', async () => {
   const home = crowded()
@@ -88,7 +91,7 @@ t('a page of jobs is stable while 1,500 newer jobs arrive', () => {
   assert.equal(jobsPage(tables, asked).newer, 0)
 })
 
-t('displayed jobs keep their positions while they change', () => {
+t('a refresh keeps the displayed jobs in their order, and flags the page if it is outdated', () => {
   const { tables } = crowded()
   const asked = { kind: undefined, key: undefined, like: 'align', skip: 0, limit: 3 }
   const rows = jobsPage(tables, asked).rows.map(({ job }) => job)

@@ -9,7 +9,7 @@ import { assert, suite } from '../../../harness.ts'
 import { federation, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('job view')
+const t = suite('job details')
 
 t('a large job shows its failed and running tasks, and any requested ones', () => {
   const [world, home] = federation(2)
@@ -71,7 +71,7 @@ t('a job that waits for its scheduled start shows that time', () => {
   )
 })
 
-t('other policies are listed if they would have selected differently', () => {
+t('alternative placement policies are listed only if they would have selected other bids', () => {
   const bid = (host: string, slots: number, taskCap: bigint, seconds: number, awarded: number) => ({
     kind: 'bid',
     bid: { host, slots, queue_slots: 0 },

@@ -14,7 +14,7 @@ import { assert, suite, type Context } from '../../../harness.ts'
 import { commit, federation, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('shared listing')
+const t = suite('job listing cache shared by users')
 const keyOf = (user: number): string => String(user + 1).repeat(64)
 const idOf = (at: number): string => at.toString(16).padStart(12, '0')
 const readerOf = (user: number) =>
@@ -62,20 +62,23 @@ function busySite(ctx: Context, jobs: number) {
 const names = (rows: readonly BatchRow[], ...jobs: number[]) =>
   jobs.map((at) => rows.find(({ job }) => job === idOf(at))?.name)
 
-t('each user gets the rows of an unshared listing, and no private field of others', async (ctx) => {
-  const { list, current } = busySite(ctx, 1_200)
-  for (const user of [0, 1, 2, 3]) {
-    const rows = await list(readerOf(user))
-    assert.equal(rows, await current(readerOf(user)))
-    assert.equal(
-      [rows.length, rows.filter(({ seenAt }) => seenAt).length],
-      [1_201, user < 3 ? 400 : 0],
-    )
-  }
-})
+t(
+  'each user gets the same rows as without the cache, and no private fields of other users',
+  async (ctx) => {
+    const { list, current } = busySite(ctx, 1_200)
+    for (const user of [0, 1, 2, 3]) {
+      const rows = await list(readerOf(user))
+      assert.equal(rows, await current(readerOf(user)))
+      assert.equal(
+        [rows.length, rows.filter(({ seenAt }) => seenAt).length],
+        [1_201, user < 3 ? 400 : 0],
+      )
+    }
+  },
+)
 
 t(
-  "a user's own jobs are current, and those of others are renewed after two seconds",
+  "a user's own jobs are always current, and other users' jobs are refreshed after two seconds",
   async (ctx) => {
     const { put, remove, list, pass } = busySite(ctx, 1_200)
     const [name] = names(await list(readerOf(2)), 0)
@@ -101,7 +104,7 @@ t(
   },
 )
 
-t('a listing that is limited or hides other users bypasses the shared listing', async (ctx) => {
+t('a listing that has a row limit or hides other users bypasses the cache', async (ctx) => {
   const { list, current } = busySite(ctx, 1_200)
   await list(readerOf(0))
   for (const limit of [10, 1_201, 1_202]) {
@@ -110,7 +113,7 @@ t('a listing that is limited or hides other users bypasses the shared listing', 
   assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
 })
 
-t('a key that is added during a listing neither hides nor repeats jobs', async (ctx) => {
+t("adding a user's key during a listing neither hides nor repeats jobs", async (ctx) => {
   const { write, list } = busySite(ctx, 1_200)
   const addKey = (user: number): void =>
     write([{ table: 'keys', key: keyOf(user), value: { user: 'user0', state: 'good' } }])

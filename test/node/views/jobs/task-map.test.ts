@@ -9,7 +9,7 @@ import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('task map')
+const t = suite("map of a job's task states")
 const id = 'aaaabbbbcccc' as JobId
 /** Ordered from worst to best. */
 const states = ['failed', 'cancelled', 'running', 'returning', 'queued', 'waiting', 'done'] as const

@@ -7,7 +7,7 @@ import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('task pages')
+const t = suite("pagination of a job's tasks")
 const job = { id: '3f2a91c0b7d4' } as Job
 
 /** Creates 50,000 tasks, of which every 1,000th has failed. */

@@ -27,7 +27,7 @@ import {
   type TestSite,
 } from '../ledger/sites.ts'
 
-const t = suite('private documents')
+const t = suite('audit of private documents')
 
 const salt = '11'.repeat(16)
 const report = (task: number, core_s: number) =>
@@ -60,14 +60,14 @@ function world(tasks: string, meterCoreSeconds: number) {
   return { home, host, deal, tranche, meter }
 }
 
-t('a document of each kind opens its commitment', () => {
+t('tranche, meter and bid documents are matched to their hashes in the ledger', () => {
   const { host, home, deal, tranche, meter } = world('1-2', 1)
   const bid = { kind: 'bid', note: 'a bid\n' } as const
   tell(home, host, offerInput(host, deal.tariff, { bid: sha256Hex(bid.note) }))
   assert.equal(audited(host, [tranche, meter, bid]), { findings: [], opened: [true, true, true] })
 })
 
-t('a document without a matching commitment opens nothing', () => {
+t('a document with a different salt or content matches no hash in the ledger', () => {
   const { host, tranche, meter } = world('1-2', 1)
   const others = [
     { ...tranche, salt: '22'.repeat(16) },
@@ -77,7 +77,7 @@ t('a document without a matching commitment opens nothing', () => {
   assert.equal(audited(host, others), { findings: [], opened: [false, false, false] })
 })
 
-t('a document that contradicts its statement is reported', () => {
+t('a document that contradicts its ledger statement is reported', () => {
   const { host, tranche, meter } = world('1-3', 0)
   const entries = [...view(host).entries('ledgerEntries')].map(([, note]) => note)
   const at = (kind: string): number =>

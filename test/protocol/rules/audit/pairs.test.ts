@@ -37,7 +37,7 @@ import {
   type TestSite,
 } from '../ledger/sites.ts'
 
-const t = suite('audit of pairs')
+const t = suite('audit across site ledgers')
 
 function leaves(at: TestSite): string[] {
   return [...view(at).entries('ledgerEntries')].map(([, note]) => note)
@@ -102,7 +102,7 @@ t('disputed and claimed amounts are reported separately, and settled ones are no
   )
 })
 
-t('two logs are complete up to the earlier of the last entries each has from the other', () => {
+t('two ledgers count as complete up to the older of their latest statements to each other', () => {
   const deal = pair()
   const { home, host } = deal
   const credit = { kind: 'credit', limit: credits(1) } as const
@@ -172,7 +172,7 @@ t('an allocation that is overspent across several hosts is attributed to its gra
   )
 })
 
-t('a finding that follows from an earlier fault names the root cause', () => {
+t('an audit error caused by an earlier bad entry names that entry as its cause', () => {
   const deal = pair()
   const { home, host } = deal
   const { hold, usage } = claimed(deal, 1_000)
@@ -200,7 +200,7 @@ t('a finding that follows from an earlier fault names the root cause', () => {
   assert.equal(causes(missing)[0]?.[1], undefined)
 })
 
-t('a statement about a hold that a reconciliation has purged is reported', () => {
+t('a statement about a credit hold that a reconciliation has purged is reported', () => {
   const deal = pair()
   const { home, host } = deal
   const { hold, usage } = claimed(deal, 1_000)

@@ -36,7 +36,7 @@ import {
   type TestSite,
 } from '../ledger/sites.ts'
 
-const t = suite('audit')
+const t = suite('ledger audit by replay')
 
 function pair(): { home: TestSite; host: TestSite; deal: Deal } {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
@@ -71,7 +71,7 @@ function resigned(by: TestSite, note: string, change: object): string {
   return must(sealStatement(changed, by.signer.statement)).note
 }
 
-t('an honest log has no findings, and its summary matches its state', () => {
+t("an honest ledger passes, and the audit summary matches the ledger's state", () => {
   const { home, host, deal } = pair()
   const hold = tell(home, host, holdInput(deal, 1_000)).sid
   tell(host, home, heldInput(deal, hold))
@@ -103,7 +103,7 @@ t('an honest log has no findings, and its summary matches its state', () => {
   ])
 })
 
-t('a log with invalid opening entries is reported, and has no summary', () => {
+t('a ledger whose first entries are invalid is reported, and gets no audit summary', () => {
   const { home, host } = pair()
   const notes = leaves(home)
   const own = notes[1] as string
@@ -164,7 +164,7 @@ t('non-canonical encodings and statements of non-members are reported', () => {
   assert.equal(brief(replay.leaf(Uint8Array.of(0xff, 0xfe))), [[end, 'I11']])
 })
 
-t('an invalid statement is reported once, and its sequence continues', () => {
+t("an invalid statement is reported once, and its author's later statements still apply", () => {
   const { home, host, deal } = pair()
   const hold = tell(home, host, holdInput(deal, 1_000)).sid
   tell(host, home, heldInput(deal, hold))
@@ -178,7 +178,7 @@ t('an invalid statement is reported once, and its sequence continues', () => {
   assert.equal(summary?.limits.get('host.example>home.example'), 5n)
 })
 
-t('a creditor that exceeded its credit limit is detected in its own log', () => {
+t('a host that grants a credit hold above its credit limit is detected in its own ledger', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 1_000)
   const hold = tell(home, host, holdInput(deal, 900)).sid
@@ -229,7 +229,7 @@ t('logs of different federations or with conflicting public statements are repor
   )
 })
 
-t('accepted claims in opposite directions are reported as a net amount', () => {
+t('debts of two sites to each other are reported as one net amount', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   for (const [home, host, amount] of [
     [a, b, 900],
@@ -251,7 +251,7 @@ t('accepted claims in opposite directions are reported as a net amount', () => {
   )
 })
 
-t('a dangling reference is reported', () => {
+t('a reference to a statement that is not in the ledger is reported', () => {
   const { home, host, deal } = pair()
   say(home, offerInput(host, deal.tariff))
   const notes = leaves(home)

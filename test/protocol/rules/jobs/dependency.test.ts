@@ -8,7 +8,7 @@ import {
 } from '../../../../protocol/rules/jobs/dependency.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('dependencies')
+const t = suite('job dependencies')
 const id = 'abcdef012345'
 const tasks = [[1, 3]] as const
 const now = 1_000_000
@@ -37,40 +37,49 @@ const on = (kind: Dependency['kind'], delay_seconds = 0, job = id): Dependency =
 const ends = (how: 'done' | 'failed' | 'cancelled' | 'expired'): Parent =>
   parent({ end: { how, epochMs: now - 5_000 } })
 
-t("[JOB-8] each dependency type is evaluated by its parent's outcome", () => {
-  const [yes, never, waits] = ['1-3||', '|1-3|', '||']
-  const table: Readonly<Record<string, readonly string[]>> = {
-    //          open   done   failed cancelled expired unknown
-    after: [waits, yes, yes, yes, yes, never],
-    afterany: [waits, yes, yes, yes, yes, never],
-    afterok: [waits, yes, never, never, never, never],
-    afternotok: [waits, never, yes, yes, yes, never],
-    aftercorr: [waits, never, never, never, never, never],
-  }
-  for (const [kind, row] of Object.entries(table)) {
-    const parents = [
-      parent(),
-      ends('done'),
-      ends('failed'),
-      ends('cancelled'),
-      ends('expired'),
-      undefined,
-    ]
-    const found = parents.map((one) =>
-      stand([on(kind as Dependency['kind'])], one ? { [id]: one } : {}),
-    )
-    assert.equal(found, row, kind)
-  }
-  assert.equal(stand([on('after')], { [id]: parent({ begunEpochMs: now }) }), yes)
-  assert.equal(stand([on('singleton', 0, '')], {}), yes)
-  assert.equal(stand([on('singleton', 0, '')], {}, 0, id), waits)
-})
+t(
+  "[JOB-8] each dependency type is met, pending or unsatisfiable by the parent job's outcome",
+  () => {
+    const [yes, never, waits] = ['1-3||', '|1-3|', '||']
+    const table: Readonly<Record<string, readonly string[]>> = {
+      //          open   done   failed cancelled expired unknown
+      after: [waits, yes, yes, yes, yes, never],
+      afterany: [waits, yes, yes, yes, yes, never],
+      afterok: [waits, yes, never, never, never, never],
+      afternotok: [waits, never, yes, yes, yes, never],
+      aftercorr: [waits, never, never, never, never, never],
+    }
+    for (const [kind, row] of Object.entries(table)) {
+      const parents = [
+        parent(),
+        ends('done'),
+        ends('failed'),
+        ends('cancelled'),
+        ends('expired'),
+        undefined,
+      ]
+      const found = parents.map((one) =>
+        stand([on(kind as Dependency['kind'])], one ? { [id]: one } : {}),
+      )
+      assert.equal(found, row, kind)
+    }
+    assert.equal(stand([on('after')], { [id]: parent({ begunEpochMs: now }) }), yes)
+    assert.equal(stand([on('singleton', 0, '')], {}), yes)
+    assert.equal(stand([on('singleton', 0, '')], {}, 0, id), waits)
+  },
+)
 
-t("[JOB-8] a delay counts from the parent's end or start, and reports when it expires", () => {
-  assert.equal(stand([on('afterany', 4)], { [id]: ends('failed') }), '1-3||')
-  assert.equal(stand([on('afterok', 6)], { [id]: ends('done') }), `||${now + 1_000}`)
-  assert.equal(stand([on('after', 6)], { [id]: parent({ begunEpochMs: now }) }), `||${now + 6_000}`)
-})
+t(
+  "[JOB-8] a dependency delay runs from the parent's end or start, and its expiry is reported",
+  () => {
+    assert.equal(stand([on('afterany', 4)], { [id]: ends('failed') }), '1-3||')
+    assert.equal(stand([on('afterok', 6)], { [id]: ends('done') }), `||${now + 1_000}`)
+    assert.equal(
+      stand([on('after', 6)], { [id]: parent({ begunEpochMs: now }) }),
+      `||${now + 6_000}`,
+    )
+  },
+)
 
 t('[JOB-8] aftercorr is evaluated for each task', () => {
   const task = (number: number): 'done' | 'over' | 'open' =>

@@ -25,7 +25,7 @@ import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patt
 import { ownersResults } from '../../../../protocol/rules/jobs/results.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('file attributes')
+const t = suite('file times and symbolic links')
 
 const file = (path: string, text: string, modifiedEpochUs: number): ManifestFile => ({
   path,
@@ -53,21 +53,24 @@ function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
   return [assert.accepted(read), attributes!.bytes]
 }
 
-t('[STAGE-9] times and links are sent as an extra file, which counts toward the size', () => {
-  const [plain, content] = packed(tree)
-  assert.equal(
-    plain.files.map(({ path }) => path),
-    [attributesName, 'lib/a', 'lib64/a', 'z'],
-  )
-  assert.equal(packedSizeOf(tree), sizeOf(plain))
-  assert.equal(applyAttributes(plain, content), tree)
-  assert.equal(
-    withoutLinkCopies(tree).files.map(({ path }) => path),
-    ['lib/a', 'z'],
-  )
-})
+t(
+  '[STAGE-9] times and links are sent as an extra file, which counts toward the transfer size',
+  () => {
+    const [plain, content] = packed(tree)
+    assert.equal(
+      plain.files.map(({ path }) => path),
+      [attributesName, 'lib/a', 'lib64/a', 'z'],
+    )
+    assert.equal(packedSizeOf(tree), sizeOf(plain))
+    assert.equal(applyAttributes(plain, content), tree)
+    assert.equal(
+      withoutLinkCopies(tree).files.map(({ path }) => path),
+      ['lib/a', 'z'],
+    )
+  },
+)
 
-t('[STAGE-9] attributes that a released host returns with other files are ignored', () => {
+t('[STAGE-9] stored times and links are ignored if malformed or if the files have changed', () => {
   const [, content] = packed(tree)
   const changed = { ...tree, files: [...tree.files.slice(0, 2), file('z', '3', 5)] }
   assert.equal(applyAttributes(packed(changed)[0], content), withoutAttributes(changed))
@@ -86,7 +89,7 @@ t('future file times are moved into the past, and all times keep their order', (
   )
 })
 
-t('a link resolves only if its target cannot leave the tree', () => {
+t('a link resolves only if its target cannot leave the transferred directory', () => {
   const targets = ['c', './c/', '../c', '..', '../..', '/a', 'c/../../..', 'c/..']
   assert.equal(
     targets.map((target) => linkDestination({ path: 'a/b', target })),

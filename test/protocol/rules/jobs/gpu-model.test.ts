@@ -8,7 +8,7 @@ import {
 } from '../../../../protocol/rules/jobs/requirements.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('GPU models')
+const t = suite('GPU model matching')
 
 function siteWith(...models: string[]): Attributes {
   return Object.fromEntries(gpuModelAttributes(models).map(({ name, value }) => [name, value]))
@@ -19,7 +19,7 @@ function fits(requirement: string, site: Attributes): boolean | string {
   return met.ok ? met.value : met.refusal.reason
 }
 
-t('a job fits if its model is among those of the site, ignoring case', () => {
+t('a job matches a site that has the requested GPU model, ignoring case', () => {
   const site = siteWith('nvidia_a100_80gb', 'v100')
   const results = ['A100', 'v100', 'a10'].map((model) => fits(withGpuModel(undefined, model), site))
   assert.equal(results, [true, true, false])
@@ -29,13 +29,13 @@ t('a job fits if its model is among those of the site, ignoring case', () => {
   assert.equal(valuesNamed('gpu_model == "a10"', site), 'gpu_model = nvidia_a100_80gb or v100')
 })
 
-t('a model that the host would not request from its scheduler does not fit a mixed site', () => {
+t('a gpu_model test that the scheduler would not enforce matches no site with mixed models', () => {
   const requirement = 'gpu_model == "a100" && cores_total > 1'
   assert.equal(fits(requirement, siteWith('a100', 'v100')), 'missing')
   assert.equal(fits(requirement, siteWith('a100')), true)
 })
 
-t('a single model is published in the released format, and a long list is truncated', () => {
+t('a site publishes one model as gpu_model, and many as a truncated gpu_models list', () => {
   assert.equal(siteWith('a100'), { gpu_model: 'a100' })
   const many = Array.from({ length: 40 }, (_, at) => `model_${100 + at}`)
   assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })

@@ -11,10 +11,10 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { at, hours } from './week.ts'
 
-const t = suite('hours')
+const t = suite('weekly time windows')
 const utc: Zone = { offsetMinutes: 0 }
 
-t("[QUEUE-5] hours can span midnight and the weekend, and use the site's local time", () => {
+t("[QUEUE-5] a window can span midnight and the weekend, and uses the site's local time", () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')
   const waits = (day: number, hour: number, offsetMinutes = 0): number =>
     (opensAt(night, at(day, hour), { offsetMinutes }) - at(day, hour)) / 3_600_000
@@ -36,7 +36,7 @@ t("[QUEUE-5] hours can span midnight and the weekend, and use the site's local t
   }
 })
 
-t('adjacent spans close at the end of the last span', () => {
+t('adjacent windows merge, and close at the end of the last one', () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')
   assert.equal(closesAt(night, at(0, 18), utc), at(1, 8))
   assert.equal(closesAt(night, at(1, 7, 59), utc), at(1, 8))
@@ -47,7 +47,7 @@ t('adjacent spans close at the end of the last span', () => {
   assert.equal(closesAt([], at(2, 5), utc), undefined)
 })
 
-t('short times and lists of days are normalized to the format of released versions', () => {
+t('times such as 8:00 and lists of days are normalized to the format of released versions', () => {
   const texts = (text: string): string[] =>
     assert.accepted(parseHoursParts(text)).map((part) => part.text)
   assert.equal(texts('Mon-Fri 8:00-18:00'), ['mon-fri 08:00-18:00'])
@@ -60,7 +60,7 @@ t('short times and lists of days are normalized to the format of released versio
   }
 })
 
-t('[PRICE-8] hours follow local time across both daylight saving transitions', () => {
+t('[PRICE-8] windows stay in local time across both daylight saving transitions', () => {
   const [stepMs, dayMs] = [30 * 60_000, 86_400_000]
   const changeMs = at(6, 1)
   for (const [before, after] of [

@@ -11,7 +11,7 @@ import { manifestOf, type Manifest } from '../../../../protocol/rules/jobs/manif
 import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('inherited inputs')
+const t = suite('files inherited from parent jobs')
 
 type Tree = Readonly<Record<string, string>>
 
@@ -78,7 +78,7 @@ function laid(sent: Tree, from: readonly TaskFiles[]): { manifest: Manifest; pas
 const files = (sent: Tree, from: readonly TaskFiles[]): Tree => shown(laid(sent, from).manifest)
 const beside = ({ job }: TaskFiles): string => `gridnode-${Number.parseInt(job, 16)}`
 
-t('[INHERIT-1] new, changed and deleted files are inherited, also through a chain', () => {
+t('[INHERIT-1] file creations, changes and deletions are inherited, also along a job chain', () => {
   const sent = { code: 'x', old: 'o', log: '1' }
   const a = ran(sent, [], (at) => {
     at['made'] = 'by a'
@@ -114,21 +114,24 @@ t('[INHERIT-1] a file that matches no output pattern is not treated as deleted',
   assert.equal(files(sent, [legacy]), { in: 'x', mine: 'z', out: 'made' })
 })
 
-t('[INHERIT-2] the newer version wins across two branches, in either order', () => {
-  const sent = { f: '0' }
-  const a = ran(sent, [], (at) => void (at['f'] = '1'))
-  const changed = ran(sent, [a], (at) => void (at['f'] = '2'))
-  const on = ran(sent, [changed], (at) => void (at['g'] = 'on'))
-  const beside = ran(sent, [a], (at) => void (at['h'] = 'beside'))
-  for (const from of [
-    [on, beside],
-    [beside, on],
-  ]) {
-    assert.equal(files(sent, from), { f: '2', g: 'on', h: 'beside' })
-  }
-})
+t(
+  '[INHERIT-2] of two parent jobs, the one with the newer file version wins, in either order',
+  () => {
+    const sent = { f: '0' }
+    const a = ran(sent, [], (at) => void (at['f'] = '1'))
+    const changed = ran(sent, [a], (at) => void (at['f'] = '2'))
+    const on = ran(sent, [changed], (at) => void (at['g'] = 'on'))
+    const beside = ran(sent, [a], (at) => void (at['h'] = 'beside'))
+    for (const from of [
+      [on, beside],
+      [beside, on],
+    ]) {
+      assert.equal(files(sent, from), { f: '2', g: 'on', h: 'beside' })
+    }
+  },
+)
 
-t('[INHERIT-2] in a conflict the first change wins, and a resubmitted edit overrides it', () => {
+t("[INHERIT-2] in a conflict the submitted edit wins, or else the first parent's change", () => {
   const sent = { f: '0' }
   const [a, b] = ['a', 'b'].map((name) => ran(sent, [], (at) => void (at['f'] = name)))
   assert.equal(files(sent, [a!, b!]), { f: 'a', [`f.${beside(b!)}`]: 'b' })
@@ -142,7 +145,7 @@ t('[INHERIT-2] in a conflict the first change wins, and a resubmitted edit overr
   assert.equal(files(sent, tasks), { f: '1', [`f.${beside(a!)}`]: '2', [`f.${beside(a!)}-2`]: '3' })
 })
 
-t('[INHERIT-2] of many conflicting task versions, the first 16 are kept beside the file', () => {
+t('[INHERIT-2] if many tasks write one file, only 16 conflicting copies are kept, renamed', () => {
   const first = ran({}, [], (at) => void (at['f'] = '1'))
   const tasks = Array.from({ length: 40 }, (_, at) => ({
     ...first,

@@ -21,7 +21,7 @@ import {
 } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('job')
+const t = suite('signed job description')
 
 const key = keyPairFromSeed(sha256('ada'))
 const owner: Signer = { name: userSignerName('ada'), key }
@@ -75,7 +75,7 @@ function refusedAs(note: string, reason: JobRefusal['reason']): string {
 const many = <T>(count: number, of: (at: number) => T): T[] =>
   Array.from({ length: count }, (_, at) => of(at))
 
-t('a signed job decodes with its id, its sid and its tasks', () => {
+t('decoding a signed job yields its job id, its full hash and its tasks', () => {
   const document: JobDocument = { ...good, tasks: '1-16,20', array: 1 }
   const { note, sid } = signJob(document, owner)
   const job = assert.accepted(readJob(note))
@@ -352,7 +352,7 @@ t('[JOB-1] a job with a missing or unknown field is rejected', () => {
   assert.match(detail, 'more: unknown key')
 })
 
-t('[JOB-1] a job must be canonical, have the right kind, and have one signature', () => {
+t('[JOB-1] a job is rejected unless it is canonically encoded, of kind job and signed once', () => {
   const { note } = signJob(good, owner)
   const line = note.slice(note.indexOf('— '))
   const body = note.slice(note.indexOf('{'), note.indexOf('\n\n'))
@@ -381,7 +381,7 @@ function noteOfBytes(bytes: number, change: Readonly<Record<string, unknown>> = 
   return note
 }
 
-t('[JOB-2] a note is limited to the maximum length of a string in a message', () => {
+t('[JOB-2] a signed job larger than 1 MiB is rejected', () => {
   assert.equal(jobNoteBytesMax, limits.jsonStringBytes)
   assert.accepted(readJob(noteOfBytes(jobNoteBytesMax)))
   const detail = refusedAs(noteOfBytes(jobNoteBytesMax + 1), 'too_large')
@@ -389,7 +389,7 @@ t('[JOB-2] a note is limited to the maximum length of a string in a message', ()
   assert.match(detail, 'send data as input files')
 })
 
-t('[JOB-2] the length counts bytes, not characters', () => {
+t('[JOB-2] the size limit of a signed job is in bytes, not characters', () => {
   const note = noteWith({ script: 'é'.repeat(jobNoteBytesMax / 2) })
   assert.ok(note.length < jobNoteBytesMax)
   assert.refused(readJob(note), 'too_large')
@@ -412,7 +412,7 @@ t("[JOB-3] a job must be signed by the key that it names, under its user's name"
   }
 })
 
-t('[JOB-4] tasks are 1 to 100,000 numbers below 10^9 as canonical ranges', () => {
+t('[JOB-4] a task list must have 1 to 100,000 indexes below 10^9, as canonical ranges', () => {
   const cases: readonly (readonly [string, number])[] = [
     ['0', 1],
     ['7', 1],
@@ -456,7 +456,7 @@ t('[JOB-4] only an array has more than one task', () => {
   for (const array of [0, 1]) assert.accepted(readJob(noteWith({ tasks: '5', array })))
 })
 
-t('[JOB-5] a variable can be set only once', () => {
+t('[JOB-5] a job that sets an environment variable twice is rejected', () => {
   const twice = [
     { name: 'A', value: '1' },
     { name: 'B', value: '2' },
@@ -494,7 +494,7 @@ t('if several refusal reasons apply, the first in order of precedence is reporte
   }
 })
 
-t('the document of a decoded job round-trips', () => {
+t('a job description is unchanged by encoding and decoding', () => {
   const { document } = assert.accepted(readJob(noteWith({})))
   assert.equal(document, good)
   assert.equal(assert.accepted(shaped(jobDocumentShape, unshape(document))), good)

@@ -22,7 +22,7 @@ import {
 } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('rules/stage')
+const t = suite('file manifests for staging')
 
 const hashA = sha256Hex('a')
 const hashB = sha256Hex('b')
@@ -58,7 +58,7 @@ function unpackWhole(manifest: Manifest): Manifest {
   return assert.accepted(unpackManifest(root, Buffer.concat(pieces)))
 }
 
-t('a tree round-trips through its chunks and has one hash [STAGE-1]', () => {
+t('a directory manifest round-trips through its chunks and has one hash [STAGE-1]', () => {
   const found = {
     files: [
       file('b/c', 5, [hashB]),
@@ -97,7 +97,7 @@ t('a tree round-trips through its chunks and has one hash [STAGE-1]', () => {
   assert.equal(unpackWhole(empty), empty)
 })
 
-t('the hash of a known tree is stable', () => {
+t('the hash of a known directory manifest is stable', () => {
   const files = [file('a', 1, [hashA])]
   const manifest = assert.accepted(manifestOf({ files, directories: ['d'] }))
   const packed = assert.accepted(packTree(manifest))
@@ -244,7 +244,7 @@ t('input that is not a canonical manifest is rejected [STAGE-1]', () => {
   assert.refused(unpackManifest(root, notText), 'malformed')
 })
 
-t('a root that is malformed or whose size does not match its chunks is rejected', () => {
+t("a manifest's chunk index is rejected if malformed or if its size does not match", () => {
   const root = (value: Value): Outcome<unknown, StageRefusal> =>
     unpackRoot(new TextEncoder().encode(encode(value)))
   const kind = 'gridnode/v1/tree'
@@ -257,7 +257,7 @@ t('a root that is malformed or whose size does not match its chunks is rejected'
   assert.refused(unpackRoot(new Uint8Array(limits.chunkBytes + 1)), 'too_many')
 })
 
-t('comparePaths is a total order in which a path is followed by its descendants', () => {
+t("comparePaths is a total order that sorts a directory's contents directly after it", () => {
   const names = ['a', 'a/a', 'a/b', 'a/b/c', 'a-b', 'a b', 'aa', 'b', '!', 'ä', '😀']
   for (const left of names) {
     for (const right of names) {

@@ -11,7 +11,7 @@ import {
 } from '../../../../protocol/rules/jobs/needs.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('job needs')
+const t = suite('resource requests against site limits')
 
 const site: SiteResources = {
   coresTotal: 64,
@@ -32,13 +32,13 @@ function lack(job: ResourceRequest, has: SiteResources = site): string {
   return outcome.ok ? 'fits' : outcome.refusal.reason
 }
 
-t('an ordinary job has no additional needs', () => {
+t('a single-node job with only cores and memory needs no special site capability', () => {
   assert.equal(needsOf(small), undefined)
   assert.equal(needsOf({ ...small, chunks: [{ ...chunk, nodes: 1 }] }), undefined)
   assert.equal(lack(small), 'fits')
 })
 
-t('[NEED-1] [NEED-2] per-node resources must fit one node, and the total the site', () => {
+t('[NEED-1] [NEED-2] per-node resources must fit one node, and the total must fit the site', () => {
   assert.equal(lack({ ...small, cores: 17 }), 'cores')
   assert.equal(lack({ ...small, memory_mib: 1_025 }), 'memory')
   assert.equal(lack({ ...small, cores: 17, memory_mib: 1_025 }), 'cores')
@@ -48,7 +48,7 @@ t('[NEED-1] [NEED-2] per-node resources must fit one node, and the total the sit
   assert.equal(lack({ cores: 80, memory_mib: 80, chunks: [{ ...chunk, nodes: 10 }] }), 'cores')
 })
 
-t('[NEED-3] a capability that the scheduler lacks is refused, regardless of resources', () => {
+t('[NEED-3] a job that needs a capability the scheduler lacks is refused, even if it fits', () => {
   const none = { ...site, abilities: [] }
   for (const more of [
     { gpus: 1 },
@@ -79,7 +79,7 @@ t("[NEED-7] a job's resources must equal the sum of its chunks", () => {
   assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job requests')
 })
 
-t('[NEED-8] a task cannot combine the limits of different queues or nodes', () => {
+t("[NEED-8] a task's cores, memory and walltime must all fit the same queue or node type", () => {
   const largest = [
     { cores: 16, memory_mib: 512, walltime_seconds: 3_600 },
     { cores: 4, memory_mib: 1_024, walltime_seconds: 3_600 },

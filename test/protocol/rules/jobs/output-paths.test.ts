@@ -8,7 +8,7 @@ import {
 } from '../../../../protocol/rules/jobs/output-paths.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('output files')
+const t = suite('stdout and stderr file names')
 const id = '69452066502612'
 
 function factsOf(dialect: StreamFacts['dialect'], more: Partial<StreamFacts>): StreamFacts {
@@ -46,7 +46,7 @@ t('default file names follow the convention of each scheduler', () => {
   assert.equal(paths('lsf'), { out: '7/stdout', error: '7/stderr' })
 })
 
-t('Slurm patterns support a width, and both streams share a file unless two are given', () => {
+t('Slurm patterns support zero padding, and both streams share a file unless two are given', () => {
   assert.equal(
     paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
     `logs/count-0007-${id}.alice.b.example.%`,
@@ -87,7 +87,7 @@ t('the patterns of LSF, Grid Engine, PBS and Torque are expanded', () => {
   assert.equal(paths('pbs', { out: 'a$PBS_JOBIDx', array: false }).out, `a${id}x`)
 })
 
-t('a directory gets the default file name, and no path escapes the job directory', () => {
+t('a path to a directory gets the default file name, and no path escapes the job directory', () => {
   assert.equal(paths('grid_engine', { out: 'logs/', array: false }).out, `logs/count.o${id}`)
   assert.equal(
     paths('grid_engine', { out: 'logs', array: false }, ['logs']).out,

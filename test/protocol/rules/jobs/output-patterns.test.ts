@@ -13,7 +13,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('rules/stage-outputs')
+const t = suite('output file patterns')
 
 function parsed(...texts: string[]): readonly OutputPattern[] {
   return assert.accepted(parseOutputPatterns(texts))
@@ -73,7 +73,7 @@ t('patterns that are not valid relative paths are rejected', () => {
   )
 })
 
-t('a traversal prunes directories in which nothing can match', () => {
+t('the search for outputs skips directories in which nothing can match', () => {
   const patterns = parsed('a/b/*.txt', 'c/')
   const down = (...names: string[]): boolean =>
     canPrune(names.reduce((at, name) => enterName(patterns, at, name), matchAtRoot(patterns)))

@@ -21,7 +21,7 @@ import {
 import { compileRequirement } from '../../../../protocol/rules/jobs/requirements.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('platforms')
+const t = suite('platform requirements of jobs')
 const none: Platform = { cpuFeatures: [], programs: [], modules: [], shellModules: [] }
 const listOf = (names: readonly string[], separators = '.') =>
   moduleListOf(
@@ -29,33 +29,36 @@ const listOf = (names: readonly string[], separators = '.') =>
     { separators, loaded: [] },
   ).modules
 
-t('[PLATFORM-1] the term is true, keeps the GPU model last, and survives an alteration', () => {
-  const needs = { ...none, libc: '2.28', cpuFeatures: ['avx2|sve'], modules: ['gcc/9', 'R'] }
-  for (const own of [undefined, 'arch == "a" || true']) {
-    const plain = withPlatform(own, needs)!
-    const compiled = compileRequirement(plain)
-    assert.equal(compiled.ok && compiled.value({}), { ok: true, value: true })
-    assert.equal(withoutPlatform(plain), own ?? '')
-    const text = withGpuModel(plain, 'a100')
-    assert.equal(platformOf(text), { ...needs, arch: undefined, distribution: undefined })
+t(
+  '[PLATFORM-1] the platform clause evaluates to true, precedes the GPU model, and survives edits',
+  () => {
+    const needs = { ...none, libc: '2.28', cpuFeatures: ['avx2|sve'], modules: ['gcc/9', 'R'] }
+    for (const own of [undefined, 'arch == "a" || true']) {
+      const plain = withPlatform(own, needs)!
+      const compiled = compileRequirement(plain)
+      assert.equal(compiled.ok && compiled.value({}), { ok: true, value: true })
+      assert.equal(withoutPlatform(plain), own ?? '')
+      const text = withGpuModel(plain, 'a100')
+      assert.equal(platformOf(text), { ...needs, arch: undefined, distribution: undefined })
+      assert.equal(
+        [requiredGpuModel(text), withoutPlatform(text)],
+        ['a100', withGpuModel(own, 'a100')],
+      )
+      assert.equal(keepingPlatform(withoutPlatform(text), text), text)
+      assert.equal(keepingPlatform('', text), '')
+    }
+    assert.equal(withPlatform(undefined, none), undefined)
+    const many = Array.from({ length: 500 }, (_, at) => `dependency/${at}`)
+    const long = withPlatform(undefined, { ...needs, shellModules: many })!
+    assert.ok(compileRequirement(long).ok)
     assert.equal(
-      [requiredGpuModel(text), withoutPlatform(text)],
-      ['a100', withGpuModel(own, 'a100')],
+      [platformOf(long)!.modules, platformOf(long)!.shellModules.at(-1)],
+      [needs.modules, many.at(-1)],
     )
-    assert.equal(keepingPlatform(withoutPlatform(text), text), text)
-    assert.equal(keepingPlatform('', text), '')
-  }
-  assert.equal(withPlatform(undefined, none), undefined)
-  const many = Array.from({ length: 500 }, (_, at) => `dependency/${at}`)
-  const long = withPlatform(undefined, { ...needs, shellModules: many })!
-  assert.ok(compileRequirement(long).ok)
-  assert.equal(
-    [platformOf(long)!.modules, platformOf(long)!.shellModules.at(-1)],
-    [needs.modules, many.at(-1)],
-  )
-})
+  },
+)
 
-t('[PLATFORM-3] module names match by level and by version prefix', () => {
+t('[PLATFORM-3] module names match by leading path components and by version prefix', () => {
   const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'gcc-tools/2', 'R/4.3-foss', 'x/13']
   const found = (separators: string, wanted: string): string =>
     wanted
@@ -68,13 +71,16 @@ t('[PLATFORM-3] module names match by level and by version prefix', () => {
   assert.equal(found('.-', 'R/4.3 gcc-tools gcc/2'), 'R/4.3 gcc-tools')
 })
 
-t('[PLATFORM-3] a list of 5,000 modules is exact, and a longer one is truncated', () => {
-  const names = Array.from({ length: 10_000 }, (_, at) => `tool${at % 777}/${at}.0-foss-2023a`)
-  const modules = listOf(names.filter((_, at) => at % 2 === 0))
-  assert.ok(names.every((name, at) => !missingModule(modules, [name]) === (at % 2 === 0)))
-  const long = names.map((name) => ({ name: name.padEnd(199, 'x') }))
-  assert.equal(moduleListOf(long, modules).omitted, 5_500)
-})
+t(
+  "[PLATFORM-3] a site's list of 5,000 modules matches exactly; an oversized list is truncated",
+  () => {
+    const names = Array.from({ length: 10_000 }, (_, at) => `tool${at % 777}/${at}.0-foss-2023a`)
+    const modules = listOf(names.filter((_, at) => at % 2 === 0))
+    assert.ok(names.every((name, at) => !missingModule(modules, [name]) === (at % 2 === 0)))
+    const long = names.map((name) => ({ name: name.padEnd(199, 'x') }))
+    assert.equal(moduleListOf(long, modules).omitted, 5_500)
+  },
+)
 
 t('[PLATFORM-5] a mismatch names what the site has and what the job needs', () => {
   const attributes = {
@@ -116,13 +122,13 @@ t('[PLATFORM-5] a mismatch names what the site has and what the job needs', () =
   }
 })
 
-t('[PLATFORM-4] only the features that an expression certainly needs reach the scheduler', () => {
+t('[PLATFORM-4] a CPU feature under OR or NOT is not requested from the scheduler', () => {
   assert.equal(requiredCpuFeatures('"avx2" in cpu_features && arch != "x"'), ['avx2'])
   assert.equal(requiredCpuFeatures('"avx2" in cpu_features || arch == "x"'), [])
   assert.equal(requiredCpuFeatures('!("avx2" in cpu_features)'), [])
 })
 
-t('[PLATFORM-2] the rebuilds of RHEL are one distribution', () => {
+t('[PLATFORM-2] os-release maps to a distribution name, and Rocky Linux maps to RHEL', () => {
   const releases = [
     'ID="rocky"\nVERSION_ID="8.9"',
     'VERSION_ID=12\nID=debian',

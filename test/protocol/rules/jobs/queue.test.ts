@@ -13,7 +13,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { at, hours } from './week.ts'
 
-const t = suite('queues')
+const t = suite('queues of the home site')
 
 const open: QueueRule = {
   name: 'normal',
@@ -80,7 +80,7 @@ t("[QUEUE-3] [QUEUE-4] a job beyond the queue's size or job count limit is rejec
   assert.equal(reason(rules({ jobsPerUser: 2 }), {}, { all: { jobs: 9, tasks: 0 } }), 'normal')
 })
 
-t('[QUEUE-5] free capacity follows from the limits, and a full queue states the reason', () => {
+t('[QUEUE-5] task limits determine how many tasks may start, and a full queue states why', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>
     queueHeadroom(
       rules(),
@@ -106,7 +106,7 @@ t('[QUEUE-5] free capacity follows from the limits, and a full queue states the 
 
 const points = (...asked: Parameters<typeof pointParts>): number => pointsOf(pointParts(...asked))
 
-t('[QUEUE-6] priority adds points for queue, owner, age and job, and subtracts usage', () => {
+t('[QUEUE-6] job priority sums the queue, owner, age and job points, minus past usage', () => {
   const by = { ...rules({}), owners: new Map([['ada', 50]]) }
   const job = { user: 'ada', submittedEpochMs: 0, priority: 1_024, usedPermille: 0 }
   assert.equal(points(by, open, job, 0), 150)
@@ -121,7 +121,7 @@ t('[QUEUE-6] priority adds points for queue, owner, age and job, and subtracts u
   assert.equal(points(by, open, { ...job, user: 'bob' }, 0), 100)
 })
 
-t('past usage halves with each half-life', () => {
+t('fair-share usage halves with each half-life', () => {
   const used = { coreSeconds: 1_000, atEpochMs: 0 }
   assert.equal(decayedUsage(used, 0, 10), 1_000)
   assert.equal(decayedUsage(used, 10_000, 10), 500)

@@ -7,9 +7,9 @@ import {
 } from '../../../../protocol/rules/jobs/redirections.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('redirections')
+const t = suite('output redirections in job scripts')
 
-t('[INHERIT-7] a file counts as appended to only if the script names it for appending', () => {
+t('[INHERIT-7] a file is classified as appended to only if >> or tee -a names it', () => {
   for (const [script, path, expected] of [
     ['echo x >>t.csv', 'run/t.csv', 'append'],
     ['echo x 2>> "$PWD/logs/a b"', 'logs/a b', 'append'],
@@ -32,18 +32,21 @@ t('[INHERIT-7] a file counts as appended to only if the script names it for appe
   }
 })
 
-t('[INHERIT-7] the redirections of helper scripts count like those of the job script', () => {
-  const value = encodeRedirections([
-    'out=t.csv\n[ -f $out ] || echo id >$out\necho x >>"$out"',
-    'echo x >>"$1"; echo y >>/data/log-$(date +%F).txt; echo z >table',
-  ])!
-  const environment = [{ name: redirectionsVariable, value }]
-  const found = redirectionsOf({ script: './a; echo 1 >>table', args: ['argument'], environment })
-  assert.equal(['t.csv', 'data/log-1.txt', 'table', 'argument'].map(found), [
-    'header',
-    'append',
-    'overwrite',
-    undefined,
-  ])
-  assert.equal(encodeRedirections(['echo z >table']), undefined)
-})
+t(
+  '[INHERIT-7] redirections in helper scripts are detected along with those of the job script',
+  () => {
+    const value = encodeRedirections([
+      'out=t.csv\n[ -f $out ] || echo id >$out\necho x >>"$out"',
+      'echo x >>"$1"; echo y >>/data/log-$(date +%F).txt; echo z >table',
+    ])!
+    const environment = [{ name: redirectionsVariable, value }]
+    const found = redirectionsOf({ script: './a; echo 1 >>table', args: ['argument'], environment })
+    assert.equal(['t.csv', 'data/log-1.txt', 'table', 'argument'].map(found), [
+      'header',
+      'append',
+      'overwrite',
+      undefined,
+    ])
+    assert.equal(encodeRedirections(['echo z >table']), undefined)
+  },
+)

@@ -12,7 +12,7 @@ import {
 } from '../../../../protocol/rules/jobs/request.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('requests')
+const t = suite('signed job control requests')
 const key = keyPairFromSeed(new Uint8Array(32).fill(7))
 const other = keyPairFromSeed(new Uint8Array(32).fill(8))
 const [home, via, third] = ['a.example', 'c.example', 'b.example'] as SiteName[]
@@ -37,7 +37,7 @@ const sign = (body: JobRequest, by = key): string =>
 const read = (note: string, change: Partial<Parameters<typeof readRequest>[1]> = {}) =>
   readRequest(note, { site: home!, from: via!, nowMs, ...change })
 
-t('[ASK-1] a request is accepted only at its home and from the site that it names', () => {
+t("[ASK-1] a request is accepted only at the job's home, from the forwarding site it names", () => {
   const body = request({ tasks: '1-3', change: { walltime_seconds: 60 } })
   assert.equal(assert.accepted(read(sign(body))), body)
   assert.refused(read(sign(request()), { from: third! }), 'not_here')

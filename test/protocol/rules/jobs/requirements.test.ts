@@ -13,7 +13,7 @@ import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const requirements = suite('requirements')
+const requirements = suite('requirement expressions')
 
 const site: Attributes = {
   site: 'a.example',
@@ -109,7 +109,7 @@ requirements('expressions support maps of numbers, lists and GLUE 2 names', () =
   assert.refused(missing(attributes), 'missing')
 })
 
-requirements('a rank is an integer', () => {
+requirements('a rank expression must evaluate to an integer', () => {
   const rank = (text: string): bigint => assert.accepted(assert.accepted(compileRank(text))(site))
   assert.equal(rank('speed_permille - rate_core_hour / 100'), 1_300n)
   assert.equal(rank('software["gcc"] >= "12" ? 10 : 0'), 10n)
@@ -140,7 +140,7 @@ requirements('[REQ-2] a syntax error reports its position', () => {
 })
 
 requirements(
-  '[REQ-3] constructs that could hang, drift or differ between machines are rejected',
+  '[REQ-3] constructs that could hang or give machine-dependent results are rejected',
   () => {
     for (const text of [
       'os.matches("(a+)+$")',
@@ -201,7 +201,7 @@ requirements('the result is unknown if a site does not publish a required attrib
   assert.refused(wrong({ cores_total: 2 ** 60 }), 'missing')
 })
 
-requirements('arithmetic with an undefined result is unknown', () => {
+requirements('division by zero and integer overflow make the result unknown', () => {
   for (const text of ['cores_total / 0 > 1', '9223372036854775807 + cores_total > 0']) {
     assert.refused(assert.accepted(compileRequirement(text))(site), 'undefined')
   }
@@ -321,20 +321,23 @@ requirements('any character is accepted, and the compiler never throws', () => {
   assert.refused(compileRequirement(String.raw`os == "\ud83d\ude00"`), 'syntax')
 })
 
-requirements('GLUE 2 values are aliases of native values when used with GLUE 2 names', () => {
-  const glue = { ...site, scheduler: 'grid-engine' }
-  for (const text of [
-    'platform == "amd64"',
-    'platform == "x86_64"',
-    '"amd64" == platform',
-    'platform in ["amd64"]',
-    '!(platform != "amd64")',
-    'product_name == "sungridengine"',
-    'arch != "amd64"',
-  ])
-    assert.equal(meets(text, glue), true, text)
-  assert.equal(meets('product_name == "toString"'), false)
-})
+requirements(
+  'GLUE 2 values such as amd64 match native values only in attributes with GLUE 2 names',
+  () => {
+    const glue = { ...site, scheduler: 'grid-engine' }
+    for (const text of [
+      'platform == "amd64"',
+      'platform == "x86_64"',
+      '"amd64" == platform',
+      'platform in ["amd64"]',
+      '!(platform != "amd64")',
+      'product_name == "sungridengine"',
+      'arch != "amd64"',
+    ])
+      assert.equal(meets(text, glue), true, text)
+    assert.equal(meets('product_name == "toString"'), false)
+  },
+)
 
 /** A fully parenthesized expression, and its value according to JavaScript. */
 interface Random<Value> {

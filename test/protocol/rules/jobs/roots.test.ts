@@ -9,7 +9,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { layerAt, withRoots } from './roots-sample.ts'
 
-const t = suite('roots')
+const t = suite('job paths outside the submission directory')
 const { seen_at: seenAt, roots } = withRoots
 const original = (path: string) => ({ in_place: [{ path, kind: 'directory' as const }] })
 
@@ -17,7 +17,7 @@ function errorOf(change: Partial<Roots>, place = 'home'): string | undefined {
   return rootsError({ seen_at: seenAt, roots: { ...roots, ...change }, place })
 }
 
-t('[ROOT-2] accepts valid roots, and rejects them where a job cannot have any', () => {
+t('[ROOT-2] valid paths are accepted, except in job types that cannot use them', () => {
   assert.equal(
     [errorOf({}, 'anywhere'), errorOf(original('/lustre/ada/big'))],
     [undefined, undefined],
@@ -30,7 +30,7 @@ t('[ROOT-2] accepts valid roots, and rejects them where a job cannot have any', 
   assert.equal(errorOf(original('/big'), 'anywhere'), 'in_place requires the place home')
 })
 
-t('[ROOT-2] rejects a malformed, reserved or system path in every list', () => {
+t('[ROOT-2] a malformed, reserved or system path is rejected in every path field', () => {
   const paths = [
     '',
     '/',
@@ -62,7 +62,7 @@ t('[ROOT-2] rejects a malformed, reserved or system path in every list', () => {
   }
 })
 
-t('[ROOT-2] rejects roots that overlap', () => {
+t('[ROOT-2] duplicate, nested or overlong paths are rejected', () => {
   const misplaced = 'a root is below a file or a link, or a link is inside a root'
   const long = Array.from({ length: 100 }, (_, at) => layerAt(`/${at}/${'x'.repeat(200)}`))
   const cases: readonly (readonly [Partial<Roots>, string])[] = [
@@ -82,7 +82,7 @@ t('[ROOT-2] rejects roots that overlap', () => {
   for (const [change, error] of cases) assert.equal(errorOf(change), error)
 })
 
-t('mount points and hidden entries of the home directory are not results', () => {
+t('mount points and hidden entries of the home directory are not collected as results', () => {
   const home = '.gridnode-roots/home/ada'
   const discarded = [
     `${home}/run`,
@@ -109,7 +109,7 @@ t('mount points and hidden entries of the home directory are not results', () =>
   assert.equal(isDiscarded('/home/ada/.work', roots, 'a'), false)
 })
 
-t('[INHERIT-7] files move to where another job sees their absolute paths', () => {
+t('[INHERIT-7] inherited files keep their absolute paths in a job with another directory', () => {
   const fileAt = (path: string) => ({ path, executable: 0 as const, sizeBytes: 0, chunks: [] })
   const tree = {
     files: ['a', '.gridnode-roots/lustre/ada/b', '.gridnode-roots/other/c'].map(fileAt),

@@ -28,7 +28,7 @@ import {
   type World,
 } from '../../machine/pair.ts'
 
-const t = suite('run')
+const t = suite('task outcomes and metering')
 
 const tree = 'ab'.repeat(32)
 const states = ['queued', 'running', 'collecting', 'ended'] as const
@@ -67,7 +67,7 @@ function* ends(): Iterable<TaskReport> {
   }
 }
 
-t('[RUN-1] a report with a state such as unknown or gone is rejected', () => {
+t('[RUN-1] a task report with a state such as unknown or gone is rejected', () => {
   for (const state of states) {
     for (const how of ways) assert.accepted(shaped(taskReportShape, report({ state, how })))
   }
@@ -80,7 +80,7 @@ t('[RUN-1] a report with a state such as unknown or gone is rejected', () => {
   assert.accepted(shaped(taskReportShape, { ...unstartedTask, task: 7 }))
 })
 
-t('the fields of a report are bounded', () => {
+t('a task report with an out-of-range or oversized field is rejected', () => {
   const wrong: readonly Partial<Record<keyof TaskReport, unknown>>[] = [
     { task: -1 },
     { task: 0.5 },
@@ -253,7 +253,7 @@ t('[RUN-4] no usage is metered if the clock moved backward', () => {
   assert.equal(usage, { core_s: 0, gib_s: 0 })
 })
 
-t('[RUN-4] a host claims tasks that ran to an end, and never lost or refused tasks', () => {
+t('[RUN-4] a host charges for tasks that ran and ended, never for lost or refused tasks', () => {
   for (const state of states) {
     for (const how of ways) {
       for (const started_ms of [0, 1_000]) {

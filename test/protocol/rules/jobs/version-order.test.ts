@@ -4,7 +4,7 @@ import { compareVersions } from '../../../../protocol/rules/jobs/platform/versio
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('version order')
+const t = suite('ordering of software versions')
 
 t('real-world versions sort in the expected order', () => {
   for (const row of [

@@ -42,7 +42,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('crossing statements: regression cases')
+const t = suite('ledger statements crossing in transit: regressions')
 
 function deal(): Deal {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
@@ -83,21 +83,24 @@ function offered({ home, host }: Deal, from: TestSite): StatementInput {
   }
 }
 
-t('a final usage equal to the accepted amount ends the hold, in either order of arrival', () => {
-  const at = deal()
-  const hold = heldOf(at)
-  const part = tell(at.host, at.home, usageInput(at, hold, { amount: 555, core_s: 2 }))
-  const accept = say(at.home, acceptInput(at, hold, { usage: part.sid, amount: 555 }))
-  const final = say(at.host, usageInput(at, hold, { amount: 555, core_s: 2, final: 1 }))
-  must(hear(at.host, at.home, accept.note))
-  must(hear(at.home, at.host, final.note))
-  assert.equal(stateAt(at.home, at), stateAt(at.host, at))
-  for (const each of [at.home, at.host]) {
-    assert.equal(view(each).get('ledgerHolds', hold)?.state, 'done')
-  }
-})
+t(
+  'a final usage equal to the accepted amount closes the credit hold, in either arrival order',
+  () => {
+    const at = deal()
+    const hold = heldOf(at)
+    const part = tell(at.host, at.home, usageInput(at, hold, { amount: 555, core_s: 2 }))
+    const accept = say(at.home, acceptInput(at, hold, { usage: part.sid, amount: 555 }))
+    const final = say(at.host, usageInput(at, hold, { amount: 555, core_s: 2, final: 1 }))
+    must(hear(at.host, at.home, accept.note))
+    must(hear(at.home, at.host, final.note))
+    assert.equal(stateAt(at.home, at), stateAt(at.host, at))
+    for (const each of [at.home, at.host]) {
+      assert.equal(view(each).get('ledgerHolds', hold)?.state, 'done')
+    }
+  },
+)
 
-t('an author retains a payment proposal that the addressee may have agreed to', () => {
+t("a site retains its payment proposal while the peer's agreement may be in transit", () => {
   const { home, host } = deal()
   const pay = (): StatementInput => ({
     kind: 'settle',
@@ -136,46 +139,49 @@ t('an author retains a payment proposal that the addressee may have agreed to', 
   assert.refused(trySay(home, pay()), 'too_much')
 })
 
-t('sums that a peer drives to the limit neither stop a daemon nor make ledgers diverge', () => {
-  const at = deal()
-  const { home, host } = at
-  const hold = heldOf(at)
-  const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
-  tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 833, final: 1 }))
-  const gift = (to: TestSite): StatementInput => ({
-    kind: 'settle',
-    to: to.name,
-    at: start,
-    side: 'forgive',
-    amount: credits(microcreditsMax),
-    reference: 'all',
-  })
-  tell(home, host, gift(host))
-  assert.equal(exposure(view(host), host.name, home.name), microcreditsMax)
-  assert.equal(balanceOf(view(home), home.name, host.name), -microcreditsMax)
-  // Both directions at once, where each site's own log permits the statement.
-  const offer = tell(home, host, {
-    kind: 'settle',
-    to: host.name,
-    at: start,
-    side: 'offer',
-    amount: credits(microcreditsMax),
-    payer: 'author',
-    reference: 'all',
-  })
-  const agree = say(host, {
-    kind: 'settle',
-    to: home.name,
-    at: start,
-    side: 'agree',
-    settle: offer.sid,
-  })
-  must(hear(home, host, agree.note))
-  assert.refused(trySay(host, gift(home)), 'too_much')
-  assert.equal(stateAt(home, at), stateAt(host, at))
-})
+t(
+  'balances that a peer drives to the maximum neither crash a daemon nor make ledgers diverge',
+  () => {
+    const at = deal()
+    const { home, host } = at
+    const hold = heldOf(at)
+    const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
+    tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 833, final: 1 }))
+    const gift = (to: TestSite): StatementInput => ({
+      kind: 'settle',
+      to: to.name,
+      at: start,
+      side: 'forgive',
+      amount: credits(microcreditsMax),
+      reference: 'all',
+    })
+    tell(home, host, gift(host))
+    assert.equal(exposure(view(host), host.name, home.name), microcreditsMax)
+    assert.equal(balanceOf(view(home), home.name, host.name), -microcreditsMax)
+    // Both directions at once, where each site's own log permits the statement.
+    const offer = tell(home, host, {
+      kind: 'settle',
+      to: host.name,
+      at: start,
+      side: 'offer',
+      amount: credits(microcreditsMax),
+      payer: 'author',
+      reference: 'all',
+    })
+    const agree = say(host, {
+      kind: 'settle',
+      to: home.name,
+      at: start,
+      side: 'agree',
+      settle: offer.sid,
+    })
+    must(hear(home, host, agree.note))
+    assert.refused(trySay(host, gift(home)), 'too_much')
+    assert.equal(stateAt(home, at), stateAt(host, at))
+  },
+)
 
-t('a proposal about a hold that ended before a reconciliation cannot be agreed to', () => {
+t('a reconciliation purges proposals about a closed credit hold, so agreeing to one fails', () => {
   const at = deal()
   const { home, host } = at
   const hold = heldOf(at)
@@ -207,7 +213,7 @@ t('a proposal about a hold that ended before a reconciliation cannot be agreed t
   )
 })
 
-t('a site agrees to no proposal about a finished hold, even before a reconciliation', () => {
+t('agreeing to a proposal about a closed credit hold fails even before a reconciliation', () => {
   const at = deal()
   const { home, host } = at
   const hold = heldOf(at)
@@ -242,7 +248,7 @@ t('a site agrees to no proposal about a finished hold, even before a reconciliat
   )
 })
 
-t('an agreement to an offer that many newer offers have replaced has no effect', () => {
+t('agreeing to a long-superseded reconciliation offer leaves both ledgers equal', () => {
   const at = deal()
   const { home, host } = at
   const first = tell(home, host, offered(at, home))
@@ -259,7 +265,7 @@ t('an agreement to an offer that many newer offers have replaced has no effect',
   assert.equal(stateAt(home, at), stateAt(host, at))
 })
 
-t('a restored site recovers its holds on an allocation before it learns of declines', () => {
+t('a restored site recovers credit holds that exceed an allocation until a decline arrives', () => {
   const sites = () =>
     federation('home.example', 'one.example', 'two.example') as [TestSite, TestSite, TestSite]
   const all = sites()
@@ -328,7 +334,7 @@ t('a restored site recovers its holds on an allocation before it learns of decli
   }
 })
 
-t('a contract is not agreed to if its home may have purged it', () => {
+t('a host cannot agree to a contract so old that the home may have purged it', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const tariff = tell(host, home, tariffInput({ task: 0, core: 1, gib: 0 })).sid
   const old = tell(home, host, offerInput(host, tariff)).sid

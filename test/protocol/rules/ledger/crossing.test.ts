@@ -33,7 +33,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('crossing statements')
+const t = suite('ledger statements crossing in transit')
 
 interface Pair {
   readonly a: TestSite
@@ -513,7 +513,7 @@ function drain(pair: Pair): void {
   }
 }
 
-t('each log accepts every statement that the other permits, and the ledgers converge', () => {
+t('each site accepts every statement that its peer may issue, and the ledgers converge', () => {
   always(
     fc.property(fc.nat(), (seed) => void walk(seed, 500)),
     {
@@ -523,7 +523,7 @@ t('each log accepts every statement that the other permits, and the ledgers conv
   )
 })
 
-t('the random walks issue every kind of statement', () => {
+t('the randomized test issues every kind of statement', () => {
   const said = new Map<string, number>()
   for (let seed = 1; seed <= 6; seed++) {
     for (const [kind, count] of walk(seed, 600).said) said.set(kind, (said.get(kind) ?? 0) + count)

@@ -23,7 +23,7 @@ import { entryKey, openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { federation, say, start, view, type TestSite } from './sites.ts'
 
-const t = suite('digests')
+const t = suite('daily digests of local usage')
 
 function recordOf(task: number): DigestRecord {
   return {
@@ -75,14 +75,14 @@ function audit(at: TestSite, documents: readonly DigestDocument[]): [number, str
   return [replay.summary()!.opened.size, findings]
 }
 
-t('a record has one canonical encoding', () => {
+t("a task's usage record has one canonical encoding", () => {
   const line = formatDigestRecord(recordOf(3))
   assert.equal(readDigestRecord(line), { ok: true, value: recordOf(3) })
   assert.refused(readDigestRecord(line.replace(',', ', ')), 'malformed')
   assert.refused(readDigestRecord(line.replace('"task":3', '"task":3,"x":1')), 'malformed')
 })
 
-t('the salt is derived only from the tranche and the task', () => {
+t("a usage record's salt is derived only from the tranche and the task", () => {
   const salts = [
     ['00', 1],
     ['00', 2],
@@ -94,7 +94,7 @@ t('the salt is derived only from the tranche and the task', () => {
   assert.equal(digestSalt('00'.repeat(16), 1), all[0])
 })
 
-t("any record of a day opens that day's digest", () => {
+t("any usage record of a day verifies against that day's digest", () => {
   const [at] = federation('home.example') as [TestSite]
   const day = dayOf(start)
   const { documents, root: said } = dayOfRecords(5, day)
@@ -104,7 +104,7 @@ t("any record of a day opens that day's digest", () => {
   assert.equal(audit(at, []), [0, []])
 })
 
-t('a record with a different day, count, position or content does not open the digest', () => {
+t('a usage record with the wrong day, count, position or content fails verification', () => {
   const [at] = federation('home.example') as [TestSite]
   const day = dayOf(start)
   const { documents, root: said } = dayOfRecords(5, day)

@@ -30,7 +30,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('resolution of holds')
+const t = suite('disputes and settlement of credit holds')
 
 interface Claimed {
   readonly deal: Deal
@@ -125,7 +125,7 @@ function end({ deal, hold }: Claimed): unknown[] {
   return here!.slice(0, 3)
 }
 
-t('a dispute accepts the uncontested amount', () => {
+t('disputing part of a charge accepts the uncontested amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   tell(home, host, disputed(all, 200_000))
@@ -135,7 +135,7 @@ t('a dispute accepts the uncontested amount', () => {
   assert.equal(end(all), ['done', 500_000n, 500_000n])
 })
 
-t('only the home can dispute, only a final usage, and at most the claimed amount', () => {
+t('only the home can dispute, only a final usage statement, and at most the charged amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(home, disputed(all, 500_001)), 'too_much')
@@ -147,7 +147,7 @@ t('only the home can dispute, only a final usage, and at most the claimed amount
   assert.refused(trySay(home, disputed(all, 1)), 'wrong_state')
 })
 
-t('an agreed proposal ends a hold at the agreed amount', () => {
+t('a settlement proposal that the peer agrees to closes the credit hold at that amount', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(host, resolved(all, home.name, 'offer', 500_001)), 'too_much')
@@ -159,27 +159,30 @@ t('an agreed proposal ends a hold at the agreed amount', () => {
   assert.refused(trySay(home, agreed(host.name, offer)), 'unknown_reference')
 })
 
-t('a hold cannot be resolved before its final usage, after its end, or by a third site', () => {
-  const [home, host, third] = federation('home.example', 'host.example', 'third.example')
-  const deal = dealOf(home!, host!, {})
-  const hold = tell(home!, host!, holdInput(deal, 1_000_000)).sid
-  const none: Claimed = { deal, third: third!, hold, usage: hashOf('-') }
-  tell(host!, home!, heldInput(deal, hold))
-  assert.refused(trySay(host!, resolved(none, home!.name, 'offer', 1)), 'wrong_state')
-  const all = claimed()
-  const other = resolved({ ...all, hold: hashOf('-') }, all.deal.host.name, 'offer', 1)
-  assert.refused(trySay(all.deal.home, other), 'unknown_reference')
-  assert.refused(
-    trySay(all.deal.home, resolved(all, all.third.name, 'offer', 1)),
-    'unknown_reference',
-  )
-  const { home: payer, host: payee } = all.deal
-  const accept = { usage: all.usage, amount: 500_000, final: 1 } as const
-  tell(payer, payee, acceptInput(all.deal, all.hold, accept))
-  assert.refused(trySay(payer, resolved(all, payee.name, 'offer', 1)), 'wrong_state')
-})
+t(
+  'a hold cannot be settled before its final usage, once it is closed, or with a third site',
+  () => {
+    const [home, host, third] = federation('home.example', 'host.example', 'third.example')
+    const deal = dealOf(home!, host!, {})
+    const hold = tell(home!, host!, holdInput(deal, 1_000_000)).sid
+    const none: Claimed = { deal, third: third!, hold, usage: hashOf('-') }
+    tell(host!, home!, heldInput(deal, hold))
+    assert.refused(trySay(host!, resolved(none, home!.name, 'offer', 1)), 'wrong_state')
+    const all = claimed()
+    const other = resolved({ ...all, hold: hashOf('-') }, all.deal.host.name, 'offer', 1)
+    assert.refused(trySay(all.deal.home, other), 'unknown_reference')
+    assert.refused(
+      trySay(all.deal.home, resolved(all, all.third.name, 'offer', 1)),
+      'unknown_reference',
+    )
+    const { home: payer, host: payee } = all.deal
+    const accept = { usage: all.usage, amount: 500_000, final: 1 } as const
+    tell(payer, payee, acceptInput(all.deal, all.hold, accept))
+    assert.refused(trySay(payer, resolved(all, payee.name, 'offer', 1)), 'wrong_state')
+  },
+)
 
-t('only the host can reduce its claim', () => {
+t('only the host can reduce the amount that it has charged', () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(home, resolved(all, host.name, 'forgive', 1)), 'wrong_state')
@@ -210,26 +213,32 @@ t("a ruling is valid only from the contract's arbiter, and only for its hold and
   assert.refused(trySay(nobody.deal.home, ruling(nobody, host.name, 1)), 'wrong_state')
 })
 
-t('[LEDGER-12] only the host invokes the clause, up to its share; it transfers no credit', () => {
-  const all = claimed()
-  const { home, host } = all.deal
-  assert.equal(clauseMax(view(host), view(host).get('ledgerHolds', all.hold)!), 400_000n)
-  assert.refused(trySay(host, clause(all, 400_001)), 'too_much')
-  assert.refused(trySay(host, clause(all, 1, { usage: hashOf('-') })), 'unknown_reference')
-  assert.refused(trySay(home, clause(all, 1, { to: host.name })), 'wrong_state')
-  tell(host, home, clause(all, 400_000))
-  assert.equal(end(all), ['held', 0n, 500_000n])
-  assert.equal(view(home).get('ledgerHolds', all.hold)!.clause, 400_000n)
-  const without = claimed({ auto_permille: 0 })
-  assert.refused(trySay(without.deal.host, clause(without, 1)), 'too_much')
-})
+t(
+  '[LEDGER-12] only the host can invoke the non-response clause, up to its cap; no credit moves',
+  () => {
+    const all = claimed()
+    const { home, host } = all.deal
+    assert.equal(clauseMax(view(host), view(host).get('ledgerHolds', all.hold)!), 400_000n)
+    assert.refused(trySay(host, clause(all, 400_001)), 'too_much')
+    assert.refused(trySay(host, clause(all, 1, { usage: hashOf('-') })), 'unknown_reference')
+    assert.refused(trySay(home, clause(all, 1, { to: host.name })), 'wrong_state')
+    tell(host, home, clause(all, 400_000))
+    assert.equal(end(all), ['held', 0n, 500_000n])
+    assert.equal(view(home).get('ledgerHolds', all.hold)!.clause, 400_000n)
+    const without = claimed({ auto_permille: 0 })
+    assert.refused(trySay(without.deal.host, clause(without, 1)), 'too_much')
+  },
+)
 
-t('[CLAUSE-1] evidence shows that the clause is due only if both times are known', () => {
-  const due = (existsBySeconds?: number, notBeforeSeconds?: number): boolean =>
-    clauseDue({ existsBySeconds, notBeforeSeconds, acceptSeconds: 100 })
-  assert.equal([due(), due(1), due(undefined, 1_000)], [false, false, false])
-  assert.equal([due(1_000, 1_099), due(1_000, 1_100), due(1_000, 900)], [false, true, false])
-})
+t(
+  '[CLAUSE-1] the non-response clause is due only if two timestamps prove the deadline passed',
+  () => {
+    const due = (existsBySeconds?: number, notBeforeSeconds?: number): boolean =>
+      clauseDue({ existsBySeconds, notBeforeSeconds, acceptSeconds: 100 })
+    assert.equal([due(), due(1), due(undefined, 1_000)], [false, false, false])
+    assert.equal([due(1_000, 1_099), due(1_000, 1_100), due(1_000, 900)], [false, true, false])
+  },
+)
 
 function granted(): { readonly deal: Deal; readonly grant: Sid } {
   const [home, host] = federation('home.example', 'host.example')
@@ -257,27 +266,30 @@ function granted(): { readonly deal: Deal; readonly grant: Sid } {
   return { deal, grant }
 }
 
-t('[LEDGER-11] a hold on an allocation is charged to the allocation, not to the account', () => {
-  const { deal, grant } = granted()
-  const { home, host } = deal
-  const asks = (amount: number, of: Sid = grant): StatementInput =>
-    holdInput(deal, amount, { grant: of })
-  assert.refused(trySay(home, asks(1_001)), 'over_grant')
-  assert.refused(trySay(home, asks(1, hashOf('-'))), 'unknown_reference')
-  const hold = tell(home, host, asks(900)).sid
-  assert.refused(trySay(home, asks(101)), 'over_grant')
-  tell(host, home, heldInput(deal, hold))
-  const claim = { amount: 556, core_s: 2, final: 1 } as const
-  const usage = tell(host, home, usageInput(deal, hold, { ...claim, amount: 555 })).sid
-  tell(home, host, acceptInput(deal, hold, { usage, amount: 555, final: 1 }))
-  for (const at of [home, host]) {
-    const { held, spent } = view(at).get('ledgerGrants', grant)!
-    assert.equal([held, spent], [0n, 555n])
-    const { posted, asked, claimed: open } = account(view(at), host.name, home.name)
-    assert.equal([posted, asked, open], [0n, 0n, 0n])
-  }
-  assert.ok(trySay(home, asks(445)).ok, 'the unspent amount is released')
-})
+t(
+  '[LEDGER-11] a hold on an allocation is charged to it, not to the balance between the sites',
+  () => {
+    const { deal, grant } = granted()
+    const { home, host } = deal
+    const asks = (amount: number, of: Sid = grant): StatementInput =>
+      holdInput(deal, amount, { grant: of })
+    assert.refused(trySay(home, asks(1_001)), 'over_grant')
+    assert.refused(trySay(home, asks(1, hashOf('-'))), 'unknown_reference')
+    const hold = tell(home, host, asks(900)).sid
+    assert.refused(trySay(home, asks(101)), 'over_grant')
+    tell(host, home, heldInput(deal, hold))
+    const claim = { amount: 556, core_s: 2, final: 1 } as const
+    const usage = tell(host, home, usageInput(deal, hold, { ...claim, amount: 555 })).sid
+    tell(home, host, acceptInput(deal, hold, { usage, amount: 555, final: 1 }))
+    for (const at of [home, host]) {
+      const { held, spent } = view(at).get('ledgerGrants', grant)!
+      assert.equal([held, spent], [0n, 555n])
+      const { posted, asked, claimed: open } = account(view(at), host.name, home.name)
+      assert.equal([posted, asked, open], [0n, 0n, 0n])
+    }
+    assert.ok(trySay(home, asks(445)).ok, 'the unspent amount is released')
+  },
+)
 
 /** Issues one statement of either site after the final usage, selected by a random number. */
 function wordFor(
@@ -319,52 +331,55 @@ function wordFor(
   }
 }
 
-t('statements that cross after the final usage lead to the same state in both logs', () => {
-  let done = 0
-  const step = fc.record({
-    what: fc.integer({ min: 0, max: 11 }),
-    amount: fc.oneof(fc.constantFrom(0, 100_000, 500_000), fc.integer({ min: 0, max: 500_000 })),
-  })
-  always(
-    fc.property(fc.array(step, { minLength: 4, maxLength: 24 }), (steps) => {
-      const all = claimed()
-      const { home, host } = all.deal
-      const links = new Map<TestSite, string[]>([
-        [home, []],
-        [host, []],
-      ])
-      const offers: Sid[] = []
-      const deliver = (to: TestSite): void => {
-        const from = to === home ? host : home
-        const note = links.get(from)!.shift()
-        // Each log must accept every statement that its author's log has accepted.
-        if (note !== undefined) must(hear(to, from, note))
-      }
-      for (const { what, amount } of steps) {
-        if (what > 9) {
-          deliver(what === 10 ? home : host)
-          continue
+t(
+  'statements that cross in transit after the final usage leave both ledgers in the same state',
+  () => {
+    let done = 0
+    const step = fc.record({
+      what: fc.integer({ min: 0, max: 11 }),
+      amount: fc.oneof(fc.constantFrom(0, 100_000, 500_000), fc.integer({ min: 0, max: 500_000 })),
+    })
+    always(
+      fc.property(fc.array(step, { minLength: 4, maxLength: 24 }), (steps) => {
+        const all = claimed()
+        const { home, host } = all.deal
+        const links = new Map<TestSite, string[]>([
+          [home, []],
+          [host, []],
+        ])
+        const offers: Sid[] = []
+        const deliver = (to: TestSite): void => {
+          const from = to === home ? host : home
+          const note = links.get(from)!.shift()
+          // Each log must accept every statement that its author's log has accepted.
+          if (note !== undefined) must(hear(to, from, note))
         }
-        const [from, input] = wordFor(all, offers, what, amount)
-        const said = trySay(from, input)
-        if (!said.ok) continue
-        links.get(from)!.push(said.value.note)
-        if (input.kind === 'resolve' && input.side === 'offer') offers.push(said.value.sid)
-      }
-      for (const to of [home, host]) for (let left = 30; left > 0; left--) deliver(to)
-      if (end(all)[0] === 'done') done++
-      for (const at of [home, host]) {
-        const { accepted, claimed: most, state } = view(at).get('ledgerHolds', all.hold)!
-        const { posted, held, claimed: open } = account(view(at), host.name, home.name)
-        assert.ok(accepted >= 0n && accepted <= most)
-        assert.equal(posted, accepted)
-        assert.equal(
-          [held, open],
-          state === 'done' ? [0n, 0n] : [1_000_000n - accepted, 500_000n - accepted],
-        )
-      }
-    }),
-    { numRuns: 60 },
-  )
-  assert.ok(done > 10, `${done} of 60 came to an end`)
-})
+        for (const { what, amount } of steps) {
+          if (what > 9) {
+            deliver(what === 10 ? home : host)
+            continue
+          }
+          const [from, input] = wordFor(all, offers, what, amount)
+          const said = trySay(from, input)
+          if (!said.ok) continue
+          links.get(from)!.push(said.value.note)
+          if (input.kind === 'resolve' && input.side === 'offer') offers.push(said.value.sid)
+        }
+        for (const to of [home, host]) for (let left = 30; left > 0; left--) deliver(to)
+        if (end(all)[0] === 'done') done++
+        for (const at of [home, host]) {
+          const { accepted, claimed: most, state } = view(at).get('ledgerHolds', all.hold)!
+          const { posted, held, claimed: open } = account(view(at), host.name, home.name)
+          assert.ok(accepted >= 0n && accepted <= most)
+          assert.equal(posted, accepted)
+          assert.equal(
+            [held, open],
+            state === 'done' ? [0n, 0n] : [1_000_000n - accepted, 500_000n - accepted],
+          )
+        }
+      }),
+      { numRuns: 60 },
+    )
+    assert.ok(done > 10, `${done} of 60 came to an end`)
+  },
+)

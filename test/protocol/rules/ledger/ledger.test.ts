@@ -91,35 +91,38 @@ function counters(at: TestSite, deal: Deal): unknown {
   return { balance: balanceOf(v, host, home), exposure: exposure(v, host, home), ...books }
 }
 
-t('both logs agree after a hold is requested, granted, claimed twice and accepted', () => {
-  const { home, host, deal } = pair()
-  const hold = heldHold(deal)
-  assert.equal(exposure(view(host), host.name, home.name), credits(1_000_000))
-  tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
-  const claim = { amount: 500_000, core_s: 1_800, final: 1 } as const
-  const last = tell(host, home, usageInput(deal, hold, claim))
-  assert.equal(exposure(view(host), host.name, home.name), credits(1_000_000))
-  tell(home, host, acceptInput(deal, hold, { usage: last.sid, amount: 500_000, final: 1 }))
-  for (const at of [home, host]) {
-    assert.equal(counters(at, deal), {
-      creditor: host.name,
-      debtor: home.name,
-      balance: 500_000n,
-      exposure: 500_000n,
-      posted: 500_000n,
-      asked: 0n,
-      held: 0n,
-      claimed: 0n,
-      settled: 0n,
-    })
-    assert.equal(balanceOf(view(at), home.name, host.name), credits(-500_000))
-    assert.equal(view(at).get('ledgerHolds', hold)?.state, 'done')
-  }
-  assert.equal(lastIssued(view(home), home.name, host.name), 3)
-  assert.equal(nextExpected(view(host), home.name, host.name), 4)
-})
+t(
+  'both ledgers agree after a credit hold is requested, granted, charged twice and accepted',
+  () => {
+    const { home, host, deal } = pair()
+    const hold = heldHold(deal)
+    assert.equal(exposure(view(host), host.name, home.name), credits(1_000_000))
+    tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
+    const claim = { amount: 500_000, core_s: 1_800, final: 1 } as const
+    const last = tell(host, home, usageInput(deal, hold, claim))
+    assert.equal(exposure(view(host), host.name, home.name), credits(1_000_000))
+    tell(home, host, acceptInput(deal, hold, { usage: last.sid, amount: 500_000, final: 1 }))
+    for (const at of [home, host]) {
+      assert.equal(counters(at, deal), {
+        creditor: host.name,
+        debtor: home.name,
+        balance: 500_000n,
+        exposure: 500_000n,
+        posted: 500_000n,
+        asked: 0n,
+        held: 0n,
+        claimed: 0n,
+        settled: 0n,
+      })
+      assert.equal(balanceOf(view(at), home.name, host.name), credits(-500_000))
+      assert.equal(view(at).get('ledgerHolds', hold)?.state, 'done')
+    }
+    assert.equal(lastIssued(view(home), home.name, host.name), 3)
+    assert.equal(nextExpected(view(host), home.name, host.name), 4)
+  },
+)
 
-t('a claim is accepted in part, then in full; the rest of the hold is released', () => {
+t('a charge is accepted in part, then in full; the rest of the credit hold is released', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const interim = tell(host, home, usageInput(deal, hold, { amount: 100_000, core_s: 360 }))
@@ -142,7 +145,7 @@ t('a claim is accepted in part, then in full; the rest of the hold is released',
   assert.equal(counters(home, deal), counters(host, deal))
 })
 
-t('a declined or voided hold leaves no exposure', () => {
+t('a declined or voided credit hold leaves nothing reserved or owed', () => {
   const { home, host, deal } = pair()
   const first = tell(home, host, holdInput(deal, 5)).sid
   assert.equal(view(host).get('ledgerAccounts', 'host.example>home.example')?.asked, credits(5))
@@ -155,25 +158,28 @@ t('a declined or voided hold leaves no exposure', () => {
   assert.equal(view(home).get('ledgerHolds', second)?.state, 'void')
 })
 
-t('a charge above the hold is capped at the hold', () => {
+t('a charge for usage above its credit hold is capped at the held amount', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal, 1_000)
   const usage = usageInput(deal, hold, { amount: 1_000, core_s: 3_600, final: 1 })
   assert.equal(tell(host, home, usage).statement.kind, 'usage')
 })
 
-t("a site's contract with itself is logged once, needs no limit, and creates no debt", () => {
-  const [home] = federation('home.example') as [TestSite]
-  const tariff = say(home, tariffInput({ task: 0, core: 1_000_000, gib: 0 })).sid
-  const contract = say(home, offerInput(home, tariff)).sid
-  say(home, { kind: 'contract', to: home.name, at: start, side: 'agree', contract })
-  const deal: Deal = { home, host: home, tariff, contract }
-  const hold = say(home, holdInput(deal, 1_000_000)).sid
-  say(home, heldInput(deal, hold))
-  const usage = say(home, usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 })).sid
-  say(home, acceptInput(deal, hold, { usage, amount: 277, final: 1 }))
-  assert.equal(balanceOf(view(home), home.name, home.name), credits(0))
-})
+t(
+  "a site's contract with itself is logged once, needs no credit limit, and creates no debt",
+  () => {
+    const [home] = federation('home.example') as [TestSite]
+    const tariff = say(home, tariffInput({ task: 0, core: 1_000_000, gib: 0 })).sid
+    const contract = say(home, offerInput(home, tariff)).sid
+    say(home, { kind: 'contract', to: home.name, at: start, side: 'agree', contract })
+    const deal: Deal = { home, host: home, tariff, contract }
+    const hold = say(home, holdInput(deal, 1_000_000)).sid
+    say(home, heldInput(deal, hold))
+    const usage = say(home, usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 })).sid
+    say(home, acceptInput(deal, hold, { usage, amount: 277, final: 1 }))
+    assert.equal(balanceOf(view(home), home.name, home.name), credits(0))
+  },
+)
 
 t('[LEDGER-1] malformed, unknown and oversized statements are rejected', () => {
   const { home, host } = pair()
@@ -269,14 +275,14 @@ t('[LEDGER-4] gaps, forks and decreasing timestamps in a sequence are rejected',
   assert.equal(after, credits(3))
 })
 
-t('a clock that was set back does not make the author look dishonest', () => {
+t('after a clock is set back, a new statement reuses the previous timestamp', () => {
   const { home, host } = pair()
   tell(home, host, { kind: 'credit', to: host.name, at: start + 1_000, limit: credits(1) })
   const later = tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
   assert.equal(later.statement.at, start + 1_000)
 })
 
-t('public statements of other sites may arrive in any order, but only one per number', () => {
+t('public statements may arrive in any order, but two with the same number are rejected', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const said = [1, 2, 3].map((core) => say(a, tariffInput({ task: 0, core, gib: 0 })))
   const [first, second, third] = said as [Said, Said, Said]
@@ -317,7 +323,7 @@ t('[LEDGER-5] a reference must resolve to a logged statement of the same pair of
   assert.refused(trySay(a, accept), 'unknown_reference')
 })
 
-t('an accept cannot refer to a usage older than the last accepted one', () => {
+t('an acceptance cannot refer to a usage statement older than the last accepted one', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
@@ -327,7 +333,7 @@ t('an accept cannot refer to a usage older than the last accepted one', () => {
   assert.refused(trySay(home, back), 'unknown_reference')
 })
 
-t('an accept is valid if it crosses a newer usage in transit', () => {
+t('an acceptance stays valid if it crosses a newer usage statement in transit', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
@@ -339,47 +345,50 @@ t('an accept is valid if it crosses a newer usage in transit', () => {
   assert.equal(counters(home, deal), counters(host, deal))
 })
 
-t('[LEDGER-6] a contract is agreed once, and a hold gets one response and ends once', () => {
-  const { home, host, deal } = pair()
-  const agree = {
-    kind: 'contract',
-    to: home.name,
-    at: start,
-    side: 'agree',
-    contract: deal.contract,
-  } as const
-  assert.refused(trySay(host, agree), 'wrong_state')
-  const offer = tell(home, host, offerInput(host, deal.tariff)).sid
-  const ahead = tell(home, host, holdInput({ ...deal, contract: offer }, 1)).sid
-  assert.refused(trySay(host, heldInput(deal, ahead)), 'wrong_state')
-  assert.equal(view(host).get('ledgerContracts', offer)?.agreed, '')
-  const hold = tell(home, host, holdInput(deal, 1_000_000)).sid
-  const usage = usageInput(deal, hold, { amount: 277, core_s: 1 })
-  const giveUp = { kind: 'void', to: home.name, at: start, hold, reason: '' } as const
-  const decline = { ...giveUp, kind: 'declined' } as const
-  assert.refused(trySay(host, usage), 'wrong_state')
-  assert.refused(trySay(host, giveUp), 'wrong_state')
-  const nothing = acceptInput(deal, hold, { usage: hashOf('x'), amount: 0 })
-  assert.refused(trySay(home, nothing), 'wrong_state')
-  tell(host, home, heldInput(deal, hold))
-  assert.refused(trySay(host, heldInput(deal, hold)), 'wrong_state')
-  assert.refused(trySay(host, decline), 'wrong_state')
-  const claim = tell(host, home, { ...usage, amount: credits(0), core_s: 0 } as typeof usage).sid
-  assert.refused(trySay(host, giveUp), 'wrong_state')
-  const early = acceptInput(deal, hold, { usage: claim, amount: 0, final: 1 })
-  assert.refused(trySay(home, early), 'wrong_state')
-  const last = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 })).sid
-  assert.refused(trySay(host, usageInput(deal, hold, { amount: 555, core_s: 2 })), 'wrong_state')
-  const open = acceptInput(deal, hold, { usage: last, amount: 277, final: 0 })
-  assert.refused(trySay(home, open), 'wrong_state')
-  const close = acceptInput(deal, hold, { usage: last, amount: 277, final: 1 })
-  tell(home, host, close)
-  for (const refused of [trySay(home, close), trySay(host, usage), trySay(host, giveUp)]) {
-    assert.refused(refused, 'wrong_state')
-  }
-})
+t(
+  '[LEDGER-6] a contract is agreed once, and a credit hold gets one response and closes once',
+  () => {
+    const { home, host, deal } = pair()
+    const agree = {
+      kind: 'contract',
+      to: home.name,
+      at: start,
+      side: 'agree',
+      contract: deal.contract,
+    } as const
+    assert.refused(trySay(host, agree), 'wrong_state')
+    const offer = tell(home, host, offerInput(host, deal.tariff)).sid
+    const ahead = tell(home, host, holdInput({ ...deal, contract: offer }, 1)).sid
+    assert.refused(trySay(host, heldInput(deal, ahead)), 'wrong_state')
+    assert.equal(view(host).get('ledgerContracts', offer)?.agreed, '')
+    const hold = tell(home, host, holdInput(deal, 1_000_000)).sid
+    const usage = usageInput(deal, hold, { amount: 277, core_s: 1 })
+    const giveUp = { kind: 'void', to: home.name, at: start, hold, reason: '' } as const
+    const decline = { ...giveUp, kind: 'declined' } as const
+    assert.refused(trySay(host, usage), 'wrong_state')
+    assert.refused(trySay(host, giveUp), 'wrong_state')
+    const nothing = acceptInput(deal, hold, { usage: hashOf('x'), amount: 0 })
+    assert.refused(trySay(home, nothing), 'wrong_state')
+    tell(host, home, heldInput(deal, hold))
+    assert.refused(trySay(host, heldInput(deal, hold)), 'wrong_state')
+    assert.refused(trySay(host, decline), 'wrong_state')
+    const claim = tell(host, home, { ...usage, amount: credits(0), core_s: 0 } as typeof usage).sid
+    assert.refused(trySay(host, giveUp), 'wrong_state')
+    const early = acceptInput(deal, hold, { usage: claim, amount: 0, final: 1 })
+    assert.refused(trySay(home, early), 'wrong_state')
+    const last = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 })).sid
+    assert.refused(trySay(host, usageInput(deal, hold, { amount: 555, core_s: 2 })), 'wrong_state')
+    const open = acceptInput(deal, hold, { usage: last, amount: 277, final: 0 })
+    assert.refused(trySay(home, open), 'wrong_state')
+    const close = acceptInput(deal, hold, { usage: last, amount: 277, final: 1 })
+    tell(home, host, close)
+    for (const refused of [trySay(home, close), trySay(host, usage), trySay(host, giveUp)]) {
+      assert.refused(refused, 'wrong_state')
+    }
+  },
+)
 
-t('[LEDGER-7] cumulative values cannot decrease', () => {
+t('[LEDGER-7] cumulative usage and accepted amounts cannot decrease', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   tell(host, home, usageInput(deal, hold, { amount: 555, core_s: 2, tasks: 2 }))
@@ -394,7 +403,7 @@ t('[LEDGER-7] cumulative values cannot decrease', () => {
   assert.refused(trySay(home, acceptInput(deal, hold, { usage, amount: 799 })), 'fell')
 })
 
-t('the factor, tasks, claims, amounts and sums cannot exceed the terms', () => {
+t('a price factor, task count, number of charges or amount above its limit is rejected', () => {
   const { home, host, deal } = pair()
   const dear = offerInput(host, deal.tariff, { factor_permille: 4_001 })
   assert.refused(trySay(home, dear), 'too_much')
@@ -418,25 +427,28 @@ t('the factor, tasks, claims, amounts and sums cannot exceed the terms', () => {
   tell(host, home, more)
 })
 
-t('[LEDGER-8] the creditor enforces its limit on holds, and the debtor does not recheck', () => {
-  const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
-  const deal = agreedDeal(home, host, 1_000)
-  const first = tell(home, host, holdInput(deal, 600)).sid
-  const second = tell(home, host, holdInput(deal, 401)).sid
-  tell(host, home, heldInput(deal, first))
-  assert.equal(trySay(host, heldInput(deal, second)), {
-    ok: false,
-    refusal: { reason: 'over_limit', limit: 1_000n, exposure: 600n, amount: 401n },
-  })
-  tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(1_001) })
-  const said = say(host, heldInput(deal, second))
-  tell(home, host, holdInput(deal, 0))
-  must(hear(home, host, said.note))
-  tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(0) })
-  assert.equal(exposure(view(home), host.name, home.name), credits(1_001))
-})
+t(
+  '[LEDGER-8] the creditor refuses a hold above its credit limit; the debtor does not recheck',
+  () => {
+    const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
+    const deal = agreedDeal(home, host, 1_000)
+    const first = tell(home, host, holdInput(deal, 600)).sid
+    const second = tell(home, host, holdInput(deal, 401)).sid
+    tell(host, home, heldInput(deal, first))
+    assert.equal(trySay(host, heldInput(deal, second)), {
+      ok: false,
+      refusal: { reason: 'over_limit', limit: 1_000n, exposure: 600n, amount: 401n },
+    })
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(1_001) })
+    const said = say(host, heldInput(deal, second))
+    tell(home, host, holdInput(deal, 0))
+    must(hear(home, host, said.note))
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(0) })
+    assert.equal(exposure(view(home), host.name, home.name), credits(1_001))
+  },
+)
 
-t("the creditor's own debt increases the credit available under its limit", () => {
+t("a site's debt to a peer adds to the credit that the peer can use at that site", () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const back = agreedDeal(b, a)
   const paid = heldHold(back, 400)
@@ -449,7 +461,7 @@ t("the creditor's own debt increases the credit available under its limit", () =
   assert.refused(trySay(b, heldInput(deal, more)), 'over_limit')
 })
 
-t('[LEDGER-9] the amount is the tariff applied to the usage', () => {
+t('[LEDGER-9] a charge that differs from the tariff applied to the usage is rejected', () => {
   const { home, host, deal } = pair()
   const hold = heldHold(deal)
   const wrong = trySay(host, usageInput(deal, hold, { amount: 278, core_s: 1 }))
@@ -462,7 +474,7 @@ t('[LEDGER-9] the amount is the tariff applied to the usage', () => {
   must(hear(home, host, said.note))
 })
 
-t('a log is opened once, with its federation and its own genesis', () => {
+t('a ledger is initialized only once, from valid federation and site genesis statements', () => {
   const [a] = federation('a.example') as [TestSite]
   const root = rootSigner(a.name, a.root)
   const named = must(
@@ -564,7 +576,7 @@ t('a member that another member admitted can admit a third site', () => {
   assert.equal(view(a).get('ledgerAdmissions', c.name)?.sponsor, b.name)
 })
 
-t('every entry extends the tree, and the checkpoint reflects it', () => {
+t("a new entry grows the Merkle tree, and changes the checkpoint's size and hash", () => {
   const { home } = pair()
   const before = checkpointText(view(home)).split('\n')
   say(home, tariffInput({ task: 1, core: 1, gib: 1 }))

@@ -31,7 +31,7 @@ const answer = {
   members: [{ genesis: 'g', policy: '', addresses: [], renewals: [] }],
 }
 
-const t = suite('membership')
+const t = suite('join tokens and join messages')
 
 t('a join token of any length round-trips', () => {
   for (let length = 1; length <= 20; length++) {
@@ -93,7 +93,7 @@ t('a token with one changed character is rejected or is another canonical token'
   }
 })
 
-t('[MEMBER-2] join requests and responses round-trip, and are bounded', () => {
+t('[MEMBER-2] join requests and responses round-trip, and oversized ones are rejected', () => {
   assert.equal(assert.accepted(readJoinRequest(encodeJoinRequest(request))), request)
   assert.equal(assert.accepted(readJoinResponse(encodeJoinResponse(answer))), answer)
   assert.refused(readJoinRequest(`${encodeJoinRequest(request)} `), 'malformed')

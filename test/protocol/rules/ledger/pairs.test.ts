@@ -41,7 +41,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('pairs of sites')
+const t = suite('payments and reconciliation between sites')
 
 function pair(): Deal {
   const [home, host] = federation('home.example', 'host.example')
@@ -124,7 +124,7 @@ t('a payment takes effect when the other site agrees, regardless of which site p
   assert.equal(owed(), [0n, 0n])
 })
 
-t('payment totals cannot exceed the maximum sum', () => {
+t('a payment that would overflow the 64-bit total is rejected', () => {
   const { home, host } = pair()
   const most = 2n ** 63n - 1n
   const gift = (amount: bigint): StatementInput => ({
@@ -141,23 +141,26 @@ t('payment totals cannot exceed the maximum sum', () => {
   assert.equal(account(view(home), host.name, home.name).settled, most)
 })
 
-t('at the limit of open proposals the addressee drops the oldest, and the author refuses', () => {
-  const { home, host } = pair()
-  const sids = Array.from(
-    { length: proposalsMax + 1 },
-    (_, at) => tell(home, host, payment(host, at + 1, 'author')).sid,
-  )
-  const open = (at: TestSite): string[] =>
-    [...view(at).entries('ledgerProposals')].map(([sid]) => sid).toSorted()
-  assert.equal(open(host), sids.slice(1).toSorted())
-  assert.equal(open(home), sids.toSorted())
-  for (let left = ownProposalsMax - sids.length; left > 0; left--) {
-    must(trySay(home, payment(host, 1, 'author')))
-  }
-  assert.refused(trySay(home, payment(host, 1, 'author')), 'too_much')
-})
+t(
+  'with too many open proposals, the recipient drops the oldest and the sender issues no more',
+  () => {
+    const { home, host } = pair()
+    const sids = Array.from(
+      { length: proposalsMax + 1 },
+      (_, at) => tell(home, host, payment(host, at + 1, 'author')).sid,
+    )
+    const open = (at: TestSite): string[] =>
+      [...view(at).entries('ledgerProposals')].map(([sid]) => sid).toSorted()
+    assert.equal(open(host), sids.slice(1).toSorted())
+    assert.equal(open(home), sids.toSorted())
+    for (let left = ownProposalsMax - sids.length; left > 0; left--) {
+      must(trySay(home, payment(host, 1, 'author')))
+    }
+    assert.refused(trySay(home, payment(host, 1, 'author')), 'too_much')
+  },
+)
 
-t('a reconciliation requires matching logs, and purges the records that have ended', () => {
+t('a reconciliation requires matching ledgers, and purges closed credit holds', () => {
   const deal = pair()
   const { home, host } = deal
   paid(deal)
@@ -182,7 +185,7 @@ t('a reconciliation requires matching logs, and purges the records that have end
   assert.refused(trySay(host, agree(home, offered)), 'unknown_reference')
 })
 
-t('a site that has issued or logged more since the offer cannot agree to reconcile', () => {
+t('a site cannot agree to a reconciliation offer if it has logged statements since', () => {
   const deal = pair()
   const { home, host } = deal
   const offered = tell(home, host, offer(home, host)).sid
@@ -193,7 +196,7 @@ t('a site that has issued or logged more since the offer cannot agree to reconci
   assert.refused(trySay(host, agree(home, again)), 'wrong_state')
 })
 
-t('an old contract is purged unless it has an open hold', () => {
+t('a reconciliation purges an expired contract unless it has an open credit hold', () => {
   for (const isUsed of [false, true]) {
     const deal = pair()
     const { home, host } = deal
@@ -210,64 +213,67 @@ t('an old contract is purged unless it has an open hold', () => {
   }
 })
 
-t('[LEDGER-13] a close must match the sequence that it ends; the new epoch starts at 1', () => {
-  const deal = pair()
-  const { home, host } = deal
-  const last = directionOf(view(home), home.name, host.name)
-  const close = (change: object = {}): StatementInput => {
-    const own = directionOf(view(host), host.name, home.name)
-    return {
-      kind: 'reconcile',
-      to: home.name,
-      at: start,
-      side: 'close',
-      epoch: 2,
-      ends: 1,
-      received: last.n,
-      last: last.sid,
-      issued: own.n,
-      own: own.sid,
-      ...change,
-    } as StatementInput
-  }
-  assert.refused(trySay(host, close()), 'wrong_state')
-  const { federation: fed } = view(home).get('ledgerHead', 'head')!
-  const { genesis } = view(home).get('ledgerMembers', home.name)!
-  const fresh = (use: string): KeyPair => keyFor(home.name, `${use} of epoch 2`)
-  const keys = { ...home.keys }
-  for (const use of ['statement', 'log', 'witness'] as const) {
-    keys[use] = toHex(fresh(use).publicKey)
-  }
-  const note = must(
-    sealGenesis(rootSigner(home.name, home.root), {
-      fed,
+t(
+  '[LEDGER-13] a new epoch starts at number 1 once the peer has correctly closed the old sequence',
+  () => {
+    const deal = pair()
+    const { home, host } = deal
+    const last = directionOf(view(home), home.name, host.name)
+    const close = (change: object = {}): StatementInput => {
+      const own = directionOf(view(host), host.name, home.name)
+      return {
+        kind: 'reconcile',
+        to: home.name,
+        at: start,
+        side: 'close',
+        epoch: 2,
+        ends: 1,
+        received: last.n,
+        last: last.sid,
+        issued: own.n,
+        own: own.sid,
+        ...change,
+      } as StatementInput
+    }
+    assert.refused(trySay(host, close()), 'wrong_state')
+    const { federation: fed } = view(home).get('ledgerHead', 'head')!
+    const { genesis } = view(home).get('ledgerMembers', home.name)!
+    const fresh = (use: string): KeyPair => keyFor(home.name, `${use} of epoch 2`)
+    const keys = { ...home.keys }
+    for (const use of ['statement', 'log', 'witness'] as const) {
+      keys[use] = toHex(fresh(use).publicKey)
+    }
+    const note = must(
+      sealGenesis(rootSigner(home.name, home.root), {
+        fed,
+        site: home.name,
+        keys,
+        at: start,
+        after: { epoch: 1, genesis, closes: [] },
+      }),
+    ).note
+    must(step(home, (v) => openEpoch(v, home.name, note)))
+    must(step(host, (v) => logPublic(v, host.name, note)))
+    const signer = {
       site: home.name,
-      keys,
-      at: start,
-      after: { epoch: 1, genesis, closes: [] },
-    }),
-  ).note
-  must(step(home, (v) => openEpoch(v, home.name, note)))
-  must(step(host, (v) => logPublic(v, host.name, note)))
-  const signer = {
-    site: home.name,
-    epoch: 2,
-    statement: statementSigner(home.name, 2, fresh('statement')),
-  }
-  const limit: StatementInput = { kind: 'credit', to: host.name, at: start, limit: credits(3) }
-  const says = () => step(home, (v) => issueStatement(v, signer, limit))
-  assert.refused(says(), 'wrong_epoch')
-  const wrong = [{ received: last.n - 1 }, { last: hashOf('-') }, { ends: 2 }, { epoch: 3 }]
-  for (const change of wrong) {
-    assert.refused(trySay(host, close(change)), 'wrong_state')
-  }
-  tell(host, home, close())
-  const first = must(says())
-  assert.equal(directionOf(view(home), home.name, host.name).n, 1)
-  assert.ok(hear(host, home, first.note).ok)
-  assert.equal(directionOf(view(host), home.name, host.name).e, 2)
-  // Repeating it has no effect: both sites may have started a new epoch, and each closes for the
-  // other.
-  tell(host, home, close())
-  assert.equal(directionOf(view(host), home.name, host.name).n, 1)
-})
+      epoch: 2,
+      statement: statementSigner(home.name, 2, fresh('statement')),
+    }
+    const limit: StatementInput = { kind: 'credit', to: host.name, at: start, limit: credits(3) }
+    const says = () => step(home, (v) => issueStatement(v, signer, limit))
+    assert.refused(says(), 'wrong_epoch')
+    const wrong = [{ received: last.n - 1 }, { last: hashOf('-') }, { ends: 2 }, { epoch: 3 }]
+    for (const change of wrong) {
+      assert.refused(trySay(host, close(change)), 'wrong_state')
+    }
+    tell(host, home, close())
+    const first = must(says())
+    assert.equal(directionOf(view(home), home.name, host.name).n, 1)
+    assert.ok(hear(host, home, first.note).ok)
+    assert.equal(directionOf(view(host), home.name, host.name).e, 2)
+    // Repeating it has no effect: both sites may have started a new epoch, and each closes for the
+    // other.
+    tell(host, home, close())
+    assert.equal(directionOf(view(host), home.name, host.name).n, 1)
+  },
+)

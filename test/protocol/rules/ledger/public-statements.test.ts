@@ -33,7 +33,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('public statements')
+const t = suite('public ledger statements')
 
 function three(): [TestSite, TestSite, TestSite] {
   return federation('a.example', 'b.example', 'c.example') as [TestSite, TestSite, TestSite]
@@ -52,7 +52,7 @@ const policy = (change: object = {}): StatementInput =>
     ...change,
   }) as StatementInput
 
-t('[LEDGER-10] only the founder sets the policy, and each version only once', () => {
+t('[LEDGER-10] only the founder sets the federation policy, and each version only once', () => {
   const [a, b] = three()
   assert.refused(trySay(b, policy()), 'wrong_state')
   const first = say(a, policy({ version: 2 }))
@@ -100,30 +100,33 @@ t('[LEDGER-11] an allocation must come from an authority, and end after it start
   assert.equal([amount, held, spent, authority], [1_000n, 0n, 0n, b.name])
 })
 
-t('[LEDGER-14] evidence against a site blocks its holds until the accuser grants credit', () => {
-  const [home, host, third] = three()
-  const deal = agreedDeal(home, host)
-  const accuse = (accused: TestSite): StatementInput => ({
-    kind: 'evidence',
-    to: '*',
-    at: start,
-    accused: accused.name,
-    epoch: 1,
-    proof: 'double_number',
-    doc: hashOf('doc'),
-  })
-  assert.refused(trySay(host, accuse(host)), 'wrong_state')
-  // Evidence from other sites freezes nothing at this site.
-  tell(third, host, accuse(home))
-  const before = tell(home, host, holdInput(deal, 5)).sid
-  tell(host, home, heldInput(deal, before))
-  tell(host, home, accuse(home))
-  const asked = tell(home, host, holdInput(deal, 5)).sid
-  assert.refused(trySay(host, heldInput(deal, asked)), 'frozen')
-  assert.equal(view(host).get('ledgerHolds', before)!.state, 'held')
-  tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10_000_000) })
-  assert.ok(trySay(host, heldInput(deal, asked)).ok)
-})
+t(
+  '[LEDGER-14] a site that accuses a peer refuses its credit holds until it sets a new limit',
+  () => {
+    const [home, host, third] = three()
+    const deal = agreedDeal(home, host)
+    const accuse = (accused: TestSite): StatementInput => ({
+      kind: 'evidence',
+      to: '*',
+      at: start,
+      accused: accused.name,
+      epoch: 1,
+      proof: 'double_number',
+      doc: hashOf('doc'),
+    })
+    assert.refused(trySay(host, accuse(host)), 'wrong_state')
+    // Evidence from other sites freezes nothing at this site.
+    tell(third, host, accuse(home))
+    const before = tell(home, host, holdInput(deal, 5)).sid
+    tell(host, home, heldInput(deal, before))
+    tell(host, home, accuse(home))
+    const asked = tell(home, host, holdInput(deal, 5)).sid
+    assert.refused(trySay(host, heldInput(deal, asked)), 'frozen')
+    assert.equal(view(host).get('ledgerHolds', before)!.state, 'held')
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10_000_000) })
+    assert.ok(trySay(host, heldInput(deal, asked)).ok)
+  },
+)
 
 t('[LEDGER-15] a snapshot must cover all preceding entries', () => {
   const [a] = three()
@@ -140,28 +143,31 @@ t('[LEDGER-15] a snapshot must cover all preceding entries', () => {
   assert.ok(trySay(a, snapshot(size)).ok)
 })
 
-t('a key change needs the root key, and the old key stays valid up to the stated number', () => {
-  const [a, b] = three()
-  const fresh = keyFor(a.name, 'statement anew') // verbatim
-  const said = {
-    statement: toHex(fresh.publicKey),
-    witness: toHex(keyFor(a.name, 'witness anew').publicKey), // verbatim
-    last: [],
-    at: start,
-  }
-  const seal = (key: TestSite['root'], change: object = {}): string =>
-    must(sealKeys(view(a), rootSigner(a.name, key), { ...said, ...change })).note
-  const change = (note: string) => step(a, (v) => changeKeys(v, a.name, note))
-  assert.refused(change(seal(b.root)), 'bad_signature')
-  assert.refused(change('x'), 'malformed')
-  const credit: StatementInput = { kind: 'credit', to: b.name, at: start, limit: credits(1) }
-  const old = say(a, credit)
-  const note = seal(a.root, { last: [{ site: b.name, n: 1 }] })
-  must(change(note))
-  must(step(b, (v) => logPublic(v, b.name, note)))
-  assert.ok(hear(b, a, old.note).ok, 'the old key is still valid for number 1')
-  const signer = { site: a.name, epoch: 1, statement: statementSigner(a.name, 1, fresh) }
-  const next = must(step(a, (v) => issueStatement(v, signer, { ...credit, limit: credits(2) })))
-  assert.ok(hear(b, a, next.note).ok)
-  assert.equal(view(b).get('ledgerMembers', a.name)!.keys.statement, said.statement)
-})
+t(
+  'a key change needs the root key; the old key stays valid up to the stated sequence number',
+  () => {
+    const [a, b] = three()
+    const fresh = keyFor(a.name, 'statement anew') // verbatim
+    const said = {
+      statement: toHex(fresh.publicKey),
+      witness: toHex(keyFor(a.name, 'witness anew').publicKey), // verbatim
+      last: [],
+      at: start,
+    }
+    const seal = (key: TestSite['root'], change: object = {}): string =>
+      must(sealKeys(view(a), rootSigner(a.name, key), { ...said, ...change })).note
+    const change = (note: string) => step(a, (v) => changeKeys(v, a.name, note))
+    assert.refused(change(seal(b.root)), 'bad_signature')
+    assert.refused(change('x'), 'malformed')
+    const credit: StatementInput = { kind: 'credit', to: b.name, at: start, limit: credits(1) }
+    const old = say(a, credit)
+    const note = seal(a.root, { last: [{ site: b.name, n: 1 }] })
+    must(change(note))
+    must(step(b, (v) => logPublic(v, b.name, note)))
+    assert.ok(hear(b, a, old.note).ok, 'the old key is still valid for number 1')
+    const signer = { site: a.name, epoch: 1, statement: statementSigner(a.name, 1, fresh) }
+    const next = must(step(a, (v) => issueStatement(v, signer, { ...credit, limit: credits(2) })))
+    assert.ok(hear(b, a, next.note).ok)
+    assert.equal(view(b).get('ledgerMembers', a.name)!.keys.statement, said.statement)
+  },
+)

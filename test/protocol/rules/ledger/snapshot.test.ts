@@ -38,7 +38,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('ledger state')
+const t = suite('ledger state snapshots')
 
 /** Runs a hold through its whole life cycle. */
 function paid(deal: Deal, hundredths: number): void {
@@ -119,7 +119,7 @@ t('[LEDGER-15] replaying the log yields the same state, with or without spilling
   }
 })
 
-t('the state omits contracts that both sites have purged', () => {
+t('a snapshot omits contracts that both sites have purged', () => {
   const { home, host, deal } = lived()
   const later = start + 40 * 365 * 86_400_000
   agreedDeal(home, host)
@@ -139,19 +139,28 @@ t('the state omits contracts that both sites have purged', () => {
   }
 })
 
-t('[LEDGER-15] a snapshot with a wrong hash is reported, and a wrong size is rejected', () => {
-  const { home } = lived()
-  const { size } = openHead(view(home)).frontier
-  for (const other of [size - 1, size + 1]) {
-    const said = { kind: 'snapshot', to: '*', at: start, size: other, state: hashOf('s') } as const
-    assert.refused(trySay(home, said), 'wrong_state')
-  }
-  say(home, { kind: 'snapshot', to: '*', at: start, size, state: hashOf('something else') })
-  assert.equal(
-    replayed(home).map(({ rule, index }) => [rule, index]),
-    [['I10', size]],
-  )
-})
+t(
+  '[LEDGER-15] a snapshot with a wrong hash fails the audit; one with a wrong size is rejected',
+  () => {
+    const { home } = lived()
+    const { size } = openHead(view(home)).frontier
+    for (const other of [size - 1, size + 1]) {
+      const said = {
+        kind: 'snapshot',
+        to: '*',
+        at: start,
+        size: other,
+        state: hashOf('s'),
+      } as const
+      assert.refused(trySay(home, said), 'wrong_state')
+    }
+    say(home, { kind: 'snapshot', to: '*', at: start, size, state: hashOf('something else') })
+    assert.equal(
+      replayed(home).map(({ rule, index }) => [rule, index]),
+      [['I10', size]],
+    )
+  },
+)
 
 t('a replay resumes from the serialized state of a snapshot', () => {
   const { home, host, deal } = lived()

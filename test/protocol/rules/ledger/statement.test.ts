@@ -16,7 +16,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { credits, hashOf, keyFor, must, site, start } from './sites.ts'
 
-const t = suite('statement')
+const t = suite('encoding of ledger statements')
 
 const from = site('a.example')
 const place = { e: 1, fed: hashOf('fed'), from, n: 2, prev: hashOf('one'), at: start } as const

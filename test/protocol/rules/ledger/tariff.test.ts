@@ -7,7 +7,7 @@ import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { credits } from './sites.ts'
 
-const t = suite('tariff')
+const t = suite('tariff calculation')
 
 const rate = fc.bigInt({ min: 0n, max: 10_000_000_000n }).map(credits)
 const rates = fc.record({ task: rate, core_hour: rate, gib_hour: rate })
@@ -22,7 +22,7 @@ t('a price is computed with one division, rounded down', () => {
   assert.equal(price(hourly, 1_000, { tasks: 0, core_s: 0, gib_s: 0 }), credits(0))
 })
 
-t('a cap is rounded up and covers every usage within its resources', () => {
+t('the cost cap of a request is never below the price of any usage within that request', () => {
   always(
     fc.property(
       rates,

@@ -28,7 +28,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('ledger walks')
+const t = suite('randomized ledger exchanges')
 
 interface Walk {
   readonly sites: readonly TestSite[]
@@ -225,7 +225,7 @@ t('for any statements, sums stay consistent, logs converge, and the audit is cle
   )
 })
 
-t('the random walks complete holds, and produce many accepted and rejected statements', () => {
+t('the random runs settle credit holds, and produce many accepted and rejected statements', () => {
   const counts = [1, 2, 3, 4, 5].map((seed) => walkThrough(stepsFrom(seed)))
   const sum = (what: 'said' | 'refused' | 'done') =>
     counts.reduce((total, count) => total + count[what], 0)

@@ -55,7 +55,7 @@ import {
   verifierFor,
 } from './notes.ts'
 
-const t = suite('announce')
+const t = suite('calls for bids')
 const { document: goodJob } = jobWith({})
 
 interface Case {
@@ -153,7 +153,7 @@ const faults: readonly (readonly [string, (of: Case) => void])[] = [
   ],
 ]
 
-t('the first applicable exclusion reason is reported, for every combination', () => {
+t('the first applicable reason for excluding a site is reported, for every combination', () => {
   assert.equal(why(goodCase()), undefined)
   for (const subset of everySubset(faults)) {
     const of = goodCase()
@@ -184,7 +184,7 @@ t('[ANNOUNCE-1] placement restricts a job to its home, to remote sites or to nam
   }
 })
 
-t('[ANNOUNCE-2] a disconnected site is not called', () => {
+t('[ANNOUNCE-2] a disconnected site is not asked to bid', () => {
   assert.equal(why(goodCase({ candidate: candidate({ up: false }) })), 'unreachable')
 })
 
@@ -230,21 +230,25 @@ t("[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] a task must be within the site's task 
   }
 })
 
-t('[ANNOUNCE-6] a requirement is evaluated against the offer, and unknown means unmet', () => {
-  const requires = (requirements: string): string | undefined =>
-    why(
-      goodCase({
-        job: { ...goodJob, requirements },
-        requirement: must(compileRequirement(requirements)),
-      }),
-    )
-  assert.equal(requires('cores_free >= 4'), undefined)
-  assert.equal(requires('cores_free > 4'), 'requirements')
-  assert.equal(requires('os == "linux"'), 'requirements')
-  const unknown: Requirement = () => refuse({ reason: 'unknown', detail: 'it says no os' } as never)
-  const found = ineligibilityOf(goodJob, unknown, microcredits(100n), candidate())
-  assert.equal(found, { reason: 'requirements', detail: 'it says no os' })
-})
+t(
+  "[ANNOUNCE-6] a site is excluded if the job's requirement is false or unknown for its offer",
+  () => {
+    const requires = (requirements: string): string | undefined =>
+      why(
+        goodCase({
+          job: { ...goodJob, requirements },
+          requirement: must(compileRequirement(requirements)),
+        }),
+      )
+    assert.equal(requires('cores_free >= 4'), undefined)
+    assert.equal(requires('cores_free > 4'), 'requirements')
+    assert.equal(requires('os == "linux"'), 'requirements')
+    const unknown: Requirement = () =>
+      refuse({ reason: 'unknown', detail: 'it says no os' } as never)
+    const found = ineligibilityOf(goodJob, unknown, microcredits(100n), candidate())
+    assert.equal(found, { reason: 'requirements', detail: 'it says no os' })
+  },
+)
 
 t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget must cover one task, to the microcredit', () => {
   for (let cap = 0n; cap < 4n; cap++) {
@@ -266,7 +270,7 @@ t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget must cover one task, to the micro
   }
 })
 
-t('[ANNOUNCE-11] candidates are totally ordered by free cores, then price, then name', () => {
+t('[ANNOUNCE-11] sites are ordered by whether they have free cores, then price, then name', () => {
   const all = [0, 1, 9].flatMap((free) =>
     [0n, 1n, 2n ** 62n].flatMap((cap) =>
       ['a.example', 'b.example', 'b-2.example'].map((name) =>
@@ -370,51 +374,57 @@ function submitKeeping(
   carry(world, keep)
 }
 
-t('an offer publishes how the site confines tasks, unless its config overrides that', () => {
-  const more = {
-    abilities: [],
-    nodesTotal: 1,
-    gpusTotal: 0,
-    gpusFree: 0,
-    licences: [],
-    queues: [],
-    attributes: [
-      { name: 'sandbox', value: 'none' },
-      { name: 'memory_kept_by', value: 'cgroups' },
-    ],
-  }
-  const attributes = [{ name: 'sandbox', value: 'container' }]
-  const [world, first, second, third] = federation(3, [{}, {}, { attributes }])
-  for (const site of [second!, third!]) {
-    dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ more }) })
-  }
-  pass(world, 60_000)
-  const requirements = 'memory_kept_by == "cgroups" && sandbox == "container"'
-  submitJob(world, first!, remote({ requirements }))
-  assert.equal(standings(first!), {
-    [first!.name]: 'placement',
-    [second!.name]: 'requirements',
-    [third!.name]: 'bid',
-  })
-})
+t(
+  "a site's offer publishes its sandbox and memory enforcement, unless its config overrides them",
+  () => {
+    const more = {
+      abilities: [],
+      nodesTotal: 1,
+      gpusTotal: 0,
+      gpusFree: 0,
+      licences: [],
+      queues: [],
+      attributes: [
+        { name: 'sandbox', value: 'none' },
+        { name: 'memory_kept_by', value: 'cgroups' },
+      ],
+    }
+    const attributes = [{ name: 'sandbox', value: 'container' }]
+    const [world, first, second, third] = federation(3, [{}, {}, { attributes }])
+    for (const site of [second!, third!]) {
+      dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ more }) })
+    }
+    pass(world, 60_000)
+    const requirements = 'memory_kept_by == "cgroups" && sandbox == "container"'
+    submitJob(world, first!, remote({ requirements }))
+    assert.equal(standings(first!), {
+      [first!.name]: 'placement',
+      [second!.name]: 'requirements',
+      [third!.name]: 'bid',
+    })
+  },
+)
 
 const unheard = (message: Message): boolean => message.kind === 'announce'
 
-t('[ANNOUNCE-9] only shortlisted sites are called, and the others are not_shortlisted', () => {
-  const { market } = selfOf(home, fed)
-  const [world, first, ...others] = federation(4, [{ market: { ...market, shortlistSites: 2 } }])
-  submitJob(world, first!, remote())
-  const [b = '', c = '', d = ''] = others.map(({ name }) => name)
-  assert.equal(standings(first!), {
-    [first!.name]: 'placement',
-    [b]: 'bid',
-    [c]: 'bid',
-    [d]: 'not_shortlisted',
-  })
-})
+t(
+  '[ANNOUNCE-9] only shortlisted sites are asked to bid; the others are marked not_shortlisted',
+  () => {
+    const { market } = selfOf(home, fed)
+    const [world, first, ...others] = federation(4, [{ market: { ...market, shortlistSites: 2 } }])
+    submitJob(world, first!, remote())
+    const [b = '', c = '', d = ''] = others.map(({ name }) => name)
+    assert.equal(standings(first!), {
+      [first!.name]: 'placement',
+      [b]: 'bid',
+      [c]: 'bid',
+      [d]: 'not_shortlisted',
+    })
+  },
+)
 
 t(
-  '[ANNOUNCE-19] a job calls as many sites as it can fill, and a single job only the shortlist',
+  '[ANNOUNCE-19] an array asks as many sites as it can fill, and a single job only the shortlist',
   () => {
     const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
     const { coresFree } = capacity()
@@ -437,7 +447,7 @@ t(
   },
 )
 
-t('[ANNOUNCE-19] budget, credit, transfers and the limit per round bound the sites called', () => {
+t('[ANNOUNCE-19] budget, credit, transfer time and the per-round limit cap the sites asked', () => {
   const offer = goodOffer({ cores_free: 2 })
   const called = (change: Partial<Candidate>, budget = 1_000_000n): number => {
     const site = candidate({ offer, creditLeft: microcredits(1_000n), ...change })
@@ -451,22 +461,25 @@ t('[ANNOUNCE-19] budget, credit, transfers and the limit per round bound the sit
   assert.equal(called({ transferSeconds: goodJob.walltime_seconds / 3 }), 8 + 3)
 })
 
-t('[ANNOUNCE-20] tasks go to the free slots of further sites at once, and not to a queue', () => {
-  const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
-  const { coresFree } = capacity()
-  const [world, first, ...hosts] = federation(6, [{ market }])
-  const job = remote({ tasks: `1-${3 * coresFree}`, array: 1 })
-  let silent: Site | undefined
-  const isLost = ({ kind }: Message, from: Site): boolean =>
-    kind === 'answer' && (silent ??= from) === from
-  submitKeeping(world, first!, job, isLost)
-  pass(world, market.windowMs + 1, isLost)
-  const placed = [...view(first!).entries('homeContracts')].map(([, one]) => one.committed)
-  assert.equal(placed, [coresFree, coresFree, coresFree])
-  assert.equal(hosts.filter((site) => hostTranches(site).length > 0).length, 3)
-  const [, followUp] = [...view(first!).entries('auctions')].at(-1)!
-  assert.equal([followUp.round, followUp.entries[silent!.name]?.kind], [2, 'unfit'])
-})
+t(
+  "[ANNOUNCE-20] if a bidder is silent, its tasks use another site's free slots, not a queue",
+  () => {
+    const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
+    const { coresFree } = capacity()
+    const [world, first, ...hosts] = federation(6, [{ market }])
+    const job = remote({ tasks: `1-${3 * coresFree}`, array: 1 })
+    let silent: Site | undefined
+    const isLost = ({ kind }: Message, from: Site): boolean =>
+      kind === 'answer' && (silent ??= from) === from
+    submitKeeping(world, first!, job, isLost)
+    pass(world, market.windowMs + 1, isLost)
+    const placed = [...view(first!).entries('homeContracts')].map(([, one]) => one.committed)
+    assert.equal(placed, [coresFree, coresFree, coresFree])
+    assert.equal(hosts.filter((site) => hostTranches(site).length > 0).length, 3)
+    const [, followUp] = [...view(first!).entries('auctions')].at(-1)!
+    assert.equal([followUp.round, followUp.entries[silent!.name]?.kind], [2, 'unfit'])
+  },
+)
 
 t('[ANNOUNCE-12] any site that the job does not exclude may respond to a gossiped call', () => {
   const [world, first, second, third] = federation(3)
@@ -511,7 +524,7 @@ t('[ANNOUNCE-12] a site that was not shortlisted may bid and win', () => {
   assert.equal(hostTranches(other).length, 1)
 })
 
-t('[ANNOUNCE-13] a call without responses is gossiped once, for one more bid window', () => {
+t('[ANNOUNCE-13] a call that gets no response is gossiped once, for one more bid window', () => {
   const [world, first, second] = federation(2)
   submitKeeping(world, first!, remote(), unheard)
   assert.equal(calledBy(first!), [])
@@ -530,7 +543,7 @@ t("[ANNOUNCE-13] a call is gossiped immediately if no other site's offer is know
   assert.equal(calledBy(first!).length, 1)
 })
 
-t('[ANNOUNCE-13] a call is not gossiped if one site responds or the job must stay home', () => {
+t('[ANNOUNCE-13] a call is not gossiped if a site responds or the job must run at its home', () => {
   const [world, first, second, third] = federation(3)
   const deaf = (message: Message, from: Site): boolean =>
     message.kind === 'answer' && from === third

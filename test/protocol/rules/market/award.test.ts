@@ -27,7 +27,7 @@ import {
 } from '../../machine/pair.ts'
 import { goodBid, shuffled, siteNamed } from './notes.ts'
 
-const t = suite('award')
+const t = suite('bid ranking and awards')
 const policies = ['cheapest', 'soonest', 'balanced'] as const satisfies readonly Policy[]
 
 interface Terms {
@@ -59,21 +59,24 @@ t("[AWARD-1] the job's rank expression takes precedence over its policy", () => 
   assert.equal(names(rankBids('cheapest', bids)), 'd b a c')
 })
 
-t('[AWARD-1] each policy sorts by its own criterion, then by the other, then by name', () => {
-  const bids = [
-    entry('d', { cap: 2, seconds: 20 }),
-    entry('c', { cap: 3, seconds: 10 }),
-    entry('b', { cap: 3, seconds: 10 }),
-    entry('a', { cap: 2, seconds: 30 }),
-    entry('e', { cap: 0, seconds: 1_000 }),
-  ]
-  assert.equal(names(rankBids('cheapest', bids)), 'e d a b c')
-  assert.equal(names(rankBids('soonest', bids)), 'b c d a e')
-  // (cap + 1) * (seconds + 1): 44 44 63 93 1001.
-  assert.equal(names(rankBids('balanced', bids)), 'b c d a e')
-  const even = [entry('x', { cap: 5, seconds: 1 }), entry('y', { cap: 1, seconds: 5 })]
-  assert.equal(names(rankBids('balanced', even)), 'x y')
-})
+t(
+  '[AWARD-1] each policy sorts bids by price or time first, then by the other, then by site name',
+  () => {
+    const bids = [
+      entry('d', { cap: 2, seconds: 20 }),
+      entry('c', { cap: 3, seconds: 10 }),
+      entry('b', { cap: 3, seconds: 10 }),
+      entry('a', { cap: 2, seconds: 30 }),
+      entry('e', { cap: 0, seconds: 1_000 }),
+    ]
+    assert.equal(names(rankBids('cheapest', bids)), 'e d a b c')
+    assert.equal(names(rankBids('soonest', bids)), 'b c d a e')
+    // (cap + 1) * (seconds + 1): 44 44 63 93 1001.
+    assert.equal(names(rankBids('balanced', bids)), 'b c d a e')
+    const even = [entry('x', { cap: 5, seconds: 1 }), entry('y', { cap: 1, seconds: 5 })]
+    assert.equal(names(rankBids('balanced', even)), 'x y')
+  },
+)
 
 /** Ranks by repeatedly selecting the best remaining bid. Earlier criteria take precedence. */
 function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
@@ -162,7 +165,7 @@ t('[AWARD-3] the free slots of all sites are filled before any queue slot', () =
   assert.equal(given(9, 4n), 'a2 b1')
 })
 
-t('[AWARD-3] queues are filled in waves, unless the price or the rank decides', () => {
+t('[AWARD-3] queued tasks are spread in proportion to slots, unless price or rank decides', () => {
   const a = entry('a', { cap: 1, slots: 1, queue: 5 })
   const b = entry('b', { cap: 2, slots: 2, queue: 5 })
   const given = (ranked: readonly RankedBid[], tasks: number): number[] =>
@@ -238,7 +241,7 @@ function entriesOf(site: Site): Record<string, string> {
 const remote = (): ReturnType<typeof jobWith> =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
 
-t('[AWARD-2] a late bid is recorded as late and not ranked, and its site is notified', () => {
+t('[AWARD-2] a late bid is recorded as late and not ranked, and the bidder is notified', () => {
   const [world, home, slow, quick] = federation(3)
   const answers: Message[] = []
   const keep = (message: Message, from: Site): boolean => {

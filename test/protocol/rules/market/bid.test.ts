@@ -43,7 +43,7 @@ import {
   verifierFor,
 } from './notes.ts'
 
-const t = suite('bids')
+const t = suite('bidding by hosts')
 
 function standing(change: Partial<HostState> = {}): HostState {
   return {
@@ -127,7 +127,7 @@ t('[BID-2] [BID-3] [BID-4] a task at the per-task limits fits, and a larger one 
   assert.equal(reasonFor({ walltime_seconds: 3_601 }), 'walltime')
 })
 
-t("[BID-5] the home's credit limits the slots, and a refusal states the shortfall", () => {
+t("[BID-5] the home's credit caps the slots in a bid, and a refusal states the shortfall", () => {
   const poor = considerAnnouncement(goodCall(), standing({ tasksAffordable: 0 }))
   assert.equal(detailOf(poor, 'credit'), 'one task may cost 5, 4 are left')
   for (const tasksAffordable of [1, 2]) {
@@ -138,7 +138,7 @@ t("[BID-5] the home's credit limits the slots, and a refusal states the shortfal
   }
 })
 
-t('[BID-6] a draining site refuses new calls', () => {
+t('[BID-6] a draining site refuses to bid', () => {
   assert.equal(reasonFor({}, { draining: true }), 'draining')
 })
 
@@ -149,14 +149,17 @@ t('[BID-7] a host has at most 1,000 open bids, and at most 250 per home', () => 
   assert.equal(reasonFor({}, { bidsOpen: 250, bidsOpenToHome: 250 }), 'too_many_bids')
 })
 
-t('[BID-8] the spool needs more free space than the inputs, for the script and output', () => {
-  for (const inputs_bytes of [0, 1, 500]) {
-    assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes + 1 }), 'room')
-    assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes }), 'spool')
-  }
-})
+t(
+  '[BID-8] a host refuses to bid unless its free spool space exceeds the size of the inputs',
+  () => {
+    for (const inputs_bytes of [0, 1, 500]) {
+      assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes + 1 }), 'room')
+      assert.equal(reasonFor({ inputs_bytes }, { spoolBytesFree: inputs_bytes }), 'spool')
+    }
+  },
+)
 
-t('[BID-9] a host refuses unless it has a free slot or a queue slot', () => {
+t('[BID-9] a host refuses to bid unless it can start or queue at least one task', () => {
   const none = { coresFree: 1, queueCores: 0 }
   const busy = considerAnnouncement(goodCall(), standing(none))
   assert.match(detailOf(busy, 'busy'), /1 of 16 cores are free.*within 1m30s/)
@@ -223,7 +226,7 @@ function slowRoom(call: Announcement, at: HostState): readonly [number, number] 
   return [slots, queued]
 }
 
-t('the offered capacity matches a reference count for every small host state', () => {
+t('the slots in a bid match a reference implementation for every small host state', () => {
   const upTo = (last: number, first = 0): number[] =>
     Array.from({ length: last - first + 1 }, (_, at) => first + at)
   const axes: readonly (readonly [string, readonly number[]])[] = [
@@ -268,7 +271,7 @@ const refusal: BidResponse = {
   detail: 'no',
 }
 
-t('[BID-10] a response is accepted only from the site that signed it', () => {
+t('[BID-10] a bid or refusal is accepted only from the site that signed it', () => {
   const { statement: signer } = host.signer
   const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
   for (const good of [goodBid(), refusal]) {
@@ -316,31 +319,34 @@ function announce(world: World, from: Site, to: Site, change: Partial<Announceme
   tell(world, from, to, { kind: 'announce', note })
 }
 
-t('[BID-1] an unresponsive scheduler is the first refusal reason, and nothing is reserved', () => {
-  const [world, asker, asked] = federation(2, [{}, { draining: true }])
-  const answer = (): BidResponse => {
-    const said = asked!.out.pop()?.message
-    if (said?.kind !== 'answer') return assert.fail('expected a response')
-    return must(
-      readBidResponse(said.note, {
-        federation: asker!.self.federation,
-        from: asked!.name,
-        verifier: verifierFor(asked!.identity),
-      }),
-    )
-  }
-  for (const [reachable, reason] of [
-    [false, 'scheduler_unknown'],
-    [true, 'cores'],
-  ] as const) {
-    dispatch(world, asked!, { kind: 'capacityObserved', capacity: capacity({ reachable }) })
-    asked!.out.length = 0
-    announce(world, asker!, asked!, { cores: 99 })
-    const said = answer()
-    assert.equal(said.kind === 'refusal' && said.reason, reason)
-    assert.equal([...view(asked!).entries('openBids')].length, 0)
-  }
-})
+t(
+  '[BID-1] an unresponsive scheduler precedes other refusal reasons, and nothing is reserved',
+  () => {
+    const [world, asker, asked] = federation(2, [{}, { draining: true }])
+    const answer = (): BidResponse => {
+      const said = asked!.out.pop()?.message
+      if (said?.kind !== 'answer') return assert.fail('expected a response')
+      return must(
+        readBidResponse(said.note, {
+          federation: asker!.self.federation,
+          from: asked!.name,
+          verifier: verifierFor(asked!.identity),
+        }),
+      )
+    }
+    for (const [reachable, reason] of [
+      [false, 'scheduler_unknown'],
+      [true, 'cores'],
+    ] as const) {
+      dispatch(world, asked!, { kind: 'capacityObserved', capacity: capacity({ reachable }) })
+      asked!.out.length = 0
+      announce(world, asker!, asked!, { cores: 99 })
+      const said = answer()
+      assert.equal(said.kind === 'refusal' && said.reason, reason)
+      assert.equal([...view(asked!).entries('openBids')].length, 0)
+    }
+  },
+)
 
 t("[BID-10] a bid that is unsolicited or does not match the auction's terms is ignored", () => {
   const [world, first, second, third] = federation(3)

@@ -41,7 +41,7 @@ import {
   type Site,
 } from '../../machine/pair.ts'
 
-const t = suite('contract')
+const t = suite('contracts between home and host')
 
 const now = 1_750_000_000_000
 const bid: Bid = {
@@ -166,30 +166,33 @@ t('[CONTRACT-1] if several refusal reasons apply, the first in order is reported
 
 const salt = 'ab'.repeat(16)
 
-t("[CONTRACT-2] a tranche's document must match the commitment in its hold", () => {
-  for (const text of ['0', '1-16,20', '999999999', '1-1000', '0-499,501-1000']) {
-    const document = { salt, tasks: text }
-    const tasks = parseRanges(text, { last: 999_999_999 })!
-    const committed = { doc: trancheCommitment(document), tasks: rangesSize(tasks) }
-    assert.equal(trancheTasks(document, committed), tasks)
-    const others = [
-      { ...document, salt: 'ac'.repeat(16) },
-      { ...document, tasks: '1' },
-      { ...document, tasks: `${text} ` },
-    ]
-    for (const other of others) assert.equal(trancheTasks(other, committed), undefined)
-    for (const off of [-1, 1]) {
-      const wrong = { ...committed, tasks: committed.tasks + off }
-      assert.equal(
-        trancheTasks(document, wrong),
-        undefined,
-        'the number of tasks must match the hold',
-      )
+t(
+  "[CONTRACT-2] a tranche's task list must match the hash and task count in its credit hold",
+  () => {
+    for (const text of ['0', '1-16,20', '999999999', '1-1000', '0-499,501-1000']) {
+      const document = { salt, tasks: text }
+      const tasks = parseRanges(text, { last: 999_999_999 })!
+      const committed = { doc: trancheCommitment(document), tasks: rangesSize(tasks) }
+      assert.equal(trancheTasks(document, committed), tasks)
+      const others = [
+        { ...document, salt: 'ac'.repeat(16) },
+        { ...document, tasks: '1' },
+        { ...document, tasks: `${text} ` },
+      ]
+      for (const other of others) assert.equal(trancheTasks(other, committed), undefined)
+      for (const off of [-1, 1]) {
+        const wrong = { ...committed, tasks: committed.tasks + off }
+        assert.equal(
+          trancheTasks(document, wrong),
+          undefined,
+          'the number of tasks must match the hold',
+        )
+      }
     }
-  }
-})
+  },
+)
 
-t('[CONTRACT-2] committed tasks must be canonical ranges of at most 1,000 tasks', () => {
+t("[CONTRACT-2] a tranche's task list must be canonical ranges of at most 1,000 tasks", () => {
   const wrong: readonly (readonly [string, number])[] = [
     ['2,1', 2],
     ['1,2', 2],
@@ -208,7 +211,7 @@ t('[CONTRACT-2] committed tasks must be canonical ranges of at most 1,000 tasks'
   assert.equal(limits.tasksPerTranche, 1_000)
 })
 
-t('[CONTRACT-2] a commitment covers the whole document, and its salt hides the content', () => {
+t("[CONTRACT-2] a tranche's hash covers its task list and salt, in canonical encoding", () => {
   const document = assert.accepted(shaped(trancheDocumentShape, { salt, tasks: '0' }))
   const text = `gridnode/v1/tranche\n{"salt":"${salt}","tasks":"0"}`
   assert.equal(trancheCommitment(document), sha256Hex(text))
@@ -227,31 +230,34 @@ function homeLease(home: Site): number {
   return tranche ? leaseUntil(view(home), tranche) : 0
 }
 
-t("[CONTRACT-3] the host's lease never outlives the home's, despite loss or delay", () => {
-  let renewed = 0
-  for (let seed = 1; seed <= 20; seed++) {
-    const random = seededRandom(seed, 'leases')
-    const [world, home, host] = federation(2)
-    submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
-    const first = homeLease(home!)
-    const late: Message[] = []
-    for (let turn = 0; turn < 60; turn++) {
-      pass(world, 2_000, (message) => {
-        const acks = message.kind === 'acks' && random.bernoulli(800)
-        if (acks) late.push(message)
-        return acks || random.bernoulli(200)
-      })
-      while (late.length > 0 && random.bernoulli(250)) tell(world, home!, host!, late.shift()!)
-      const together = view(host!).get('pulsesAnswered', home!.name)?.leaseUntilEpochMs ?? 0
-      const ends = Math.max(hostTranches(host!)[0]!.leaseUntilEpochMs, together)
-      assert.ok(ends <= world.nowMs || ends <= homeLease(home!), `seed ${seed}, turn ${turn}`)
+t(
+  '[CONTRACT-3] a lease never expires later at the host than at the home, despite message loss',
+  () => {
+    let renewed = 0
+    for (let seed = 1; seed <= 20; seed++) {
+      const random = seededRandom(seed, 'leases')
+      const [world, home, host] = federation(2)
+      submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
+      const first = homeLease(home!)
+      const late: Message[] = []
+      for (let turn = 0; turn < 60; turn++) {
+        pass(world, 2_000, (message) => {
+          const acks = message.kind === 'acks' && random.bernoulli(800)
+          if (acks) late.push(message)
+          return acks || random.bernoulli(200)
+        })
+        while (late.length > 0 && random.bernoulli(250)) tell(world, home!, host!, late.shift()!)
+        const together = view(host!).get('pulsesAnswered', home!.name)?.leaseUntilEpochMs ?? 0
+        const ends = Math.max(hostTranches(host!)[0]!.leaseUntilEpochMs, together)
+        assert.ok(ends <= world.nowMs || ends <= homeLease(home!), `seed ${seed}, turn ${turn}`)
+      }
+      if (homeLease(home!) > first) renewed++
     }
-    if (homeLease(home!) > first) renewed++
-  }
-  assert.ok(renewed > 0, 'reports renew the lease')
-})
+    assert.ok(renewed > 0, 'reports renew the lease')
+  },
+)
 
-t('[CONTRACT-4] a host claims the tasks that ran while its lease is valid', () => {
+t('[CONTRACT-4] a host charges for finished tasks while its lease is valid', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   runAll(world, host!, 1_000, () => true)
@@ -261,7 +267,7 @@ t('[CONTRACT-4] a host claims the tasks that ran while its lease is valid', () =
   )
 })
 
-t('[CONTRACT-4] a host makes no automatic claim after its lease has expired', () => {
+t('[CONTRACT-4] a host does not charge automatically after its lease has expired', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(world, 120_000, () => true)
@@ -274,7 +280,7 @@ t('[CONTRACT-4] a host makes no automatic claim after its lease has expired', ()
   assert.ok(hostTranches(host!)[0]!.phase !== 'settled', 'the tranche is not settled')
 })
 
-t('[CONTRACT-4] a lapsed tranche without usage is voided once both sites know of the lapse', () => {
+t('[CONTRACT-4] an unused tranche is voided once both sites know that its lease expired', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const [{ id } = { id: '' }] = homeTranches(home!)
@@ -300,16 +306,19 @@ function* rooms(most: number): Iterable<ContractCapacity> {
   }
 }
 
-t('[CONTRACT-5] the limit of committed tasks is 1.5 times the slots bid, rounded up', () => {
-  for (const room of rooms(40)) {
-    const bidden = room.slots + room.queueSlots
-    let half = 0
-    while (2 * half < bidden) half++
-    assert.equal(tasksCommittedMax(room), bidden + half)
-  }
-})
+t(
+  '[CONTRACT-5] a host is assigned at most 1.5 times as many tasks as it bid slots, rounded up',
+  () => {
+    for (const room of rooms(40)) {
+      const bidden = room.slots + room.queueSlots
+      let half = 0
+      while (2 * half < bidden) half++
+      assert.equal(tasksCommittedMax(room), bidden + half)
+    }
+  },
+)
 
-t("[CONTRACT-5] committed tasks exceed neither the backlog nor the contract's limit", () => {
+t("[CONTRACT-5] assigned tasks exceed neither the pending tasks nor the contract's limit", () => {
   for (const room of rooms(6)) {
     const slots = room.slots + room.queueSlots
     const most = tasksCommittedMax(room)
@@ -331,7 +340,7 @@ t("[CONTRACT-5] committed tasks exceed neither the backlog nor the contract's li
   }
 })
 
-t('a hold covers at most one full tranche, and further holds cover the rest', () => {
+t('a large assignment is split into tranches of at most 1,000 tasks', () => {
   const room = { slots: 3_000, queueSlots: 0 }
   const taken: number[] = []
   for (let outstanding = 0, waiting = 100_000; ;) {
@@ -345,7 +354,7 @@ t('a hold covers at most one full tranche, and further holds cover the rest', ()
   assert.equal(taken, [1_000, 1_000, 1_000, 1_000])
 })
 
-t('short tasks are committed beyond the slots even if the backlog is small', () => {
+t("short tasks are assigned beyond the host's slots even if few tasks are pending", () => {
   const room = { slots: 12, queueSlots: 4 }
   const some = { waiting: 5, outstanding: 16, room, slotsElsewhere: 0 }
   assert.equal(tasksToCommit(some), 0)
@@ -359,7 +368,7 @@ t('short tasks are committed beyond the slots even if the backlog is small', () 
   assert.equal(tasksToCommit({ ...some, brief: true, outstanding: 23, waiting: 1 }), 1)
 })
 
-t('[CONTRACT-7] a slot takes as many short tasks as can run in ten seconds', () => {
+t('[CONTRACT-7] a slot is assigned as many short tasks as it can run in ten seconds', () => {
   const each = (ms: number): number => tasksPerSlot({ tasks: 4, ms: 4 * ms }, 8)
   assert.equal(tasksPerSlot({ tasks: 0, ms: 0 }, 8), 1)
   assert.equal([0, 1, 1_250, 1_300, 3_000, 5_001, 3_600_000].map(each), [8, 8, 8, 7, 3, 1, 1])
@@ -373,16 +382,19 @@ t('[CONTRACT-7] a slot takes as many short tasks as can run in ten seconds', () 
   )
 })
 
-t('with a large backlog, tasks are replenished a quarter of the slots at a time', () => {
-  const room = { slots: 12, queueSlots: 4 }
-  const common = { waiting: 1_000, room, slotsElsewhere: 0 }
-  const counts = [16, 20, 21, 22, 24].map((outstanding) =>
-    tasksToCommit({ ...common, outstanding }),
-  )
-  assert.equal(counts, [8, 4, 0, 0, 0])
-})
+t(
+  'with many pending tasks, a host is refilled in batches of at least a quarter of its slots',
+  () => {
+    const room = { slots: 12, queueSlots: 4 }
+    const common = { waiting: 1_000, room, slotsElsewhere: 0 }
+    const counts = [16, 20, 21, 22, 24].map((outstanding) =>
+      tasksToCommit({ ...common, outstanding }),
+    )
+    assert.equal(counts, [8, 4, 0, 0, 0])
+  },
+)
 
-t('all tasks get a slot across several hosts as tasks finish one at a time', () => {
+t('no slot of either host stays idle while tasks are pending and finish one at a time', () => {
   for (const room of rooms(4)) {
     for (const other of [
       { slots: 1, queueSlots: 0 },

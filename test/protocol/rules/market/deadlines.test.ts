@@ -8,7 +8,7 @@ import {
 } from '../../../../protocol/rules/market/deadlines.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('deadlines')
+const t = suite('job deadlines in auctions')
 
 const hour = 3_600_000
 const now = 1_750_000_000_000

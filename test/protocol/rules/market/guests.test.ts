@@ -11,7 +11,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('guest hours')
+const t = suite('guest hours for remote jobs')
 
 const hours = ['mon-fri 18:00-08:00', 'sat-sun'].flatMap((text) =>
   assert.accepted(parseHours(text)),

@@ -23,7 +23,7 @@ import {
   type World,
 } from '../../machine/pair.ts'
 
-const t = suite('heartbeat')
+const t = suite('heartbeats between host and home')
 
 /** Single-core jobs of the first site that run at the second site. */
 function working(jobs: number): [World, Site, Site] {
@@ -66,7 +66,7 @@ function hostLease(host: Site, { home, directive, leaseUntilEpochMs }: HostTranc
   return directive === 'go' ? Math.max(together, leaseUntilEpochMs) : 0
 }
 
-t('[PULSE-1] the digest covers each tranche, its directive and its tasks, in any order', () => {
+t("[PULSE-1] the hash covers each tranche's id, run or stop state and tasks, in any order", () => {
   const one: Leased = { id: 'a'.repeat(16) as TrancheId, directive: 'go', taken: [] }
   const two: Leased = { id: 'b'.repeat(16) as TrancheId, directive: 'go', taken: [[1, 3]] }
   assert.equal(leasedDigest([one, two]), leasedDigest([two, one]))
@@ -80,7 +80,7 @@ t('[PULSE-1] the digest covers each tranche, its directive and its tasks, in any
   assert.equal(new Set([[one, two], ...others].map(leasedDigest)).size, 6)
 })
 
-t('[PULSE-1] the number of messages per hour is independent of the running work', () => {
+t('[PULSE-1] the number of messages per hour is independent of the number of running jobs', () => {
   const costs = [1, 6].map((jobs) => {
     const [world, home] = working(jobs)
     const said = saidIn(world, 3_600_000)
@@ -96,33 +96,36 @@ t('[PULSE-1] the number of messages per hour is independent of the running work'
   assert.ok(Math.abs(costs[0]!['pulse']! - 240) <= 15, `${costs[0]!['pulse']} pulses`)
 })
 
-t("[PULSE-1] the host's lease never outlives the home's, despite loss or delay", () => {
-  let renewed = 0
-  for (let seed = 1; seed <= 20; seed++) {
-    const random = seededRandom(seed, 'pulses')
-    const [world, home, host] = working(2)
-    const first = Math.max(...hostTranches(host).map((one) => hostLease(host, one)))
-    const late: Message[] = []
-    for (let turn = 0; turn < 60; turn++) {
-      pass(world, 2_000, (message) => {
-        const isAnswer = message.kind === 'pulse_heard' || message.kind === 'acks'
-        const isKept = isAnswer && random.bernoulli(700)
-        if (isKept) late.push(message)
-        return isKept || random.bernoulli(200)
-      })
-      while (late.length > 0 && random.bernoulli(250)) tell(world, home, host, late.shift()!)
-      for (const tranche of hostTranches(host)) {
-        const ends = hostLease(host, tranche)
-        const counted = leaseUntil(view(home), view(home).get('homeTranches', tranche.id)!)
-        assert.ok(ends <= world.nowMs || ends <= counted, `seed ${seed}, turn ${turn}`)
-        if (ends > first) renewed++
+t(
+  '[PULSE-1] a lease never expires later at the host than at the home, despite message loss',
+  () => {
+    let renewed = 0
+    for (let seed = 1; seed <= 20; seed++) {
+      const random = seededRandom(seed, 'pulses')
+      const [world, home, host] = working(2)
+      const first = Math.max(...hostTranches(host).map((one) => hostLease(host, one)))
+      const late: Message[] = []
+      for (let turn = 0; turn < 60; turn++) {
+        pass(world, 2_000, (message) => {
+          const isAnswer = message.kind === 'pulse_heard' || message.kind === 'acks'
+          const isKept = isAnswer && random.bernoulli(700)
+          if (isKept) late.push(message)
+          return isKept || random.bernoulli(200)
+        })
+        while (late.length > 0 && random.bernoulli(250)) tell(world, home, host, late.shift()!)
+        for (const tranche of hostTranches(host)) {
+          const ends = hostLease(host, tranche)
+          const counted = leaseUntil(view(home), view(home).get('homeTranches', tranche.id)!)
+          assert.ok(ends <= world.nowMs || ends <= counted, `seed ${seed}, turn ${turn}`)
+          if (ends > first) renewed++
+        }
       }
     }
-  }
-  assert.ok(renewed > 0, 'pulses renew the lease')
-})
+    assert.ok(renewed > 0, 'pulses renew the lease')
+  },
+)
 
-t('[PULSE-2] a lost message is sent again after the next pulse', () => {
+t('[PULSE-2] a lost cancellation is sent again after the next heartbeat', () => {
   const [world, home, host] = working(2)
   const [{ job } = { job: '' }] = homeTranches(home)
   dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: job as never })
@@ -135,17 +138,20 @@ t('[PULSE-2] a lost message is sent again after the next pulse', () => {
   assert.equal(hostTranches(host).filter(({ directive }) => directive === 'go').length, 1)
 })
 
-t('[PULSE-2] no lease is renewed for a host that has lost a tranche', () => {
-  const [world, home, host] = working(2)
-  const [lost, kept] = hostTranches(host)
-  commit(host, [{ table: 'hostTranches', key: lost!.id, value: undefined }])
-  pass(world, 120_000)
-  const lives = homeTranches(home).filter(({ state }) => state.kind === 'live')
-  assert.ok(lives.every(({ id }) => id !== lost!.id))
-  assert.ok(lives.some(({ id }) => id === kept!.id))
-})
+t(
+  "[PULSE-2] a tranche that its host has lost expires, and the host's other tranche does not",
+  () => {
+    const [world, home, host] = working(2)
+    const [lost, kept] = hostTranches(host)
+    commit(host, [{ table: 'hostTranches', key: lost!.id, value: undefined }])
+    pass(world, 120_000)
+    const lives = homeTranches(home).filter(({ state }) => state.kind === 'live')
+    assert.ok(lives.every(({ id }) => id !== lost!.id))
+    assert.ok(lives.some(({ id }) => id === kept!.id))
+  },
+)
 
-t("[PULSE-3] a tranche without progress lapses despite its host's pulses", () => {
+t("[PULSE-3] a tranche without progress expires despite its host's heartbeats", () => {
   const [world, home] = working(2)
   const [still, moving] = homeTranches(home)
   // Simulates a year without progress.

@@ -5,7 +5,7 @@ import { lanesOf, sharesOf, type Lanes } from '../../../../protocol/rules/market
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('late binding')
+const t = suite('distribution of pending tasks among hosts')
 
 /** Assigns each task to the slot that finishes it first, and returns when the last task ends. */
 function lastEnd(waiting: number, hosts: readonly Lanes[]): number {
@@ -24,30 +24,33 @@ const lanes = fc.record({
   freeMs: fc.array(fc.integer({ min: 0, max: 100 }), { minLength: 1, maxLength: 5 }),
 })
 
-t("[AWARD-5] a host's share is the tasks it can finish by the earliest overall end", () => {
-  always(
-    fc.property(
-      fc.integer({ min: 1, max: 40 }),
-      fc.array(lanes, { minLength: 1, maxLength: 4 }),
-      (waiting, hosts) => {
-        const end = lastEnd(waiting, hosts)
-        const by = (timeMs: number): number[] =>
-          hosts.map(({ taskMs, freeMs }) =>
-            freeMs.reduce(
-              (sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)),
-              0,
-            ),
+t(
+  "[AWARD-5] a host's share is the number of tasks it can finish within the optimal makespan",
+  () => {
+    always(
+      fc.property(
+        fc.integer({ min: 1, max: 40 }),
+        fc.array(lanes, { minLength: 1, maxLength: 4 }),
+        (waiting, hosts) => {
+          const end = lastEnd(waiting, hosts)
+          const by = (timeMs: number): number[] =>
+            hosts.map(({ taskMs, freeMs }) =>
+              freeMs.reduce(
+                (sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)),
+                0,
+              ),
+            )
+          assert.equal(
+            sharesOf(waiting, hosts),
+            by(end).map((count) => Math.min(waiting, count)),
           )
-        assert.equal(
-          sharesOf(waiting, hosts),
-          by(end).map((count) => Math.min(waiting, count)),
-        )
-        const before = by(end - 1).reduce((sum, count) => sum + count, 0)
-        assert.ok(before < waiting, 'not all tasks could finish earlier')
-      },
-    ),
-  )
-})
+          const before = by(end - 1).reduce((sum, count) => sum + count, 0)
+          assert.ok(before < waiting, 'not all tasks could finish earlier')
+        },
+      ),
+    )
+  },
+)
 
 t('a slow host gets no task that a fast host would finish sooner', () => {
   const fast = { taskMs: 600, freeMs: Array<number>(64).fill(0) }
@@ -71,7 +74,7 @@ t('a slot becomes free when its running and queued tasks have finished', () => {
   assert.equal(lanesOf({ slots: 0, ranMs: [], queued: 1, taskMs }).freeMs, [100])
 })
 
-t('running tasks beyond the bid add slots, but overdue tasks do not', () => {
+t("running tasks beyond the bid's slots count as extra slots, unless they are due to end", () => {
   const taskMs = 100
   const three = lanesOf({ slots: 1, ranMs: [10, 20, 30], queued: 0, taskMs })
   assert.equal(three.freeMs, [70, 80, 90])

@@ -31,7 +31,7 @@ import {
   verifierFor,
 } from './notes.ts'
 
-const t = suite('offers')
+const t = suite('resource offers of sites')
 const signer = host.signer.statement
 
 function kept(offer: ClusterOffer): StoredOffer {
@@ -48,7 +48,7 @@ function context(change: Partial<OfferContext> = {}): OfferContext {
   }
 }
 
-t('a valid offer is stored unchanged, and its validity counts from its receipt', () => {
+t('a valid offer is stored unchanged, and its validity period starts on receipt', () => {
   const attributes = [
     { kind: 'text', name: 'os', value: 'linux' },
     { kind: 'number', name: 'gpus', value: 2 },
@@ -192,39 +192,42 @@ t('the first applicable refusal reason is reported, for every combination of fau
   }
 })
 
-t("[PRICE-6] a site's price comes from its price list, or for older sites from its rates", () => {
-  const row = { ...flatRow, name: 'default', factor_permille_max: 2_000 }
-  const prices = {
-    offset_minutes: 0,
-    rows: [
-      { ...row, name: 'us', homes: [home.site], core_hour: microcredits(1_000_000n) },
-      { ...row, name: 'wide', cores_min: 4, factor_permille_max: 3_000 },
-      row,
-    ],
-  }
-  const offer = goodOffer({ prices, factor_permille: 1_750 })
-  const asks = (task: Partial<PricedTask>, of = offer): readonly [string, bigint, number] => {
-    const price = currentPriceOf(of, { ...smallTask, ...task }, nowMs)
-    return [price.row.name, price.rates.core_hour, price.factorPermille]
-  }
-  assert.equal(asks({}), ['default', 3_000_000n, 1_750])
-  assert.equal(asks({ home: home.site }), ['us', 1_000_000n, 1_750])
-  assert.equal(asks({ gpus: 1, cores: 2 }), ['default', 13_000_000n, 1_750])
-  assert.equal(asks({ cores: 4 }), ['wide', 3_000_000n, 2_500], '12 of its 16 cores are used')
-  assert.equal(asks({ gpus: 1 }, goodOffer({ factor_permille: 1_200 })), [
-    'default',
-    3_600_000n,
-    1_200,
-  ])
-  assert.equal(priceAttributes(offer, { ...smallTask, home: home.site, gpus: 1 }, nowMs), {
-    price_task: 0,
-    price_core_hour: 1_750_000,
-    price_gib_hour: 0,
-    price_gpu_hour: 35_000_000,
-  })
-  const own = priceAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
-  assert.equal(own['price_core_hour'], 0, 'the home site charges nothing')
-})
+t(
+  "[PRICE-6] a site's price comes from its price list, or from its flat rates if it has none",
+  () => {
+    const row = { ...flatRow, name: 'default', factor_permille_max: 2_000 }
+    const prices = {
+      offset_minutes: 0,
+      rows: [
+        { ...row, name: 'us', homes: [home.site], core_hour: microcredits(1_000_000n) },
+        { ...row, name: 'wide', cores_min: 4, factor_permille_max: 3_000 },
+        row,
+      ],
+    }
+    const offer = goodOffer({ prices, factor_permille: 1_750 })
+    const asks = (task: Partial<PricedTask>, of = offer): readonly [string, bigint, number] => {
+      const price = currentPriceOf(of, { ...smallTask, ...task }, nowMs)
+      return [price.row.name, price.rates.core_hour, price.factorPermille]
+    }
+    assert.equal(asks({}), ['default', 3_000_000n, 1_750])
+    assert.equal(asks({ home: home.site }), ['us', 1_000_000n, 1_750])
+    assert.equal(asks({ gpus: 1, cores: 2 }), ['default', 13_000_000n, 1_750])
+    assert.equal(asks({ cores: 4 }), ['wide', 3_000_000n, 2_500], '12 of its 16 cores are used')
+    assert.equal(asks({ gpus: 1 }, goodOffer({ factor_permille: 1_200 })), [
+      'default',
+      3_600_000n,
+      1_200,
+    ])
+    assert.equal(priceAttributes(offer, { ...smallTask, home: home.site, gpus: 1 }, nowMs), {
+      price_task: 0,
+      price_core_hour: 1_750_000,
+      price_gib_hour: 0,
+      price_gpu_hour: 35_000_000,
+    })
+    const own = priceAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
+    assert.equal(own['price_core_hour'], 0, 'the home site charges nothing')
+  },
+)
 
 const flatRow = {
   task: microcredits(0n),
@@ -287,7 +290,7 @@ t('[OFFER-6] ten minutes of clock skew are tolerated', () => {
   assert.equal(assert.accepted(considerOffer(ahead, context())).expiresEpochMs, nowMs + 1_000)
 })
 
-t('requirements see built-in values and attributes, and an attribute overrides no built-in', () => {
+t("requirements can use a site's custom attributes, which cannot override built-in ones", () => {
   const attributes = offerAttributes(
     goodOffer({
       rate_task: microcredits(9n),

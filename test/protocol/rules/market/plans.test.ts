@@ -16,7 +16,7 @@ import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { goodBid, siteNamed } from './notes.ts'
 
-const t = suite('plans')
+const t = suite('placement plans for quotes')
 
 interface Terms {
   readonly cap: number
@@ -54,7 +54,7 @@ function texts(plans: readonly Plan[]): string[] {
   )
 }
 
-t("[QUOTE-2] the cheapest sites of a set get as many tasks as fit in the plan's time", () => {
+t('[QUOTE-2] a plan gives its cheapest sites as many tasks as they can finish in time', () => {
   const bids = [
     bidOf('b', { cap: 20, runs: 60, slots: 4 }),
     bidOf('c', { cap: 12, runs: 80, slots: 3 }),

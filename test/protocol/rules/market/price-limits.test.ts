@@ -5,7 +5,7 @@ import { bidPricesOf, tooExpensive } from '../../../../protocol/rules/market/pri
 import { ratesFor, type PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('ceilings')
+const t = suite('price limits of a job')
 
 const cr = (credits: number) => microcredits(BigInt(Math.round(credits * 1_000_000)))
 const row: PriceRow = {

@@ -22,7 +22,7 @@ import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { siteNamed } from './notes.ts'
 
-const t = suite('price lists')
+const t = suite('site price lists')
 const credits = (count: number): PriceRow['task'] => microcredits(BigInt(count * 1_000_000))
 const hourMs = 3_600_000
 /** A time in the week that began on Monday, January 5, 1970. */
@@ -115,7 +115,7 @@ t('GPUs are charged through the core-hour rate, to the microcredit', () => {
   assert.equal(ratesFor(dear, { cores: 1, gpus: 9 }).core_hour, (1n << 63n) - 1n)
 })
 
-t("the part of a bid's rate above its row is attributed to GPUs", () => {
+t("the part of a bid's core-hour rate above the listed rate is attributed to GPUs", () => {
   const apart = (coreHour: number): number[] =>
     Object.values(coresAndGpus(credits(coreHour), byDefault, { cores: 4, gpus: 2 }))
       .slice(0, 2)
@@ -124,7 +124,7 @@ t("the part of a bid's rate above its row is attributed to GPUs", () => {
   assert.equal(apart(2), [2, 0], 'a site without a GPU price')
 })
 
-t('a price ends when the list gives different rates for the same task', () => {
+t('a price is valid until the list gives different rates for the same task', () => {
   const ends = (from: number, task: Partial<PricedTask> = {}): number | undefined =>
     priceEnds(prices, { ...smallTask, ...task }, from)
   assert.equal(ends(at(2, 12)), at(2, 19))
@@ -200,7 +200,7 @@ t('a price list round-trips', () => {
   assert.ok(!shaped(priceListShape, unshape({ ...prices, rows: Array(18).fill(byDefault) })).ok)
 })
 
-t("the factor rises with the load up to the row's maximum", () => {
+t('the price factor rises with the load, up to the maximum in the price list row', () => {
   const factor = (most: number, coresFree: number): number =>
     loadFactorOf(most, { coresTotal: 8, coresFree })
   const factors = [8, 4, 0, -3, 12].map((free) => factor(2_000, free))

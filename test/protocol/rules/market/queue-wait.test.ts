@@ -5,7 +5,7 @@ import { secondsUntilStart, type HostQueue } from '../../../../protocol/rules/ma
 import { assert, suite } from '../../../harness.ts'
 import { seededRandom } from '../../../sim/random.ts'
 
-const t = suite('queue wait')
+const t = suite('queue wait estimates')
 
 interface Task {
   readonly cores: number

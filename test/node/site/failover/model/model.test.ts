@@ -10,11 +10,11 @@ import type { Mutant } from '../../../../sim/mutants/mutations.ts'
 import { mutants } from './mutations.ts'
 import { runModel } from './run.ts'
 
-const t = suite('the model of failover')
+const t = suite('randomized model of failover')
 const runs = 300
 
 t(
-  '[FAILOVER-1] [FAILOVER-2] [FAILOVER-3] no takeover loses what was confirmed or read',
+  '[FAILOVER-1] [FAILOVER-2] [FAILOVER-3] no failover loses a commit that was confirmed or read',
   async () => {
     let [leaders, acknowledged] = [0, 0]
     for (let run = 1; run <= runs; run++) {

@@ -11,7 +11,7 @@ import {
 } from '../../../../../protocol/rules/jobs/users/account-map.ts'
 import { assert, suite } from '../../../../harness.ts'
 
-const t = suite('account map')
+const t = suite('mapping of users to local accounts')
 const [a, b] = ['a.example' as SiteName, 'b.example' as SiteName]
 
 function rules(
@@ -60,7 +60,7 @@ t('[ACCOUNT-1] the first matching rule applies', () => {
   assert.equal(account(map, owner('bob')), 'bob of a.example has no account at this site')
 })
 
-t('[ACCOUNT-3] a user cannot obtain a pool account by having its name', () => {
+t('[ACCOUNT-3] a user whose name equals that of a pool account is not mapped to it', () => {
   const map = rules(['* ada * = pool', '* * * = {user}'], { pool: ['g1', 'g2'] })
   assert.equal(account(map, owner('ada')), 'of the pool')
   assert.equal(account(map, owner('g1')), 'g1 is not a valid account name at this site')
