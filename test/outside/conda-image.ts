@@ -11,9 +11,9 @@ import { assert, suite } from '../harness.ts'
 import { busyboxRoot, startRegistry } from '../real/data/registry.ts'
 import { dataToolsDirectory, programPath, runProgram } from '../real/data/service.ts'
 
-const t = suite('conda recipe')
+const t = suite('container image from a conda recipe')
 
-t('a program of the environment finds its data files in the image', async (ctx) => {
+t('a program of the conda environment finds its data files in the image', async (ctx) => {
   programPath(ctx, 'micromamba')
   programPath(ctx, 'apptainer')
   const base = busyboxRoot(ctx)

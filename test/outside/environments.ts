@@ -8,7 +8,7 @@ import { programPath } from '../real/data/service.ts'
 import { compare, hosts, openProject, receivedBytes, type Work } from './campus/compared.ts'
 import { copyInto, installPrefix, sciencePackages } from './campus/conda.ts'
 
-const t = suite('environments')
+const t = suite('conda, venv and R environments')
 let campus: Campus
 const secret = 'only-at-the-home'
 
@@ -62,7 +62,7 @@ const activations = {
   run: 'conda run -n science python fit.py',
 }
 for (const [name, script] of Object.entries(activations)) {
-  t(`a named conda environment: ${name}`, async () => {
+  t(`a job script activates a conda environment by name: ${name}`, async () => {
     assert.equal(await compare(campus, job(name, `${script} >result`), submit), fitted)
   })
 }
@@ -94,17 +94,20 @@ t('a job loads a package with compiled code from the R user library', async () =
 })
 
 for (const host of hosts) {
-  t(`gridnode submit at ${host}, with a named and with the active environment`, async () => {
-    const project = openProject(campus, job('native', `${activate}\npython fit.py`), host)
-    const native = `gridnode submit --wait --sites ${host}.example`
-    for (const command of [
-      `${native} job.sh`,
-      `conda activate science; ${native} -- python fit.py`,
-    ]) {
-      const [, id] = /job ([0-9a-f]{12})/.exec(await project.run(command))!
-      assert.equal(await project.run(`gridnode logs ${id}`), fitted)
-    }
-  })
+  t(
+    `gridnode submit runs a job at ${host} in a named or the active conda environment`,
+    async () => {
+      const project = openProject(campus, job('native', `${activate}\npython fit.py`), host)
+      const native = `gridnode submit --wait --sites ${host}.example`
+      for (const command of [
+        `${native} job.sh`,
+        `conda activate science; ${native} -- python fit.py`,
+      ]) {
+        const [, id] = /job ([0-9a-f]{12})/.exec(await project.run(command))!
+        assert.equal(await project.run(`gridnode logs ${id}`), fitted)
+      }
+    },
+  )
 
   t(
     `qsub without -V at ${host} gets conda from the start-up files, and no active environment`,
@@ -120,7 +123,7 @@ for (const host of hosts) {
     },
   )
 
-  t(`a second job and an array of 100 send and copy no layer to ${host}`, async () => {
+  t(`a second job and an array of 100 reuse the conda environment cached at ${host}`, async () => {
     const script = `stat -Lc '%i %z' $(command -v python) >>seen`
     const project = openProject(campus, job('again', script), host)
     await project.run('conda activate science; sbatch -W job.sh')

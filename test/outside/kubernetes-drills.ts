@@ -11,7 +11,7 @@ import { namespace, startKubernetes, type KubernetesCluster } from '../real/kube
 import { prepare, type KubernetesRig } from '../real/kubernetes/rig.ts'
 import { all, allEnded, letGo, make, never, untilLetGo } from '../suites/driver-rig.ts'
 
-const t = suite('drills: kubernetes')
+const t = suite('Kubernetes failure drills')
 let cluster: KubernetesCluster
 
 t.before(async (ctx) => {
@@ -45,7 +45,7 @@ async function outcomes(rig: KubernetesRig, driver: Driver, one: Submission): Pr
 }
 
 t(
-  'tasks that end, keep running or are submitted while the kubelet is down run once',
+  'tasks that end, keep running or are submitted during a kubelet outage run only once',
   async (ctx) => {
     const [rig, driver] = await open(ctx)
     const script = `echo once; ${untilLetGo(driver)}; exit 5`
@@ -95,7 +95,7 @@ t('a task that exceeds its memory is distinguished from one that is killed', asy
   assert.equal(await outcomes(rig, driver, submission), ['memory 137', 'exited 137'])
 })
 
-t('a task whose image cannot be pulled is abandoned, with the reason', async (ctx) => {
+t('a task whose image cannot be pulled is reported as lost, with the reason', async (ctx) => {
   const [rig, driver] = await open(ctx)
   // Nothing listens on this port in the cluster's network namespace.
   const imageReference = `127.0.0.1:1/missing@sha256:${'0'.repeat(64)}`

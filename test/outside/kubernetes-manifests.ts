@@ -70,7 +70,7 @@ t('the service account has the listed permissions and no others', async () => {
   }
 })
 
-t('the namespace rejects the pods of a job that is not restricted', async () => {
+t('the namespace rejects pods that violate the restricted Pod Security Standard', async () => {
   await asDaemon(['create', 'job', 'unrestricted', `--image=${images.busybox}`])
   const events = [
     'get',
@@ -133,16 +133,19 @@ t('GPUs are offered, and a task waits until they are free', async (ctx) => {
   }
 })
 
-t('with the optional manifests, the quota is the capacity and jobs run', async (ctx) => {
-  const [rig, driver] = await open(ctx)
-  assert.equal((await driver.capacity(never)).coresTotal, 72)
-  const files = ['quota', 'network-policy'].map(
-    (name) => `--filename=${join(manifestDirectory, name)}.yaml`,
-  )
-  await cluster.kubectl(['apply', ...files])
-  ctx.after(() => cluster.kubectl(['delete', ...files]))
-  await eventually(async () => (await driver.capacity(never)).coresTotal === 64)
-  const submission = make(rig, 'exit 3')
-  assert.accepted(await driver.submit(submission, never))
-  assert.equal((await allEnded(rig, driver, submission))[0]?.exitCode, 3)
-})
+t(
+  'with the quota and network policy applied, capacity equals the quota and jobs run',
+  async (ctx) => {
+    const [rig, driver] = await open(ctx)
+    assert.equal((await driver.capacity(never)).coresTotal, 72)
+    const files = ['quota', 'network-policy'].map(
+      (name) => `--filename=${join(manifestDirectory, name)}.yaml`,
+    )
+    await cluster.kubectl(['apply', ...files])
+    ctx.after(() => cluster.kubectl(['delete', ...files]))
+    await eventually(async () => (await driver.capacity(never)).coresTotal === 64)
+    const submission = make(rig, 'exit 3')
+    assert.accepted(await driver.submit(submission, never))
+    assert.equal((await allEnded(rig, driver, submission))[0]?.exitCode, 3)
+  },
+)

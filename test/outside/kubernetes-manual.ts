@@ -21,7 +21,7 @@ import {
 import { images } from '../real/kubernetes/images.ts'
 import { checkout } from '../released/versions.ts'
 
-const t = suite('OPERATING, Kubernetes')
+const t = suite('Kubernetes section of OPERATING.md')
 const configPath = '/srv/gridnode/gridnode.toml'
 let cluster: KubernetesCluster
 let site: Terminal
@@ -104,20 +104,23 @@ t('the site is healthy, and runs a job in a pod that cannot see the keys', async
   assert.equal(output, `${await site.quietly('gridnode', 'id -u')}2\n`)
 })
 
-t('health reports a missing claim, default image or permission', async () => {
+t('the health check reports a missing volume claim, default image or permission', async () => {
   assert.match(await findingsWith('volume', '"other"'), /^the volume claim other does not exist$/)
   assert.match(await findingsWith('image', undefined), /^the site has no default image/)
   assert.match(await findingsWith('namespace', '"default"'), /lacks these permissions.*create jobs/)
 })
 
-t('health reports a volume that the pods do not share, and an image that they lack', async () => {
-  await site.quietly('gridnode', 'mkdir local')
-  assert.match(await findingsWith('jobs', '"/home/gridnode/local"'), /wrote nothing to .*local/)
-  assert.match(await findingsWith('image', '"images.example/absent:1"'), /absent:1/)
-  assert.match(await findingsWith('image', `"${images.busybox}"`), /has no \/bin\/bash/)
-})
+t(
+  'the health check reports a job directory that pods cannot see, and an unusable image',
+  async () => {
+    await site.quietly('gridnode', 'mkdir local')
+    assert.match(await findingsWith('jobs', '"/home/gridnode/local"'), /wrote nothing to .*local/)
+    assert.match(await findingsWith('image', '"images.example/absent:1"'), /absent:1/)
+    assert.match(await findingsWith('image', `"${images.busybox}"`), /has no \/bin\/bash/)
+  },
+)
 
-t('the daemon does not start with its keys on the volume', async () => {
+t('the daemon refuses to start if its keys are on the volume that the pods mount', async () => {
   await setKey('volume_path', '"/srv"')
   const { code, err } = await site.attempt('root', 'systemctl restart gridnode')
   assert.equal(code, 1)

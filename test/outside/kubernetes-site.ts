@@ -114,7 +114,7 @@ async function submit(script: string, ...options: string[]): Promise<string> {
 const running = (job: string) => untilJob(home(), job, ({ tasks }) => tasks.running === 1)
 const untilGo = 'until [ -e go ]; do sleep 0.2; done'
 
-t('one array is spread over all three schedulers, invoiced and verified', async () => {
+t('an array runs across Slurm, Grid Engine and Kubernetes, and the ledgers verify', async () => {
   const shown = async (...words: string[]): Promise<string> => {
     const out = await gridnode(...words)
     transcribe(`$ gridnode ${words.map(shellWord).join(' ')}\n${out}\n`)
@@ -152,7 +152,7 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
   assert.match(out, /all holds: 3 ledgers/)
 })
 
-t("the offer describes the pods and not the daemon's machine", async () => {
+t("the site's offer describes the pods and not the daemon's machine", async () => {
   const offers = await home().client.get<OfferRow[]>('/v1/offers')
   const { scheduler } = offers.find(({ site }) => site === podSite)!
   assert.equal(scheduler, 'kubernetes')
@@ -189,21 +189,27 @@ wc -w <input.txt >words.txt
   assert.match(await gridnode('balance', podSite), /owe/)
 })
 
-t('[IMAGE-6] the node pulls an image by digest; forward works without bash', async (ctx) => {
-  const root = busyboxRoot(ctx, { 'www/index.html': 'first\n' })
-  const image = registry.push(root, 'lab/web:1', { FLAVOR: 'mint' })
-  const script = 'echo $FLAVOR; exec httpd -f -p 127.0.0.1:8080 -h /www'
-  const job = await submit(script, '--hold', '--image', image)
-  registry.push(busyboxRoot(ctx, { 'www/index.html': 'second\n' }), 'lab/web:1')
-  await gridnode('release', job)
-  await running(job)
-  assert.equal(await fetchThrough(ctx, job, 8080), 'first\n')
-  await eventually(async () => (await gridnode('logs', job)) === 'mint\n')
-  assert.ok(!existsSync(join(cluster.volumeDirectory, 'jobs/cache/images')), 'nothing is unpacked')
-  await gridnode('cancel', job)
-  assert.equal((await ended(home(), job)).state, 'cancelled')
-  await eventually(async () => (await cluster.kubectl(['get', 'jobs,pods', '-o', 'name'])) === '')
-})
+t(
+  '[IMAGE-6] the node pulls an image by digest, and port forwarding works without bash',
+  async (ctx) => {
+    const root = busyboxRoot(ctx, { 'www/index.html': 'first\n' })
+    const image = registry.push(root, 'lab/web:1', { FLAVOR: 'mint' })
+    const script = 'echo $FLAVOR; exec httpd -f -p 127.0.0.1:8080 -h /www'
+    const job = await submit(script, '--hold', '--image', image)
+    registry.push(busyboxRoot(ctx, { 'www/index.html': 'second\n' }), 'lab/web:1')
+    await gridnode('release', job)
+    await running(job)
+    assert.equal(await fetchThrough(ctx, job, 8080), 'first\n')
+    await eventually(async () => (await gridnode('logs', job)) === 'mint\n')
+    assert.ok(
+      !existsSync(join(cluster.volumeDirectory, 'jobs/cache/images')),
+      'nothing is unpacked',
+    )
+    await gridnode('cancel', job)
+    assert.equal((await ended(home(), job)).state, 'cancelled')
+    await eventually(async () => (await cluster.kubectl(['get', 'jobs,pods', '-o', 'name'])) === '')
+  },
+)
 
 async function fetchThrough(
   ctx: Parameters<typeof startForward>[0],
@@ -259,7 +265,7 @@ t('a task reads a URL and a data set, and cannot change them', async (ctx) => {
   assert.equal(await gridnode('logs', job), `ACGT\n${blob.slice(-64)}\n`)
 })
 
-t('logs -f, exec and forward reach a task that outlives its daemon', async (ctx) => {
+t('logs -f, exec and forward work on a task that survived a daemon restart', async (ctx) => {
   const job = await submit(`echo served >index.html; httpd -p 8080; echo one; ${untilGo}; echo two`)
   await running(job)
   await federation.site(podSite).kill()

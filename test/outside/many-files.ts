@@ -15,43 +15,46 @@ const t = suite('many files in a browser')
 const files = limits.filesPerManifest
 const inOneFolder = 1_000
 
-t(`${files} uploaded files give the same tree as on the command line`, async (ctx) => {
-  const browser = await openChromium(ctx)
-  const {
-    sites: [site],
-  } = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }],
-    set: { 'log.level': '"warn"' },
-  })
-  const folder = ctx.tmp()
-  for (let at = 0; at < files; at++) {
-    const part = join(folder, 'data', String(Math.floor(at / inOneFolder)))
-    if (at % inOneFolder === 0) mkdirSync(part, { recursive: true })
-    writeFileSync(join(part, `${at}.txt`), `file ${at}\n`)
-  }
-  const page = await browser.newPage()
-  await page.goto(await openConsole(ctx, site!, folder, ['submit']))
-  await page.fill(
-    'textarea.script',
-    '#!/bin/sh\nfind data -type f -exec cat {} + | sort -u | wc -l',
-  )
-  const began = performance.now()
-  const tell = (what: string): void =>
-    void process.stdout.write(
-      `${what} after ${Math.round((performance.now() - began) / 1_000)} s\n`,
+t(
+  `${files} uploaded files produce the same input hash as a command-line submission`,
+  async (ctx) => {
+    const browser = await openChromium(ctx)
+    const {
+      sites: [site],
+    } = await openFederation(ctx, {
+      sites: [{ name: 'a.example', cores: 1 }],
+      set: { 'log.level': '"warn"' },
+    })
+    const folder = ctx.tmp()
+    for (let at = 0; at < files; at++) {
+      const part = join(folder, 'data', String(Math.floor(at / inOneFolder)))
+      if (at % inOneFolder === 0) mkdirSync(part, { recursive: true })
+      writeFileSync(join(part, `${at}.txt`), `file ${at}\n`)
+    }
+    const page = await browser.newPage()
+    await page.goto(await openConsole(ctx, site!, folder, ['submit']))
+    await page.fill(
+      'textarea.script',
+      '#!/bin/sh\nfind data -type f -exec cat {} + | sort -u | wc -l',
     )
-  await drop(page, join(folder, 'data'))
-  await page.waitForSelector(`.items :text("${files.toLocaleString('en')} files")`)
-  tell('listed')
-  await page.click('.submit-actions .primary')
-  const job = await page.innerText('h1 .id')
-  tell('submitted')
-  const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'], {
-    user: 'ada',
-    folder,
-  })
-  const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
-  assert.equal(await site!.client.post('/v1/chunks/missing', { hashes: [tree] }), { missing: [] })
-  assert.equal((await ended(site!, job)).state, 'done')
-  assert.equal(await logOf(site!, job), `${files}\n`)
-})
+    const began = performance.now()
+    const tell = (what: string): void =>
+      void process.stdout.write(
+        `${what} after ${Math.round((performance.now() - began) / 1_000)} s\n`,
+      )
+    await drop(page, join(folder, 'data'))
+    await page.waitForSelector(`.items :text("${files.toLocaleString('en')} files")`)
+    tell('listed')
+    await page.click('.submit-actions .primary')
+    const job = await page.innerText('h1 .id')
+    tell('submitted')
+    const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'], {
+      user: 'ada',
+      folder,
+    })
+    const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
+    assert.equal(await site!.client.post('/v1/chunks/missing', { hashes: [tree] }), { missing: [] })
+    assert.equal((await ended(site!, job)).state, 'done')
+    assert.equal(await logOf(site!, job), `${files}\n`)
+  },
+)

@@ -9,7 +9,7 @@ import { assert, suite } from '../harness.ts'
 import { hosts, openProject } from './campus/compared.ts'
 import { installPrefix } from './campus/conda.ts'
 
-const t = suite('Nextflow layouts')
+const t = suite('Nextflow work directory layouts')
 let campus: Campus
 let ada: User
 const pipeline = '/home/ada/.nextflow/assets/lab/counts'
@@ -101,20 +101,23 @@ for (const host of [undefined, ...hosts]) {
   const work = `/scratch/ada/run/work/${host?.slice(0, 2) ?? 'pl'}`
   const at = host ? `at ${host}` : 'with plain Slurm'
 
-  t(`a pipeline in ~/.nextflow, a name with spaces, .command.stage and scratch ${at}`, async () => {
-    const [first, second] = [`${work}/01`, `${work}/02`]
-    const command = 'count_lines "sample A.fq" >"count A.txt"'
-    writeTask({ directory: first, command, inputs: { 'sample A.fq': reads } })
-    await submit(host, first)
-    assert.equal(await resultOf(first, 'count A.txt'), '0 lines\n2\n')
-    const inputs = { 'a.in': `${first}/count A.txt`, 'b.in': `${first}/sample A.fq` }
-    const options = { hasStageFile: true, usesScratch: true }
-    writeTask({ directory: second, command: 'count_lines *.in >all.txt', inputs, ...options })
-    await submit(host, second)
-    assert.equal(await resultOf(second, 'all.txt'), '0 lines\n4\n')
-  })
+  t(
+    `tasks that use ~/.nextflow, names with spaces, .command.stage and scratch run ${at}`,
+    async () => {
+      const [first, second] = [`${work}/01`, `${work}/02`]
+      const command = 'count_lines "sample A.fq" >"count A.txt"'
+      writeTask({ directory: first, command, inputs: { 'sample A.fq': reads } })
+      await submit(host, first)
+      assert.equal(await resultOf(first, 'count A.txt'), '0 lines\n2\n')
+      const inputs = { 'a.in': `${first}/count A.txt`, 'b.in': `${first}/sample A.fq` }
+      const options = { hasStageFile: true, usesScratch: true }
+      writeTask({ directory: second, command: 'count_lines *.in >all.txt', inputs, ...options })
+      await submit(host, second)
+      assert.equal(await resultOf(second, 'all.txt'), '0 lines\n4\n')
+    },
+  )
 
-  t(`an environment in work/conda, beside an input in work, ${at}`, async () => {
+  t(`a task uses a conda environment in work/conda and an input in work/ ${at}`, async () => {
     const directory = `${work}/04`
     ada.write(`${work}/03/earlier.txt`, 'earlier\n')
     const command = 'pigz <in | pigz -d >out.txt; command -v pigz >>out.txt'
@@ -123,7 +126,7 @@ for (const host of [undefined, ...hosts]) {
     assert.equal(await resultOf(directory, 'out.txt'), `0 earlier\n${environment}/bin/pigz\n`)
   })
 
-  t(`an array whose tasks have their own directories, one of which fails, ${at}`, async () => {
+  t(`each array task returns its output and exit code to its own directory ${at}`, async () => {
     const directories = [0, 1, 2].map((index) => `${work}/1${index}`)
     for (const [index, directory] of directories.entries()) {
       const command = `count_lines in >out.txt; exit ${index === 2 ? 3 : 0}`

@@ -84,46 +84,49 @@ t.before(async (ctx) => {
 })
 
 for (const [index, version] of versions.entries()) {
-  t(`[FAILOVER-4] a leader that loses NFS ${version} confirms nothing more and exits`, async () => {
-    const directory = `/srv/nfs/site${index}`
-    const first = await openHead(2 * index + 1, version, directory)
-    const second = await openHead(2 * index + 2, version, directory)
-    await first.run(
-      `${gridnode} init --dir ${directory} --found testers --cores 1 --memory 512MiB ` +
-        `--listen /ip4/127.0.0.1/tcp/7700 --set ${settings.join(' --set ')} a.example`,
-    )
-    await first.start()
-    await first.untilLogged(/is up at/)
-    await second.start()
-    await second.untilLogged(new RegExp(`is led by ${first.name}`))
-    const before = await first.submit()
+  t(
+    `[FAILOVER-4] a leader cut off from NFS ${version} acknowledges no more jobs and exits`,
+    async () => {
+      const directory = `/srv/nfs/site${index}`
+      const first = await openHead(2 * index + 1, version, directory)
+      const second = await openHead(2 * index + 2, version, directory)
+      await first.run(
+        `${gridnode} init --dir ${directory} --found testers --cores 1 --memory 512MiB ` +
+          `--listen /ip4/127.0.0.1/tcp/7700 --set ${settings.join(' --set ')} a.example`,
+      )
+      await first.start()
+      await first.untilLogged(/is up at/)
+      await second.start()
+      await second.untilLogged(new RegExp(`is led by ${first.name}`))
+      const before = await first.submit()
 
-    const cut = `nsenter -t 1 -n ip link set ${first.name} down`
-    const late = `${first.name}.late`
-    await run(
-      `/run/${first.name} python3 /admin/shared/late.py ${directory}/node.sock ` +
-        `${await writeJob()} ${cut} >/admin/shared/${late} 2>&1 &`,
-    )
-    await second.untilLogged(new RegExp(`${first.name} was silent for 10s; taking over`))
-    await second.untilLogged(/is up at/)
-    const during = await second.submit()
-    assert.equal(readShared(late), 'sent\n')
-    assert.notMatch(first.log(), /exit code/)
+      const cut = `nsenter -t 1 -n ip link set ${first.name} down`
+      const late = `${first.name}.late`
+      await run(
+        `/run/${first.name} python3 /admin/shared/late.py ${directory}/node.sock ` +
+          `${await writeJob()} ${cut} >/admin/shared/${late} 2>&1 &`,
+      )
+      await second.untilLogged(new RegExp(`${first.name} was silent for 10s; taking over`))
+      await second.untilLogged(/is up at/)
+      const during = await second.submit()
+      assert.equal(readShared(late), 'sent\n')
+      assert.notMatch(first.log(), /exit code/)
 
-    await run(`ip link set ${first.name} up`)
-    await first.untilLogged(/exit code \d+/)
-    assert.match(first.log(), /no longer leads a\.example and ends: ENOENT.*\nexit code 1\n$/)
-    await eventually(() => readShared(late).endsWith('closed\n'))
-    assert.equal(readShared(late), 'sent\nclosed\n')
-    assert.match(
-      await run(`ls /srv/export/site${index}/leader`),
-      new RegExp(`^2_2_\\d+_\\d+_${second.name}-\\S+\n$`),
-    )
-    const after = await second.submit()
-    const rows = await second.request<JobSummary[]>('/v1/jobs?state=all')
-    assert.equal(rows.map(({ job }) => job).toSorted(), [before, during, after].toSorted())
-    await second.kill()
-  })
+      await run(`ip link set ${first.name} up`)
+      await first.untilLogged(/exit code \d+/)
+      assert.match(first.log(), /no longer leads a\.example and ends: ENOENT.*\nexit code 1\n$/)
+      await eventually(() => readShared(late).endsWith('closed\n'))
+      assert.equal(readShared(late), 'sent\nclosed\n')
+      assert.match(
+        await run(`ls /srv/export/site${index}/leader`),
+        new RegExp(`^2_2_\\d+_\\d+_${second.name}-\\S+\n$`),
+      )
+      const after = await second.submit()
+      const rows = await second.request<JobSummary[]>('/v1/jobs?state=all')
+      assert.equal(rows.map(({ job }) => job).toSorted(), [before, during, after].toSorted())
+      await second.kill()
+    },
+  )
 }
 
 /** A head node, with the daemon that it runs on `directory`. */

@@ -78,35 +78,38 @@ t('an unescaped formula is evaluated, which shows that the check can fail', (ctx
 })
 
 for (const hasCommas of [false, true]) {
-  t(`a report with decimal ${hasCommas ? 'commas, in German' : 'points'}`, (ctx) => {
-    const rows = names.map((name, at) => ({
-      of: [name],
-      tasks: at,
-      failed: 0,
-      coreSeconds: 5_400,
-      gibSeconds: 0,
-      jobs: 1,
-      amount: String(1_500_001 * (at + 1)),
-    }))
-    const csv = reportCsv({ by: ['project'], rows }, { hasMark: true, hasCommas })
-    const cells = hasCommas ? opened(ctx, csv, ';', 1_031) : opened(ctx, csv)
-    assert.equal(
-      cells.flat().filter(({ isFormula }) => isFormula),
-      [],
-    )
-    assert.equal(
-      cells.map(([name]) => name!.text.replace(/^'/, '')),
-      names.map((name) => name.replace('\t', '')),
-    )
-    assert.equal(
-      new Set(cells.flatMap((row) => row.slice(1)).map(({ type }) => type)),
-      new Set(['float']),
-    )
-    assert.equal(
-      cells.reduce((sum, row) => sum + Math.round(row[5]!.value * 1e6), 0),
-      rows.reduce((sum, { amount }) => sum + Number(amount), 0),
-    )
-  })
+  t(
+    `a CSV report with decimal ${hasCommas ? 'commas, in German' : 'points'} loads as numbers`,
+    (ctx) => {
+      const rows = names.map((name, at) => ({
+        of: [name],
+        tasks: at,
+        failed: 0,
+        coreSeconds: 5_400,
+        gibSeconds: 0,
+        jobs: 1,
+        amount: String(1_500_001 * (at + 1)),
+      }))
+      const csv = reportCsv({ by: ['project'], rows }, { hasMark: true, hasCommas })
+      const cells = hasCommas ? opened(ctx, csv, ';', 1_031) : opened(ctx, csv)
+      assert.equal(
+        cells.flat().filter(({ isFormula }) => isFormula),
+        [],
+      )
+      assert.equal(
+        cells.map(([name]) => name!.text.replace(/^'/, '')),
+        names.map((name) => name.replace('\t', '')),
+      )
+      assert.equal(
+        new Set(cells.flatMap((row) => row.slice(1)).map(({ type }) => type)),
+        new Set(['float']),
+      )
+      assert.equal(
+        cells.reduce((sum, row) => sum + Math.round(row[5]!.value * 1e6), 0),
+        rows.reduce((sum, { amount }) => sum + Number(amount), 0),
+      )
+    },
+  )
 }
 
 t('a debt is read as a negative number', (ctx) => {

@@ -19,7 +19,7 @@ import {
 } from '../manual/walk.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 
-const t = suite('under systemd')
+const t = suite('the daemon under systemd')
 
 /** Each line that begins with SEEN is an observation that the test asserts. */
 const trial = `#!/bin/sh
@@ -130,7 +130,7 @@ exec /lib/systemd/systemd --unit=trial.service
   )
 })
 
-const manual = suite('OPERATING under systemd')
+const manual = suite('OPERATING.md procedures under systemd')
 let site: Terminal
 let member: Member
 
@@ -161,7 +161,11 @@ manual.before(async (ctx) => {
   }
 })
 
-manual('the first steps produce a site that uses job accounts', () => setUp(site, member))
+manual('the initial setup procedure produces a site that runs jobs under job accounts', () =>
+  setUp(site, member),
+)
 manual('a backup restores a lost site, and its balance', () => loseAndRestore(site, member))
-manual('after an upgrade, private files are inaccessible', () => upgradeAndProbe(site, member))
-manual('all other commands and config examples work', () => followTheRest(site))
+manual('a job survives an upgrade, and other users cannot access its files or script', () =>
+  upgradeAndProbe(site, member),
+)
+manual("the manual's remaining commands and config examples work", () => followTheRest(site))

@@ -64,20 +64,23 @@ t('Snakemake works with links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun
   assert.equal(output.split('\n', 3), [`${steps * (steps + 1)}`, '1', '1'])
 })
 
-t('Snakemake: a step beside 20 GiB of earlier results gets only its input', async (ctx) => {
-  programPath(ctx, 'snakemake')
-  const Snakefile = `
+t(
+  'Snakemake: a step receives only its input, not the 20 GiB of other results beside it',
+  async (ctx) => {
+    programPath(ctx, 'snakemake')
+    const Snakefile = `
 rule measure:
     input: "results/small.bam"
     output: "results/size.txt"
     shell: "test -s {input}; du -sm --apparent-size . | cut -f1 >{output}"
 `
-  const project = openProject(campus, { name: 'earlier', files: { Snakefile } }, 'embedded')
-  const size = await project.run(`mkdir results; truncate -s 1G results/{1..20}.bam
+    const project = openProject(campus, { name: 'earlier', files: { Snakefile } }, 'embedded')
+    const size = await project.run(`mkdir results; truncate -s 1G results/{1..20}.bam
     head -c 1M /dev/urandom >results/small.bam; ${snakemake} 2>run.log; cat results/size.txt`)
-  assert.ok(Number(size) < 10, size)
-  assert.equal(await project.run('ls results/*.bam | wc -l'), '21\n')
-})
+    assert.ok(Number(size) < 10, size)
+    assert.equal(await project.run('ls results/*.bam | wc -l'), '21\n')
+  },
+)
 
 const wdl = `version 1.0
 task split {
@@ -119,17 +122,20 @@ for (const [links, host] of [
   ['hard-link', 'sge'],
   ['soft-link', 'embedded'],
 ] as const) {
-  t(`Cromwell: 50 steps with 300 outputs each, ${links}, at ${host}`, async (ctx) => {
-    // The steps do not need Cromwell's environment of 1 GiB, which is sent if it is active.
-    await install(ctx, 'cromwell', ['cromwell'])
-    const files = { 'main.wdl': wdl, 'slurm.conf': cromwellConfig(links) }
-    const script = `prefix=~/envs/cromwell; echo ACGT >$SCRATCH/reference.fa
+  t(
+    `Cromwell runs 50 steps of 300 outputs each with ${links} localization at ${host}`,
+    async (ctx) => {
+      // The steps do not need Cromwell's environment of 1 GiB, which is sent if it is active.
+      await install(ctx, 'cromwell', ['cromwell'])
+      const files = { 'main.wdl': wdl, 'slurm.conf': cromwellConfig(links) }
+      const script = `prefix=~/envs/cromwell; echo ACGT >$SCRATCH/reference.fa
       echo '{"main.reference": "'$SCRATCH'/reference.fa"}' >inputs.json
       $prefix/bin/java -Dconfig.file=slurm.conf -jar $prefix/share/cromwell/cromwell.jar run main.wdl -i inputs.json -m run.json >run.log 2>&1
       python3 -c 'import json; o = json.load(open("run.json"))["outputs"]; print(o["main.count"], *o["main.lines"])'`
-    const output = await openProject(campus, { name: links, files }, host).run(script)
-    assert.equal(output, `${steps * 300} 45150 ${steps}\n`)
-  })
+      const output = await openProject(campus, { name: links, files }, host).run(script)
+      assert.equal(output, `${steps * 300} 45150 ${steps}\n`)
+    },
+  )
 }
 
 const submititFiles = {
@@ -153,19 +159,22 @@ print("ZeroDivisionError" in str(executor.submit(divmod, 1, 0).exception()))
 `,
 }
 
-t('submitit runs from a conda environment, and a second run transfers none of it', async (ctx) => {
-  const activate = await install(ctx, 'submitit', [...sciencePackages, 'submitit'])
-  const work = { name: 'submitit', files: submititFiles }
-  const script = `${activate}; python main.py`
-  const expected = '[1, 4, 9, 16] 30\nTrue\n'
-  assert.equal(await compare(campus, work, script), expected)
-  for (const host of hosts) {
-    const before = await receivedBytes(campus, host)
-    assert.equal(await openProject(campus, work, host).run(script), expected)
-    const bytes = (await receivedBytes(campus, host)) - before
-    assert.ok(bytes < 2 ** 20, `${bytes} bytes`)
-  }
-})
+t(
+  'submitit runs from a conda environment, which a second run does not transfer again',
+  async (ctx) => {
+    const activate = await install(ctx, 'submitit', [...sciencePackages, 'submitit'])
+    const work = { name: 'submitit', files: submititFiles }
+    const script = `${activate}; python main.py`
+    const expected = '[1, 4, 9, 16] 30\nTrue\n'
+    assert.equal(await compare(campus, work, script), expected)
+    for (const host of hosts) {
+      const before = await receivedBytes(campus, host)
+      assert.equal(await openProject(campus, work, host).run(script), expected)
+      const bytes = (await receivedBytes(campus, host)) - before
+      assert.ok(bytes < 2 ** 20, `${bytes} bytes`)
+    }
+  },
+)
 
 const cwl = (body: object): string => JSON.stringify({ cwlVersion: 'v1.2', ...body })
 const tool = (body: object) => ({

@@ -11,7 +11,7 @@ import {
 } from '../../../protocol/api/chunk-bundle.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('chunk upload')
+const t = suite('bundled upload of file chunks')
 
 /** Returns the number of chunks in each request, in ascending order. */
 async function requestsFor(sizes: readonly number[], refusal?: string): Promise<number[]> {
@@ -49,7 +49,7 @@ t('fills bundles up to the limits that a daemon accepts', async () => {
 })
 
 t(
-  'sends no further bundle to a daemon that lacks the route, and reports other errors',
+  'stops bundling chunks if the daemon lacks the bundle route, and reports other errors',
   async () => {
     const sizes = repeated(34, bundledBytesMax)
     assert.equal(await requestsFor(sizes, 'not_found'), [...repeated(34, 1), 3])

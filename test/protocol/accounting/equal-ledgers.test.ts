@@ -24,7 +24,7 @@ import {
   type TestSite,
 } from '../rules/ledger/sites.ts'
 
-const t = suite('history and ledger accounts')
+const t = suite('ledger replay versus live accounts')
 
 /** Returns pseudorandom numbers that are the same in every run. */
 function seededRandom(seed: number): (below: number) => number {
@@ -155,7 +155,7 @@ function inputFor(deal: Deal, roll: (below: number) => number): [TestSite, State
   }
 }
 
-t("the history's totals equal the ledger's at every step of random walks", () => {
+t('replayed totals equal the live accounts at every step of random statement sequences', () => {
   const said = new Map<string, number>()
   for (let seed = 1; seed <= 16; seed++) {
     const roll = seededRandom(seed)

@@ -6,7 +6,7 @@ import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, site, start } from '../rules/ledger/sites.ts'
 import { walkOf, type Walk } from './walk.ts'
 
-const t = suite('ledger history')
+const t = suite('totals derived from ledger history')
 const [home, host] = [site('home.example'), site('host.example')]
 
 function moved({ events }: Walk): bigint[] {
@@ -31,7 +31,7 @@ function claimed(walk: Walk): { hold: Sid; usage: Sid } {
   return { hold, usage: walk.usage(hold, 600, { final: 1 }) }
 }
 
-t('tracks the totals of a hold that is requested, confirmed, claimed twice and paid', () => {
+t('tracks a credit hold through request, confirmation, two usage claims and payment', () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, host, 1_000)
   assert.equal(walk.history.sums(), [])
@@ -57,7 +57,7 @@ t('tracks the totals of a hold that is requested, confirmed, claimed twice and p
   assert.equal(walk.history.openHolds(), [])
 })
 
-t('a declined or voided hold leaves no balance', () => {
+t('a declined or voided credit hold leaves no balance', () => {
   const walk = walkOf(host)
   const declined = walk.hold(home, host, 1_000)
   walk.say(host, home, { kind: 'declined', hold: declined, reason: 'full' })
@@ -68,7 +68,7 @@ t('a declined or voided hold leaves no balance', () => {
   assert.equal([walk.history.sums(), walk.history.openHolds()], [[], []])
 })
 
-t('a dispute accepts the uncontested part, and an agreement or a ruling ends it', () => {
+t('a dispute pays the uncontested part, and an agreement or a ruling settles the rest', () => {
   for (const end of ['agree', 'ruling', 'forgive'] as const) {
     const walk = walkOf(home)
     const { hold, usage } = claimed(walk)
@@ -107,7 +107,7 @@ t('a dispute accepts the uncontested part, and an agreement or a ruling ends it'
   }
 })
 
-t('crossing statements give the same result in either order', () => {
+t('a concurrent payment and waiver of a claim give the same totals in either order', () => {
   const results = ['accept first', 'forgive first'].map((order) => {
     const walk = walkOf(host)
     const { hold, usage } = claimed(walk)
@@ -122,7 +122,7 @@ t('crossing statements give the same result in either order', () => {
   assert.equal(results[0]?.['accepted'], 600n)
 })
 
-t('a clause and a proposal transfer no credit', () => {
+t('invoking the non-response clause or proposing a resolution transfers no credit', () => {
   const walk = walkOf(host)
   const { hold, usage } = claimed(walk)
   walk.say(host, home, {
@@ -138,7 +138,7 @@ t('a clause and a proposal transfer no credit', () => {
   assert.equal(sums(walk)['claimed'], 600n)
 })
 
-t('a settlement counts only after it is agreed, and only once', () => {
+t('a settlement changes the balance only after both sites agree, and only once', () => {
   const walk = walkOf(home)
   const { hold, usage } = claimed(walk)
   walk.accept(hold, usage, 600, { final: 1 })
@@ -176,7 +176,7 @@ t('a settlement counts only after it is agreed, and only once', () => {
   )
 })
 
-t('an amount that an allocation pays is accepted, but creates no debt', () => {
+t('usage paid from a granted allocation is recorded as accepted, but creates no debt', () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, host, 1_000, { grant: hashOf('grant') })
   walk.held(hold)
@@ -184,7 +184,7 @@ t('an amount that an allocation pays is accepted, but creates no debt', () => {
   assert.equal([moved(walk), walk.history.sums()], [[600n], []])
 })
 
-t('keeps evidence, credit limits and the time of the newest statement', () => {
+t("records accusations, credit limits and the time of each site's newest statement", () => {
   const walk = walkOf(home)
   walk.say(home, host, { kind: 'credit', limit: credits(5) }, start + 1)
   walk.say(home, host, { kind: 'credit', limit: credits(7) }, start + 2)
@@ -205,7 +205,7 @@ t('keeps evidence, credit limits and the time of the newest statement', () => {
   )
 })
 
-t('a statement with an unknown reference changes nothing', () => {
+t('a statement that refers to an unknown statement changes no total', () => {
   const walk = walkOf(home)
   const ghost = hashOf('ghost')
   const words: readonly (readonly [SiteName, SiteName, object])[] = [

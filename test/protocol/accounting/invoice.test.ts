@@ -11,7 +11,7 @@ import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, must, site, start } from '../rules/ledger/sites.ts'
 import { walkOf, type Walk } from './walk.ts'
 
-const t = suite('invoice')
+const t = suite('invoices between sites')
 const [us, them, third] = [site('us.example'), site('them.example'), site('third.example')]
 const all: Period = { fromEpochMs: 0, untilEpochMs: Number.MAX_SAFE_INTEGER }
 
@@ -56,7 +56,7 @@ function world(): Walk {
   return walk
 }
 
-t('each acceptance is an invoice line with its usage', () => {
+t('each accepted usage claim becomes an invoice line that shows its usage', () => {
   const { lines, settlements, runs, owedToUs, owedByUs, ...rest } = invoiceOf(world(), all)
   assert.equal(
     lines.map(({ creditor, amount, used, final, accepted, usage }) => [
@@ -123,7 +123,7 @@ t('an amount that an allocation paid appears in the lines, but not in the balanc
   )
 })
 
-t('open claims are listed separately from the balance', () => {
+t('usage claims that are not yet accepted are listed, but excluded from the balance', () => {
   const walk = walkOf(us)
   const hold = walk.hold(them, us, 1_000)
   walk.held(hold)

@@ -3,7 +3,7 @@
 import { element, escapeMarkup, render } from '../../../protocol/accounting/markup.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('markup')
+const t = suite('markup generation and escaping')
 
 t('text and attribute values are escaped', () => {
   assert.equal(escapeMarkup('<a b="c">&\'</a>'), '&lt;a b=&quot;c&quot;&gt;&amp;&#39;&lt;/a&gt;')

@@ -5,7 +5,7 @@ import { findNetting, positionOf, type Debt } from '../../../protocol/accounting
 import { assert, suite } from '../../harness.ts'
 import { credits, site } from '../rules/ledger/sites.ts'
 
-const t = suite('netting')
+const t = suite('netting of debts between sites')
 
 function debt(debtor: string, creditor: string, amount: number): Debt {
   return { debtor: site(debtor), creditor: site(creditor), amount: credits(amount) }
@@ -15,7 +15,7 @@ function text(debts: readonly Debt[]): string[] {
   return debts.map(({ debtor, creditor, amount }) => `${debtor}>${creditor} ${amount}`)
 }
 
-t('a cycle of three sites is reduced by its smallest debt', () => {
+t('each debt in a cycle of three sites is reduced by the smallest of the debts', () => {
   const { circles, rest, cleared } = findNetting([
     debt('c', 'a', 50),
     debt('a', 'b', 30),
@@ -31,14 +31,14 @@ t('a cycle of three sites is reduced by its smallest debt', () => {
   assert.equal(cleared, 90n)
 })
 
-t('nothing is proposed without a cycle', () => {
+t('no netting is proposed if the debts form no cycle', () => {
   const debts = [debt('a', 'b', 1), debt('a', 'c', 2), debt('b', 'c', 3), debt('d', 'b', 9)]
   assert.equal(findNetting(debts).circles, [])
   assert.equal(text(findNetting(debts).rest), text(debts))
   assert.equal(findNetting([]), { circles: [], rest: [], cleared: 0n })
 })
 
-t('cycles that share a debt are found in sequence', () => {
+t('debt cycles that have a debt in common are netted one after the other', () => {
   const debts = [
     debt('a', 'b', 10),
     debt('b', 'c', 4),
@@ -69,7 +69,7 @@ function seededRandom(seed: number): (below: number) => number {
   }
 }
 
-t('random graphs keep their net positions, gain no debt, and end without a cycle', () => {
+t('netting random debts preserves net balances, adds no debt, and leaves no cycle', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const roll = seededRandom(seed)
     const names = Array.from({ length: 2 + roll(9) }, (_, at) => `s${at}`)

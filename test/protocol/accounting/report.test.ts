@@ -13,7 +13,7 @@ import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 import { must } from '../rules/ledger/sites.ts'
 
-const t = suite('report')
+const t = suite('usage reports')
 
 const asked: ReportQuery = {
   us: 'a',
@@ -94,7 +94,7 @@ t("includes all of the ledger's months, even before the first usage and after th
   assert.equal(rowsOf(records, { known, by: ['site'] }), [['b', 1, 5n]])
 })
 
-t('job counts are summed, and older records without one count as zero', () => {
+t('job counts are summed, and a usage record without a job count adds zero', () => {
   const records = [used({ jobs: 2 }), used({}), used({ jobs: 1, month: '2026-02' })]
   const { rows, total } = must(reportOf(records, asked))
   assert.equal([...rows.map(({ jobs }) => jobs), total.jobs], [2, 1, 3])
@@ -131,14 +131,14 @@ t('a report by job has one named row per job and site, most expensive first', ()
   )
 })
 
-t('the usage of jobs without a row is reported as the remainder', () => {
+t('usage that the per-job rows do not cover is reported as a remainder', () => {
   const total = (records: readonly MonthOfUsage[]) => must(reportOf(records, asked)).total
   const [all, part] = [total([used({}), used({ amount: 2n })]), total([used({})])]
   assert.equal([restOf(all, part)?.tasks, restOf(all, part)?.amount], [1, 2n])
   assert.equal([restOf(part, part), restOf(part, all)], [undefined, undefined])
 })
 
-t('distinguishes the scopes own, others and here, and filters match exactly', () => {
+t('the scopes own, others and here select the right usage, and filters match exactly', () => {
   const records = [
     used({ amount: 1n }),
     used({ site: 'a', amount: 2n }),

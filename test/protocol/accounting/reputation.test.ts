@@ -25,7 +25,7 @@ import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, site, start } from '../rules/ledger/sites.ts'
 import { walkOf, type Walk } from './walk.ts'
 
-const t = suite('reputation')
+const t = suite('reputation scores of sites')
 const [home, host] = [site('home.example'), site('host.example')]
 const day = 86_400_000
 
@@ -47,7 +47,7 @@ function finalUsage(walk: Walk): { hold: Sid; usage: Sid } {
 const onTime = start + 3_600_000
 const late = onTime + 1
 
-t('a timely payment counts for both sites, and a late one only for the host', () => {
+t('a timely payment is a positive outcome for both sites, a late one only for the host', () => {
   for (const [at, expected] of [
     [onTime, ['host delivered 600', 'home paid 600']],
     [late, ['host delivered 600', 'home paid_late 600']],
@@ -59,7 +59,7 @@ t('a timely payment counts for both sites, and a late one only for the host', ()
   }
 })
 
-t('a claim is unpaid only if the home issued a statement after the deadline', () => {
+t('a claim counts as unpaid only once the home has issued a statement after the due date', () => {
   const walk = walkOf(host)
   const { hold, usage } = finalUsage(walk)
   walk.say(host, home, { kind: 'credit', limit: credits(1) }, late + day)
@@ -74,7 +74,7 @@ t('a claim is unpaid only if the home issued a statement after the deadline', ()
   assert.equal(outcomes(walk), ['host delivered 600', 'home paid_late 600'], 'made good')
 })
 
-t('a timely partial acceptance leaves the rest unpaid', () => {
+t('if the home accepts only part of a claim in time, the rest counts as unpaid', () => {
   const walk = walkOf(host)
   const { hold, usage } = finalUsage(walk)
   walk.accept(hold, usage, 1, { at: start })
@@ -82,7 +82,7 @@ t('a timely partial acceptance leaves the rest unpaid', () => {
   assert.equal(outcomes(walk), ['home unpaid 599'])
 })
 
-t('an open dispute counts against neither site, and a ruling by the amount it moves', () => {
+t('an open dispute penalizes neither site, and a ruling penalizes each by what it lost', () => {
   for (const [ruling, expected] of [
     [undefined, []],
     [400, ['host delivered 400', 'home paid 350', 'host overruled 200', 'home overruled 50']],
@@ -112,7 +112,7 @@ t('an open dispute counts against neither site, and a ruling by the amount it mo
   }
 })
 
-t('an agreement counts against neither site, and a voided hold is neutral', () => {
+t('a dispute settled by agreement penalizes neither site, nor does a voided credit hold', () => {
   const walk = walkOf(home)
   const { hold, usage } = finalUsage(walk)
   const contested = credits(600)
@@ -129,14 +129,14 @@ t('an agreement counts against neither site, and a voided hold is neutral', () =
   assert.equal(countsAs('given_up'), 'neither')
 })
 
-t('a claim that is forgiven without a response earns the home no outcome', () => {
+t("a claim that the host waives before the home responds does not affect the home's score", () => {
   const walk = walkOf(host)
   const { hold } = finalUsage(walk)
   walk.say(host, home, { kind: 'resolve', side: 'forgive', hold, amount: credits(0) }, late)
   assert.equal(outcomes(walk), [])
 })
 
-t("a site's work for itself does not count", () => {
+t("a site's work for itself does not affect its score", () => {
   const walk = walkOf(home)
   const hold = walk.hold(home, home, 1_000)
   walk.held(hold)
@@ -144,7 +144,7 @@ t("a site's work for itself does not count", () => {
   assert.equal(outcomes(walk), [])
 })
 
-t('the weight halves every 90 days, with linear interpolation', () => {
+t("an outcome's weight halves every 90 days, with linear interpolation", () => {
   assert.equal(weighByAge(1_000n, 0), 1_000n)
   assert.equal(weighByAge(1_000n, halfLifeMs / 2), 750n)
   assert.equal(weighByAge(1_000n, halfLifeMs), 500n)
@@ -224,7 +224,7 @@ t('the score matches its formula for all small sums', () => {
   }
 })
 
-t('the weight of one hold is capped, regardless of its amount', () => {
+t('the weight of one credit hold in the score is capped, regardless of its amount', () => {
   const huge = outcome(observer, 'delivered', 1_000_000_000_000n)
   assert.equal(scored([huge]).total, { kept: credits(holdWeightMax), failed: credits(0) })
   const { hold } = huge
@@ -236,7 +236,7 @@ t('the weight of one hold is capped, regardless of its amount', () => {
   assert.equal(scored(parts).total, { kept: credits(holdWeightMax), failed: credits(50) })
 })
 
-t("a counterparty's positive and negative outcomes count up to its credit limit", () => {
+t('outcomes with a third site are weighted only up to the credit limit granted to it', () => {
   const found = [
     outcome('friend.example', 'delivered', 3_000_000n),
     outcome('friend.example', 'unpaid', 5_000_000n),
@@ -258,7 +258,7 @@ t("a counterparty's positive and negative outcomes count up to its credit limit"
   )
 })
 
-t('a thousand Sybil sites without credit from the observer change nothing', () => {
+t('a thousand Sybil sites that the scoring site grants no credit do not change a score', () => {
   const honest = [
     outcome(observer, 'delivered', 2_000_000n),
     outcome('friend.example', 'overruled', 900_000n),
@@ -272,7 +272,7 @@ t('a thousand Sybil sites without credit from the observer change nothing', () =
   assert.equal([after.scorePermille, after.total], [before.scorePermille, before.total])
 })
 
-t('many sites with little credit count only for its sum, whatever they claim', () => {
+t('the combined weight of many sites is capped at the sum of their credit limits', () => {
   const sybils = Array.from({ length: 100 }, (_, at) =>
     outcome(`sybil-${at}.example`, 'delivered', 10_000_000n),
   )
@@ -280,7 +280,7 @@ t('many sites with little credit count only for its sum, whatever they claim', (
   assert.equal(scored(sybils, limits).total.kept, 100_000n)
 })
 
-t("ignores outcomes about other sites, and the subject's outcomes about itself", () => {
+t("ignores outcomes about other sites, and the scored site's outcomes about itself", () => {
   const found = [
     outcome(observer, 'delivered', 1n, { site: observer }),
     outcome(subject, 'delivered', 1n),
@@ -288,7 +288,7 @@ t("ignores outcomes about other sites, and the subject's outcomes about itself",
   assert.equal([scored(found).entries, scored(found).counterparties], [[], []])
 })
 
-t('lists the newest entries, and counts the rest', () => {
+t('lists only the newest outcomes, and reports how many are omitted', () => {
   const many = Array.from({ length: 3 * reputationEntriesMax }, (_, index) =>
     outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }),
   )

@@ -10,7 +10,7 @@ import {
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('usage records')
+const t = suite('XML usage record export')
 
 const now = Date.UTC(2026, 2, 10)
 const fit: JobFacts = {
@@ -67,7 +67,7 @@ t('a record names the user and project, with its elements in the required order'
   ])
 })
 
-t('records of older versions, and those with only a charge, are dated within their month', () => {
+t('usage stored without start and end times is given times within its month', () => {
   const timesOf = (month: string): string[] =>
     textsOf(jobRecords([{ ...fit, month, ran: undefined }], now))
       .filter((text) => /(Start|End)Time/.test(text))
@@ -99,7 +99,7 @@ const usage = {
   amount: 1n as Microcredits,
 }
 
-t("a host's record has the home's job id, enough processors and the true status", () => {
+t("a host's record has the home's job id, a processor count and, if known, the status", () => {
   const fields = (failed?: number): string[] =>
     textsOf(usageRecords([{ ...usage, ...(failed !== undefined && { failed }) }])).filter((text) =>
       /Wall|Processors|GlobalJobId|Status/.test(text),

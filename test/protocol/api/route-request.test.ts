@@ -33,7 +33,7 @@ t('fills in the path parameter and encodes the query', () => {
   )
 })
 
-t('[GATE-4] a POST is repeatable only if the contract lists its route', () => {
+t('[GATE-4] a POST may be retried only if the API contract lists its route as repeatable', () => {
   const requests = [
     routeRequest('GET /v1/info'),
     routeRequest('PUT /v1/chunks', { body: new Uint8Array() }),

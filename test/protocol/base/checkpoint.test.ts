@@ -20,9 +20,9 @@ const file = new URL('../../vectors/base/notes.json', import.meta.url)
 const { checkpoint } = JSON.parse(readFileSync(file, 'utf8')) as Vectors
 const root = 'CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I='
 
-const t = suite('checkpoint')
+const t = suite('Merkle log checkpoint format')
 
-t('agrees with a checkpoint that other software wrote', () => {
+t('is compatible with a checkpoint that other software wrote', () => {
   const { text } = assert.accepted(parseNote(checkpoint.note, { bytesMax: 4_096 }))
   const parsed = assert.accepted(parseCheckpoint(text))
   assert.equal([parsed.origin, parsed.size], [checkpoint.origin, checkpoint.size])
@@ -69,7 +69,7 @@ t('rejects anything but three lines in canonical form', () => {
   for (const text of wrong) assert.refused(parseCheckpoint(text), 'malformed')
 })
 
-t('a formatted checkpoint parses to the same head', () => {
+t('a formatted checkpoint parses back to the same origin, size and root hash', () => {
   const heads = fc.record(
     {
       origin: fc.stringMatching(/^[a-z0-9./-]{1,40}$/),
@@ -86,7 +86,7 @@ t('a formatted checkpoint parses to the same head', () => {
   )
 })
 
-t('throws when formatting an invalid head', () => {
+t('throws when formatting a checkpoint with invalid fields', () => {
   const head = { origin: 'o', size: 1, rootHash: sha256('') }
   assert.throws(
     () => formatCheckpoint({ ...head, origin: 'a b' }),

@@ -3,7 +3,7 @@
 import { clip } from '../../../protocol/base/clip.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('clip')
+const t = suite('text truncation to a byte limit')
 
 t('leaves text that fits unchanged', () => {
   assert.equal(clip('', 0), '')

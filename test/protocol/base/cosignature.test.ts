@@ -40,7 +40,7 @@ const file = new URL('../../vectors/base/receipts.json', import.meta.url)
 const vectors = JSON.parse(readFileSync(file, 'utf8')) as Vectors
 const { checkpoint } = vectors
 
-const t = suite('cosignature')
+const t = suite('witness cosignatures on checkpoints')
 
 function signerOf(name: string): Signer {
   return { name, key: keyPairFromSeed(sha256(name)) }
@@ -57,7 +57,7 @@ function opened(lines: readonly string[], text = checkpoint): OpenNote {
 const signers = [0, 1, 2, 3].map((at) => signerOf(`w${at}.example/gridnode/w1`))
 const witnesses = signers.map(verifierOf)
 
-t('agrees with cosignatures that other software wrote', () => {
+t('is compatible with cosignatures that other software wrote', () => {
   const known = vectors.witnesses.map((one) => ({
     name: one.name,
     publicKey: fromHex(one.public) as Uint8Array,
@@ -146,7 +146,7 @@ t('ignores unknown witnesses, plain signatures and truncated cosignatures', () =
   assert.equal(openCosignatures(opened([stranger, plain, short, renamed]), witnesses), [])
 })
 
-t('a witness counts once, by its first line, even if its key has several names', () => {
+t("only a witness's first cosignature counts, even if its key has several names", () => {
   const [signer] = signers as [Signer]
   const twice = opened([cosign(checkpoint, signer, 7), cosign(checkpoint, signer, 9)])
   assert.equal(
@@ -187,7 +187,7 @@ t("a quorum requires the configured number of the policy's distinct witnesses", 
   assert.equal(quorumTime([...cosignatures, ...cosignatures], rule).cosigned, 2)
 })
 
-t('a tolerated number of dishonest witnesses moves neither time beyond the honest ones', () => {
+t('a tolerated minority of lying witnesses cannot push time bounds past honest timestamps', () => {
   always(
     fc.property(
       fc.integer({ min: 1, max: 13 }),
@@ -216,7 +216,7 @@ t('a tolerated number of dishonest witnesses moves neither time beyond the hones
   )
 })
 
-t('signature lines are added to a note once each, up to sixteen', () => {
+t('appending signatures to a signed note skips duplicates, and stops at sixteen', () => {
   const log = signerOf(vectors.log.origin)
   const note = signNote(checkpoint, log)
   const lines = signers.map((signer) => cosign(checkpoint, signer, 7))

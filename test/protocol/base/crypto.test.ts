@@ -25,7 +25,7 @@ import { always, fc } from '../../property.ts'
 const { n: order, p: prime } = ed.Point.CURVE()
 const base = ed.Point.BASE
 
-const t = suite('crypto')
+const t = suite('Ed25519 signatures and hashing')
 
 interface Vector {
   secret: string
@@ -71,7 +71,7 @@ t('inputs of the wrong length fail verification without throwing', () => {
   }
 })
 
-t('agrees with noble on honest signatures', () => {
+t('agrees with the noble library on correctly generated signatures', () => {
   always(
     fc.property(bytes(32, 32), bytes(0, 200), (seed, message) => {
       const key = keyPairFromSeed(seed)
@@ -175,7 +175,7 @@ t('reports why a key is rejected', () => {
   assert.match(detail(base.add(torsion(1)).toBytes()), /prime order/)
 })
 
-t('agrees with noble on random changes to crafted signatures', () => {
+t('agrees with the noble library on random changes to crafted signatures', () => {
   const secret = scalar('secret')
   const cases = fc.record({
     inKey: fc.nat(1),
@@ -203,7 +203,7 @@ t.slow('results are unchanged when there are more keys than the cache holds', ()
   assert.ok(verify(key.publicKey, message, signature))
 })
 
-t('hashes strings as UTF-8 and parts as their concatenation', () => {
+t('hashes strings as UTF-8, and multiple arguments as their concatenation', () => {
   const abc = 'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad'
   assert.equal(sha256Hex('abc') as string, abc)
   assert.equal(toHex(sha256('a', Buffer.from('b'), 'c')), abc)

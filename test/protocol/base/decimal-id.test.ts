@@ -3,7 +3,7 @@
 import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('decimal ids')
+const t = suite('decimal job ids')
 
 t('ids round-trip through decimal, including at the ends of the range', () => {
   for (const id of ['000000000000', '000000000001', '3f2a91c0b7d4', 'ffffffffffff']) {

@@ -4,11 +4,11 @@ import { smallest } from '../../../protocol/base/earliest.ts'
 import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('partial table lookups')
+const t = suite('indexed lookups in tables')
 const minus = (value: number): number => -value
 const isOdd = (value: number): boolean => value % 2 === 1
 
-t('lookups match a full scan after any sequence of changes', () => {
+t('minimum, range and filter lookups match a full scan after any sequence of writes', () => {
   const tables: Tables = new Map([['timers', new Map<string, unknown>()]])
   const records = tables.get('timers') as Map<string, number>
   let seed = 7

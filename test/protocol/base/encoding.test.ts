@@ -27,7 +27,7 @@ const values: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) => ({
   ),
 })).value
 
-const t = suite('encoding')
+const t = suite('canonical JSON encoding')
 
 t('accepts the valid vectors, and re-encodes them identically', () => {
   for (const text of vectors.accepted) {

@@ -27,9 +27,9 @@ const bound = { bytesMax: limits.statementBytes }
 const signer: Signer = { name: 'site-a.example/gridnode/s1', key: keyPairFromSeed(sha256('a')) }
 const other: Signer = { name: 'site-a.example/gridnode/s1', key: keyPairFromSeed(sha256('b')) }
 
-const t = suite('envelope')
+const t = suite('signed envelope of statements')
 
-t('agrees with a statement that other software wrote', () => {
+t('is compatible with a statement that other software signed', () => {
   const key = keyPairFromSeed(fromHex(seed) as Uint8Array)
   const { name, kind, body, sid, note } = statement
   assert.equal(seal(kind, body, { name, key }), { note, sid })
@@ -48,7 +48,7 @@ t("a statement verifies only under its author's name and key", () => {
   assert.ok(!verifySealed(changed, { name: signer.name, publicKey: signer.key.publicKey }))
 })
 
-t('the sid depends on the kind and the body, but not on the signer', () => {
+t("a statement's hash (sid) depends on its kind and body, but not on the signer", () => {
   const one = seal('usage', { a: 1 }, signer)
   assert.equal(one.sid, seal('usage', { a: 1 }, other).sid)
   assert.equal(one.sid, sha256Hex('gridnode/v1/usage\n{"a":1}\n'))
@@ -56,7 +56,7 @@ t('the sid depends on the kind and the body, but not on the signer', () => {
   assert.notEqual(one.sid, seal('usage', { a: 2 }, signer).sid)
 })
 
-t('rejects a note that is not a well-formed statement', () => {
+t('rejects a signed note that is not a well-formed statement', () => {
   const { note } = seal('usage', { a: 1 }, signer)
   const line = note.slice(note.indexOf('— '))
   const checkpoint = formatCheckpoint({ origin: 'a', size: 0, rootHash: sha256('') })
@@ -83,14 +83,14 @@ t('rejects a note that is not a well-formed statement', () => {
   }
 })
 
-t('the size limit applies to the whole note', () => {
+t('the size limit applies to the whole signed note, including its signatures', () => {
   const { note } = seal('usage', { a: 'é'.repeat(100) }, signer)
   const bytes = Buffer.byteLength(note)
   assert.accepted(parseSealed(note, { bytesMax: bytes }))
   assert.refused(parseSealed(note, { bytesMax: bytes - 1 }), 'malformed')
 })
 
-t('throws when sealing an invalid kind or body', () => {
+t('throws when signing a statement with an invalid kind or body', () => {
   assert.throws(() => seal('Usage', {}, signer), /a kind must be/)
   assert.throws(() => seal('usage', { a: 0.5 }, signer), /safe integer/)
 })

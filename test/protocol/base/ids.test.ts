@@ -15,7 +15,7 @@ import {
 import { assert, suite } from '../../harness.ts'
 import { seededRandom } from '../../sim/random.ts'
 
-const t = suite('ids')
+const t = suite('site names and ids')
 
 /**
  * The literal definition of a site name: labels of [a-z0-9-] separated by dots, with no dash at
@@ -121,7 +121,7 @@ t('ids are lowercase hexadecimal strings of a fixed length', () => {
   }
 })
 
-t("contract and tranche ids are a prefix of their statement's sid", () => {
+t("contract and tranche ids are a prefix of their statement's hash (sid)", () => {
   const sid = sha256Hex('a statement')
   assert.equal(contractIdOf(sid), sid.slice(0, 16))
   assert.equal(trancheIdOf(sid), sid.slice(0, 16))

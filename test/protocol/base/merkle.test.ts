@@ -89,7 +89,7 @@ const tree = grow(leaves)
 const slow = literal(leaves)
 const rootOf = (size: number): Uint8Array => root(tree.frontiers[size] as Frontier)
 
-const t = suite('merkle')
+const t = suite('Merkle trees and proofs')
 
 interface Vectors {
   readonly leaves: readonly string[]
@@ -114,7 +114,7 @@ t('agrees with the Certificate Transparency vectors', () => {
   }
 })
 
-t('a frontier has one peak per set bit, and can be rebuilt from the stored nodes', () => {
+t("a tree's frontier has one hash per set bit of its size, and can be rebuilt from nodes", () => {
   for (const [size, frontier] of tree.frontiers.entries()) {
     assert.equal(frontier.size, size)
     assert.equal(frontier.peaks.length, size.toString(2).replaceAll('0', '').length)
@@ -123,14 +123,14 @@ t('a frontier has one peak per set bit, and can be rebuilt from the stored nodes
   }
 })
 
-t('appending does not modify the older frontier', () => {
+t('appending a leaf does not mutate the frontier that was passed in', () => {
   const before = tree.frontiers[7] as Frontier
   const copy = structuredClone(before)
   append(before, Buffer.from('other'))
   assert.equal(before, copy)
 })
 
-t('proves the inclusion of every leaf at every size, and of no altered claim', () => {
+t('inclusion proofs verify for every leaf at every tree size, and fail if altered', () => {
   for (let size = 1; size <= sizeMax; size++) {
     for (let index = 0; index < size; index++) {
       const proof = inclusionProof(index, size, tree.nodeAt)
@@ -157,7 +157,7 @@ t('proves the inclusion of every leaf at every size, and of no altered claim', (
   }
 })
 
-t('proves the consistency of every pair of sizes, and of no altered claim', () => {
+t('consistency proofs verify for every pair of tree sizes, and fail if altered', () => {
   for (let to = 0; to <= sizeMax; to++) {
     for (let from = 0; from <= to; from++) {
       const proof = consistencyProof(from, to, tree.nodeAt)
@@ -210,7 +210,7 @@ t('supports tree sizes beyond 32 bits', () => {
   }
 })
 
-t('impossible claims fail verification without throwing', () => {
+t('proofs with an impossible index or tree size fail verification without throwing', () => {
   const hash = sha256('x')
   for (const [index, size] of [
     [0, 0],

@@ -4,7 +4,7 @@ import { dateTimeText, monthAfter, monthOf } from '../../../protocol/base/months
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
-const t = suite('months')
+const t = suite('calendar month arithmetic')
 
 t('months match the calendar at every boundary', () => {
   for (let month = 0; month < 12 * 500; month++) {

@@ -3,7 +3,7 @@
 import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('name patterns')
+const t = suite('wildcard patterns for job names')
 
 t('* matches any characters, ? matches one, and all others match themselves', () => {
   const like = [

@@ -39,9 +39,9 @@ const alice = signerOf('alice.example/k1')
 const bob = signerOf('bob.example/k1')
 const text = 'first line\n\nthird line\n'
 
-const t = suite('note')
+const t = suite('C2SP signed notes')
 
-t("agrees with the example from Go's package", () => {
+t("is compatible with the example from Go's note package", () => {
   const { name, text: said, key_id, signature_line, public: key } = vectors.note
   const verifier = { name, publicKey: fromHex(key) as Uint8Array }
   assert.equal(keyId(name, verifier.publicKey), key_id)
@@ -51,7 +51,7 @@ t("agrees with the example from Go's package", () => {
   assert.ok(!verifyNote(opened(`${said.replace('your', 'my')}\n${signature_line}`), verifier))
 })
 
-t('agrees with notes that other software wrote', () => {
+t('is compatible with notes that other software signed', () => {
   const key = keyPairFromSeed(fromHex(vectors.seed) as Uint8Array)
   const { statement, checkpoint } = vectors
   for (const [name, note] of [
@@ -87,7 +87,7 @@ t('signatures of unknown keys are ignored, up to sixteen signatures in total', (
   assert.match(refusalOf(`${note}${lineOf(bob)}`), 'more than 16 signatures')
 })
 
-t('the first of two signatures with the same name and key id decides', () => {
+t('of two signatures with the same name and key id, only the first is verified', () => {
   const signed = opened(signNote(text, alice)).signatures[0]
   assert.ok(signed)
   const wrong = { ...signed, signature: new Uint8Array(64).fill(1) }
@@ -142,7 +142,7 @@ t('rejects malformed notes', () => {
   assert.refused(parseNote(note, { bytesMax: Buffer.byteLength(note) - 1 }), 'malformed')
 })
 
-t('the last empty line separates the signatures, so an earlier signature is text', () => {
+t("signatures start after the last empty line, so a nested note's signature is plain text", () => {
   const inner = signNote('inner\n', alice)
   const open = opened(signNote(inner, bob))
   assert.equal(open.text, inner)

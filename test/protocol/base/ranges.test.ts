@@ -21,7 +21,7 @@ const seed = 1
 const cases = 4_000
 const all = { last: 999_999_999 }
 
-const t = suite('ranges')
+const t = suite('sets of integer ranges')
 
 const ascending = (set: Iterable<number>): number[] => [...set].toSorted((a, b) => a - b)
 
@@ -61,7 +61,7 @@ function each(name: string, check: (draw: () => Drawn, at: string) => void): voi
   for (let round = 0; round < cases; round++) check(draw, `${name}, seed ${seed}, round ${round}`)
 }
 
-t('size, membership and values match those of the set', () => {
+t('size, membership and values match those of an equivalent plain set', () => {
   each('read', (draw, at) => {
     const { set, ranges } = draw()
     assert.equal(rangesSize(ranges), set.size, at)
@@ -190,7 +190,7 @@ t('rejects noncanonical input', () => {
   for (const text of wrong) assert.equal(parseRanges(text, all), undefined, JSON.stringify(text))
 })
 
-t('large numbers cost no more than small ones', () => {
+t('operations on ranges of a billion values do not enumerate the values', () => {
   const text = '0-499999999,500000001-999999999'
   const ranges = parseRanges(text, all)
   assert.ok(ranges)

@@ -5,7 +5,7 @@ import { pack, unpack } from '../../../protocol/base/record.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
-const t = suite('record')
+const t = suite('encoding of stored records')
 
 t('known values round-trip', () => {
   const known: readonly unknown[] = [
@@ -61,7 +61,7 @@ t('any value that a record may hold round-trips', () => {
 })
 
 // JSON.parse in Node.js 24.21 returns the later keys as the backslash that it parsed earlier.
-t('a key with an escape round-trips, regardless of what was parsed before', () => {
+t('a key with an escaped character round-trips, regardless of what was parsed before', () => {
   const values = ['\\', '"', '\n'].map((key) => ({ first: 1, [key]: 2 }))
   assert.equal(values.map(pack).map(unpack), values)
 })
@@ -100,7 +100,7 @@ t('rejects values that would not round-trip', () => {
   }
 })
 
-t('throws when unpacking text that pack could not have produced', () => {
+t('throws when decoding text that the encoder could not have produced', () => {
   for (const text of ['{"$x":1}', '{"$b":"A"}', '{"$n":"x"}', '{"$n":"1","a":2}', '[{"$":1}]']) {
     assert.throws(() => unpack(text), /stored key is not escaped|stored bytes|BigInt/)
   }

@@ -52,7 +52,7 @@ const good = {
   lines: [{ kind: 'gpu', tags: ['b'] }],
 }
 
-const t = suite('shape')
+const t = suite('schema validation of decoded values')
 
 t('returns typed values: ids, bigints, and absent optional members', () => {
   const value: Order = assert.accepted(shaped(order, good))
@@ -65,14 +65,14 @@ t('returns typed values: ids, bigints, and absent optional members', () => {
   assert.equal(assert.accepted(shaped(order, { ...good, note: 'x' })).note, 'x')
 })
 
-t('narrows unions by their tag, whether the variant lists it or not', () => {
+t("selects a union's variant by its tag, whether or not the variant declares the tag", () => {
   const say = (value: Ended): string =>
     value.kind === 'done' ? `exit ${value.exit_code}` : value.why
   assert.equal(say(assert.accepted(shaped(ended, { kind: 'done', exit_code: 2 }))), 'exit 2')
   assert.equal(say(assert.accepted(shaped(ended, { kind: 'lost', why: 'power' }))), 'power')
 })
 
-t('ignores unknown fields of later versions, but only in open records', () => {
+t('ignores unknown fields only in records that are declared open to extension', () => {
   const inner = record({ at: literal(1) })
   const shape = union('kind', {
     open: openRecord({ one: inner, other: opened(inner) }),
@@ -154,7 +154,7 @@ t('ids and hexadecimal strings have one canonical form', () => {
   }
 })
 
-t('the result shares nothing with the input', () => {
+t('the decoded value is a deep copy of the input', () => {
   const input = structuredClone(good)
   const value = assert.accepted(shaped(order, input))
   input.lines[0]!.tags[0] = 'changed'
@@ -162,7 +162,7 @@ t('the result shares nothing with the input', () => {
   assert.equal(value.lines[0]?.tags, ['b'])
 })
 
-t('unshape is the inverse of decoding', () => {
+t('encoding with unshape is the inverse of decoding', () => {
   const line = fc.record(
     {
       kind: fc.constantFrom('cpu', 'gpu'),
@@ -193,7 +193,7 @@ t('unshape is the inverse of decoding', () => {
   assert.equal(unshape({ a: undefined, b: [1n, { c: undefined }] }), { b: ['1', {}] })
 })
 
-t('errors other than a mismatch are not swallowed', () => {
+t('exceptions other than a schema mismatch propagate to the caller', () => {
   const broken: Shape<string> = {
     decode: () => {
       throw new TypeError('a bug')

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { quotedWord, shellWord } from '../../../protocol/base/shell-word.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('shell words')
+const t = suite('shell quoting')
 
 t(
   'quoted words round-trip through a shell, and a space in a path is escaped without quotes',

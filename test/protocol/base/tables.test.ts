@@ -27,7 +27,7 @@ const names: readonly Name[] = ['fruits', 'roots', 'leaves']
 const keys = ['a', 'b', 'c', 'd', '__proto__']
 const none: ReadonlySet<string> = new Set()
 
-const t = suite('tables')
+const t = suite('transactions on in-memory tables')
 
 function tablesOf(model: Model): Tables {
   const tables: Tables = new Map()
@@ -91,7 +91,7 @@ function replayed(from: Model, writes: readonly Write[]): Model {
   return model
 }
 
-t('a draft overlays its writes on the tables without modifying them', () => {
+t('a transaction sees its own writes, but does not modify the underlying tables', () => {
   for (let round = 0; round < 500; round++) {
     const random = seededRandom(seed, `draft ${round}`)
     const before = filled(random)
@@ -131,7 +131,7 @@ t('writes are grouped by table, with keys in the order of their first write', ()
   assert.equal(draft<Rows>(new Map()).writes(), [])
 })
 
-t('a list of writes is not affected by later writes to the draft', () => {
+t('a list of writes taken from a transaction is not affected by its later writes', () => {
   const trial = draft<Rows>(new Map())
   trial.put('roots', 'a', 1)
   const writes = trial.writes()
@@ -140,7 +140,7 @@ t('a list of writes is not affected by later writes to the draft', () => {
   assert.equal(writes, [{ table: 'roots', key: 'a', value: 1 }])
 })
 
-t('cold tables are written but not kept in memory', () => {
+t('writes to disk-only tables are committed but not kept in memory', () => {
   const tables: Tables = new Map()
   const trial = draft<Rows>(tables)
   trial.put('leaves', 'a', 1)
@@ -171,7 +171,7 @@ function nest(outer: View<Rows>, model: Model, random: Random, depth: number, at
   shows(outer, model, `${at}, kept, from outside`)
 }
 
-t('tentative writes are kept entirely or not at all, at any nesting depth', () => {
+t("a nested transaction's writes are applied entirely or not at all, at any depth", () => {
   for (let round = 0; round < 600; round++) {
     const random = seededRandom(seed, `tentative ${round}`)
     const before = filled(random)
@@ -187,7 +187,7 @@ t('tentative writes are kept entirely or not at all, at any nesting depth', () =
   }
 })
 
-t('a discarded tentative view leaves no writes, even from a kept inner view', () => {
+t('a discarded nested transaction leaves no writes, even from a committed inner one', () => {
   const tables = tablesOf(new Map([['roots/a', 1]]))
   const trial = draft<Rows>(tables)
   const dropped = tentative<Rows>(trial)

@@ -25,7 +25,7 @@ import {
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
-const t = suite('tiles')
+const t = suite('tile files of Merkle logs')
 
 t('tile paths match the specification', () => {
   const known: readonly (readonly [Tile, string])[] = [
@@ -121,7 +121,7 @@ t('growing a tree writes exactly the missing files', () => {
   }
 })
 
-t('a tree can be rebuilt from its files', () => {
+t('a Merkle tree can be rebuilt from its tile files', () => {
   const size = 66_000
   const entries = Array.from({ length: size }, (_, at) => Buffer.from(`entry ${at}`))
   const nodes = new Map<string, Uint8Array>()

@@ -40,9 +40,9 @@ const file = new URL('../../vectors/base/receipts.json', import.meta.url)
 const vectors = JSON.parse(readFileSync(file, 'utf8')) as Vectors
 const log = { name: vectors.log.origin, publicKey: fromHex(vectors.log.public) as Uint8Array }
 
-const t = suite('tlog-proof')
+const t = suite('inclusion receipts in tlog-proof format')
 
-t('agrees with receipts that other software wrote', () => {
+t('is compatible with receipts that other software wrote', () => {
   for (const { index, leaf, receipt } of vectors.proofs) {
     const proof = assert.accepted(parseTlogProof(receipt))
     assert.equal(formatTlogProof(proof), receipt)

@@ -21,7 +21,7 @@ import {
 import { assert, suite } from '../../harness.ts'
 import { seededRandom } from '../../sim/random.ts'
 
-const t = suite('units')
+const t = suite('credit amounts, durations and sizes')
 
 const random = seededRandom(1, 'units')
 const large = Number.MAX_SAFE_INTEGER

@@ -25,7 +25,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('adoption')
+const t = suite('task adoption after an outage')
 const [minute, hour] = [60_000, 3_600_000]
 const leaseMs = minute
 
@@ -145,7 +145,7 @@ function assertFinishedOnce(
 }
 
 t(
-  '[LAW-8] [ADOPT-3] a task is adopted after six leases, whether running, finished or failed',
+  '[LAW-8] [ADOPT-3] a running, finished or failed task is adopted after a six-lease outage',
   () => {
     for (const down of ['link', 'host', 'home'] as const) {
       for (const exitCode of [undefined, 0, 3]) {
@@ -165,7 +165,7 @@ t(
   },
 )
 
-t('[ADOPT-3] a result that was claimed before the lease ended is delivered and paid once', () => {
+t('[ADOPT-3] a result billed just before an outage is delivered afterward and paid once', () => {
   for (const lost of ['reports', 'statements', 'nothing']) {
     const outage = open()
     const { world, home, host, cut, end, state } = outage
@@ -183,7 +183,7 @@ t('[ADOPT-3] a result that was claimed before the lease ended is delivered and p
 })
 
 t(
-  '[ADOPT-1] the home waits for a quarter of the runtime, and longer if it cannot run the task again',
+  '[ADOPT-1] the home waits a quarter of the runtime for a host, longer if the job is not rerunnable',
   () => {
     for (const [fields, ranMs, waitMs] of [
       [{}, hour, 15 * minute],
@@ -200,7 +200,7 @@ t(
   },
 )
 
-t('[ADOPT-2] the home waits for an announced downtime, unless it is withdrawn or too long', () => {
+t("[ADOPT-2] the home waits out a host's announced downtime, unless withdrawn or too long", () => {
   for (const isWithdrawn of [false, true]) {
     const { world, host, drain, cut, skip, state } = open()
     assert.match(drain(host, { drain: true, untilEpochMs: world.nowMs + 8 * 24 * hour }), 'refused')
@@ -217,7 +217,7 @@ t('[ADOPT-2] the home waits for an announced downtime, unless it is withdrawn or
   assert.equal(homeTranches(home)[0]!.downUntilEpochMs, world.nowMs + 7 * 24 * hour)
 })
 
-t('[ADOPT-4] a replacement that is only queued is recalled, and costs nothing', () => {
+t('[ADOPT-4] when the host returns, a rerun still queued elsewhere is recalled at no cost', () => {
   const outage = open()
   const { world, home, host, spare, cut, openSpare, submit, task, end } = outage
   cut()
@@ -242,7 +242,7 @@ t('[ADOPT-4] a replacement that is only queued is recalled, and costs nothing', 
   assert.equal([task().state, outage.paid(), outage.wasCancelled()], ['done', [1], false])
 })
 
-t('[ADOPT-5] a returning host is not awarded the task before it has reported', () => {
+t('[ADOPT-5] a reconnected host is not awarded its task again while its report is awaited', () => {
   const { world, home, host, cut, task } = open()
   cut()
   pass(world, 2 * leaseMs)
@@ -257,33 +257,36 @@ t('[ADOPT-5] a returning host is not awarded the task before it has reported', (
   assert.ok(homeTranches(home).length > 1 && task().tranche !== homeTranches(home)[0]!.id)
 })
 
-t('[ADOPT-7] [ADOPT-8] a replaced run is not paid, and both sites record the loss', () => {
-  for (const hasEnded of [false, true]) {
-    const outage = open({ cores: 2 })
-    const { world, home, host, spare, cut, openSpare, submit, start, end, record } = outage
-    pass(world, 2 * minute)
-    cut()
-    if (hasEnded) end(0)
-    pass(world, 2 * leaseMs)
-    openSpare()
-    start(spare, submit(spare), 0)
-    const { tasks, coreSeconds, site, reason } = record().lostWork!
-    assert.equal([tasks, site, reason], [1, host.name, 'replaced'])
-    assert.ok(coreSeconds > 200 && coreSeconds <= 240)
-    assert.equal(view(home).get('notices', `lost/${record().id}`)?.kind, 'lost')
-    meet(world, home, host)
-    assert.equal(outage.wasCancelled(), !hasEnded)
-    const [lost] = view(host).get('guestLosses', 'own')!
-    assert.equal(
-      [lost!.tasks, lost!.coreSeconds, lost!.reason],
-      [1, hasEnded ? 240 : 720, 'replaced'],
-    )
-    assert.ok(host.effects.some(({ kind }) => kind === 'logLostWork'))
-    if (!hasEnded) end(0, 'cancelled')
-    pass(world, 30_000)
-    assert.equal([outage.state(), outage.paid()], ['settled', []])
-  }
-})
+t(
+  '[ADOPT-7] [ADOPT-8] a run superseded by a rerun is not paid, and both sites record the loss',
+  () => {
+    for (const hasEnded of [false, true]) {
+      const outage = open({ cores: 2 })
+      const { world, home, host, spare, cut, openSpare, submit, start, end, record } = outage
+      pass(world, 2 * minute)
+      cut()
+      if (hasEnded) end(0)
+      pass(world, 2 * leaseMs)
+      openSpare()
+      start(spare, submit(spare), 0)
+      const { tasks, coreSeconds, site, reason } = record().lostWork!
+      assert.equal([tasks, site, reason], [1, host.name, 'replaced'])
+      assert.ok(coreSeconds > 200 && coreSeconds <= 240)
+      assert.equal(view(home).get('notices', `lost/${record().id}`)?.kind, 'lost')
+      meet(world, home, host)
+      assert.equal(outage.wasCancelled(), !hasEnded)
+      const [lost] = view(host).get('guestLosses', 'own')!
+      assert.equal(
+        [lost!.tasks, lost!.coreSeconds, lost!.reason],
+        [1, hasEnded ? 240 : 720, 'replaced'],
+      )
+      assert.ok(host.effects.some(({ kind }) => kind === 'logLostWork'))
+      if (!hasEnded) end(0, 'cancelled')
+      pass(world, 30_000)
+      assert.equal([outage.state(), outage.paid()], ['settled', []])
+    }
+  },
+)
 
 /** Lets task 1 of two start at the spare site during an outage. */
 function withOneReplaced(): Outage {
@@ -301,7 +304,7 @@ function withOneReplaced(): Outage {
   return outage
 }
 
-t('[ADOPT-6] the host continues the adopted tasks, and neither runs nor claims the others', () => {
+t('[ADOPT-6] the host continues adopted tasks, and cancels superseded ones without billing', () => {
   const { world, home, host, id, end, task, paid, wasCancelled } = withOneReplaced()
   dispatch(world, home, { kind: 'peerCameUp', site: host.name })
   dispatch(world, host, { kind: 'peerCameUp', site: home.name })
@@ -326,17 +329,20 @@ t('[ADOPT-6] the host continues the adopted tasks, and neither runs nor claims t
   )
 })
 
-t('[ADOPT-6] a host of an earlier release keeps no task of a partly replaced tranche', () => {
-  const { world, home, host, id, state, record } = withOneReplaced()
-  const report = { tranche: id, revision: 99, phase: 'running', tasks: [] } as const
-  tell(world, host, home, { kind: 'reports', reports: [report] })
-  assert.equal(
-    [state(), record().lostWork?.tasks, record().lostWork?.reason],
-    ['lapsed', 2, 'host_too_old'],
-  )
-})
+t(
+  '[ADOPT-6] a host on an older gridnode version loses a whole tranche if one task was rerun',
+  () => {
+    const { world, home, host, id, state, record } = withOneReplaced()
+    const report = { tranche: id, revision: 99, phase: 'running', tasks: [] } as const
+    tell(world, host, home, { kind: 'reports', reports: [report] })
+    assert.equal(
+      [state(), record().lostWork?.tasks, record().lostWork?.reason],
+      ['lapsed', 2, 'host_too_old'],
+    )
+  },
+)
 
-t('[ADOPT-6] tasks that a home drops under a valid lease are claimed', () => {
+t('[ADOPT-6] the host still bills tasks that the home drops while the lease is valid', () => {
   const { world, home, host, id, end } = open()
   const ack = { tranche: id, revision: 0, directive: 'go', lease_seconds: 60, taken: '' } as const
   tell(world, home, host, { kind: 'acks', acks: [{ ...ack, dropped: '0' }] })
@@ -345,7 +351,7 @@ t('[ADOPT-6] tasks that a home drops under a valid lease are claimed', () => {
   assert.equal([...view(host).entries('ledgerHolds')][0]![1].used.tasks, 1)
 })
 
-t('[ADOPT-1] a local task survives a jump of the clock', () => {
+t('[ADOPT-1] a task at its own home site is not given up when the clock jumps forward', () => {
   const [world, home] = federation(2)
   const job = jobWith({ place: 'home', inputs: '', inputs_bytes: 0, walltime_seconds: 20_000 })
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })

@@ -42,7 +42,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('allowances')
+const t = suite('spending allowances of users and projects')
 
 function allowance(gets: bigint, beyond: OverrunPolicy = 'stop', over = 0n): Allowance {
   return { gets: microcredits(gets), period: 'month', beyond, over: microcredits(over) }
@@ -124,29 +124,33 @@ function responseTo(world: World, home: Site, event: Parameters<typeof dispatch>
   return response && 'detail' in response ? response.detail : String(response?.kind)
 }
 
-t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a top-up', () => {
-  const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
-  const job = away()
-  const submit = () => responseTo(world, home!, { kind: 'jobSubmitted', request: 'r', job })
-  assert.match(
-    submit(),
-    'the job needs up to 0.061 cr for one task; ada is allowed 0.0305 cr per month',
-  )
-  assert.equal(view(home!).get('jobs', job.id), undefined)
-  const topup = (payer: 'user' | 'project') =>
-    responseTo(world, home!, {
-      kind: 'operatorRequested',
-      request: 'o',
-      asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
+t(
+  '[ALLOW-10] [ALLOW-9] a task costing more than the whole allowance is rejected until a top-up',
+  () => {
+    const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
+    const job = away()
+    const submit = () => responseTo(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+    assert.match(
+      submit(),
+      'the job needs up to 0.061 cr for one task; ada is allowed 0.0305 cr per month',
+    )
+    assert.equal(view(home!).get('jobs', job.id), undefined)
+    const topup = (payer: 'user' | 'project') =>
+      responseTo(world, home!, {
+        kind: 'operatorRequested',
+        request: 'o',
+        asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
+      })
+    assert.match(topup('project'), 'project ada has no allowance')
+    assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
+    assert.equal([submit(), placed(home!, job)], ['submitted', 1])
+    within(world, home!, (turn) => {
+      const gets = (now: number) =>
+        allowanceFor({ ...turn, now }, job.document)?.payer.allowance.gets
+      assert.equal([gets(turn.now), gets(turn.now + 31 * 86_400_000)], [cap, cap / 2n])
     })
-  assert.match(topup('project'), 'project ada has no allowance')
-  assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
-  assert.equal([submit(), placed(home!, job)], ['submitted', 1])
-  within(world, home!, (turn) => {
-    const gets = (now: number) => allowanceFor({ ...turn, now }, job.document)?.payer.allowance.gets
-    assert.equal([gets(turn.now), gets(turn.now + 31 * 86_400_000)], [cap, cap / 2n])
-  })
-})
+  },
+)
 
 t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => {
   const [world, home] = federation(1, withPeople(allowance(cap * 9n), { ownWorkPermille: 1_000 }))
@@ -212,7 +216,7 @@ t('[ALLOW-1] a project pays for the jobs that name it, with a limit for each use
   assert.equal([placed(home!, own), placed(home!, ofProject)], [0, 1])
 })
 
-t('[ALLOW-1] every spelling of a project pays from its one allowance', () => {
+t('[ALLOW-1] jobs that spell a project in different case share one allowance', () => {
   const project = { people: ['ada'], allowance: allowance(cap * 2n) }
   const rules = withPeople(allowance(0n), { projects: new Map([['TG-ABC123', project]]) })
   const [world, home] = federation(2, rules)
@@ -226,7 +230,7 @@ t('[ALLOW-1] every spelling of a project pays from its one allowance', () => {
   assert.equal(kept, counted)
 })
 
-t('[SLICE-4] the slices of a project pay for it however the sites spell it', () => {
+t("[SLICE-4] a site's share of a project allowance is matched case-insensitively", () => {
   const own = { people: ['ada@site-b.example'], allowance: allowance(cap * 30n) }
   const sliced = { people: [], of: 'site-a.example' as SiteName }
   const [world, authority, home, host] = federation(3, [
@@ -251,7 +255,7 @@ t('[SLICE-4] the slices of a project pay for it however the sites spell it', () 
   assert.equal(placed(home!, job), 1)
 })
 
-t('[ALLOW-4] users pay a fraction of the price at their home, from the same allowance', () => {
+t("[ALLOW-4] jobs run at the home charge a fraction of the price to the user's allowance", () => {
   const world = (gets: bigint) =>
     federation(
       1,
@@ -287,29 +291,32 @@ t('[ALLOW-4] users pay a fraction of the price at their home, from the same allo
   assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])
 })
 
-t('[ALLOW-4] work at the home is priced and limited even if its round spans a restart', () => {
-  const ownCap = (1_000n + 60_000n) / 2n
-  const rules = withPeople(allowance(ownCap * 3n), { ownWorkPermille: 500 })
-  const [world, home, host] = federation(2, rules)
-  const common = { inputs: '', inputs_bytes: 0, walltime_seconds: 60 }
-  submitJob(world, home!, jobWith({ ...common, place: 'home' }))
-  const job = jobWith({ ...common, tasks: '1-3', array: 1 })
-  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
-  carry(world, (_, from) => from === host)
-  const round = [...view(home!).entries('auctions')].find(([, one]) => one.job === job.id)![1]
-  assert.equal([round.closedEpochMs, round.entries[home!.name]?.kind], [0, 'bid'])
-  restart(world, home!)
-  carry(world)
-  pass(world, 30_000)
-  assert.equal(placed(home!, job), 2, "the earlier job uses one task's share of the allowance")
-  const prices = [...view(home!).entries('homeContracts')].map(
-    ([, { ownPrice }]) => ownPrice?.factorPermille,
-  )
-  assert.equal(prices, [500, 500])
-})
+t(
+  '[ALLOW-4] a job run at the home is charged to the allowance despite a restart mid-auction',
+  () => {
+    const ownCap = (1_000n + 60_000n) / 2n
+    const rules = withPeople(allowance(ownCap * 3n), { ownWorkPermille: 500 })
+    const [world, home, host] = federation(2, rules)
+    const common = { inputs: '', inputs_bytes: 0, walltime_seconds: 60 }
+    submitJob(world, home!, jobWith({ ...common, place: 'home' }))
+    const job = jobWith({ ...common, tasks: '1-3', array: 1 })
+    dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+    carry(world, (_, from) => from === host)
+    const round = [...view(home!).entries('auctions')].find(([, one]) => one.job === job.id)![1]
+    assert.equal([round.closedEpochMs, round.entries[home!.name]?.kind], [0, 'bid'])
+    restart(world, home!)
+    carry(world)
+    pass(world, 30_000)
+    assert.equal(placed(home!, job), 2, "the earlier job uses one task's share of the allowance")
+    const prices = [...view(home!).entries('homeContracts')].map(
+      ([, { ownPrice }]) => ownPrice?.factorPermille,
+    )
+    assert.equal(prices, [500, 500])
+  },
+)
 
 t(
-  '[ALLOW-3] spending is tracked by name beyond the record limit, and old records are merged',
+  '[ALLOW-3] spending is tracked per user beyond the usage record limit, and old records merge',
   () => {
     const [world, home] = federation(1, withPeople(allowance(1_000_000n)))
     const record: UsageMonth = {
@@ -382,32 +389,35 @@ t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it"
   assert.equal(nearlySpentOf({ ...payer, allowance: allowance(0n, 'warn') }, of(1n)), undefined)
 })
 
-t('[ALLOW-5] [ALLOW-6] a slowed user starts last, and a stopped user delays no other', () => {
-  const rules = withPeople(allowance(0n), {
-    people: new Map([
-      ['bob', allowance(0n, 'slow', cap * 100n)],
-      ['cat', allowance(cap * 100n)],
-    ]),
-  })
-  const [world, home] = federation(2, rules)
-  const of = (user: string, change = {}): SignedJob =>
-    away({ user, nonce: user.padStart(32, '0').replace(/[^0-9a-f]/g, '0'), ...change })
-  // The host has twelve slots: eight cores, and half as many queue slots.
-  const [stopped, slow] = [of('ada'), of('bob', { tasks: '1-2', array: 1 })]
-  const other = of('cat', { tasks: '1-20', array: 1 })
-  submitJob(world, home!, stopped)
-  submitJob(world, home!, other)
-  const before = placed(home!, other)
-  assert.ok(before > 0 && before < 20, `${before} placed`)
-  submitJob(world, home!, slow)
-  assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
-  assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allowance`)
-  dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
-  carry(world)
-  pass(world, 120_000)
-  // [QUEUE-11] The host has not freed its cores, and another user has a job.
-  assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 1])
-})
+t(
+  '[ALLOW-5] [ALLOW-6] a user over the allowance is placed last, or waits without blocking others',
+  () => {
+    const rules = withPeople(allowance(0n), {
+      people: new Map([
+        ['bob', allowance(0n, 'slow', cap * 100n)],
+        ['cat', allowance(cap * 100n)],
+      ]),
+    })
+    const [world, home] = federation(2, rules)
+    const of = (user: string, change = {}): SignedJob =>
+      away({ user, nonce: user.padStart(32, '0').replace(/[^0-9a-f]/g, '0'), ...change })
+    // The host has twelve slots: eight cores, and half as many queue slots.
+    const [stopped, slow] = [of('ada'), of('bob', { tasks: '1-2', array: 1 })]
+    const other = of('cat', { tasks: '1-20', array: 1 })
+    submitJob(world, home!, stopped)
+    submitJob(world, home!, other)
+    const before = placed(home!, other)
+    assert.ok(before > 0 && before < 20, `${before} placed`)
+    submitJob(world, home!, slow)
+    assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
+    assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allowance`)
+    dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
+    carry(world)
+    pass(world, 120_000)
+    // [QUEUE-11] The host has not freed its cores, and another user has a job.
+    assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 1])
+  },
+)
 
 t('allowance periods follow the calendar', () => {
   assert.equal(monthsOfPeriod('month', startMs), ['2025-06'])
@@ -422,7 +432,7 @@ t('allowance periods follow the calendar', () => {
   }
 })
 
-t("[SLICE-2] [SLICE-3] slices never total more than the project's allowance", () => {
+t("[SLICE-2] [SLICE-3] the shares granted to sites never exceed the project's allowance", () => {
   const people = ['ada@a.example', 'bob@b.example']
   const project = { people, allowance: allowance(900n) }
   const [a, b] = ['a.example', 'b.example'] as SiteName[]
@@ -476,49 +486,52 @@ function makeAuthority(world: World, site: Site, witness = site): void {
   carry(world)
 }
 
-t('[SLICE-1] the authority sets the per-user limit on slices, and which users go last', () => {
-  const climate = { people: [], of: 'site-a.example' as SiteName }
-  const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
-  const [world, authority, home, host] = federation(3, [{}, rules])
-  makeAuthority(world, authority!, host)
-  dispatch(world, authority!, {
-    kind: 'grantRequested',
-    request: 'g',
-    grant: {
-      grantee: home!.name,
-      name: 'climate',
-      amount: microcredits(cap * 100n),
-      starts: world.nowMs,
-      until: world.nowMs + 86_400_000,
-    },
-  })
-  carry(world)
-  const hear = (heard: Partial<CachedProject>): void => {
-    const people = ['ada']
-    dispatch(world, home!, {
-      kind: 'projectReceived',
-      project: 'climate',
-      heard: { people, ...heard },
+t(
+  '[SLICE-1] the site that owns a project sets its per-user limit and deprioritization elsewhere',
+  () => {
+    const climate = { people: [], of: 'site-a.example' as SiteName }
+    const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
+    const [world, authority, home, host] = federation(3, [{}, rules])
+    makeAuthority(world, authority!, host)
+    dispatch(world, authority!, {
+      kind: 'grantRequested',
+      request: 'g',
+      grant: {
+        grantee: home!.name,
+        name: 'climate',
+        amount: microcredits(cap * 100n),
+        starts: world.nowMs,
+        until: world.nowMs + 86_400_000,
+      },
     })
-  }
-  const work = (change = {}): SignedJob => away({ project: 'climate', ...change })
-  const first = work()
-  submitJob(world, home!, first)
-  assert.equal(placed(home!, first), 1, 'there is no per-user limit yet')
-  hear({ each: { amount: microcredits(cap * 2n), period: 'month' } })
-  const [own, byAllocation] = [work({ tasks: '1-3', array: 1 }), away({ allocation: 'climate' })]
-  submitJob(world, home!, own)
-  submitJob(world, home!, byAllocation)
-  assert.equal([placed(home!, own), placed(home!, byAllocation)], [1, 0])
-  const [kept, counted] = spendings(world, home!)
-  assert.equal(kept, counted)
+    carry(world)
+    const hear = (heard: Partial<CachedProject>): void => {
+      const people = ['ada']
+      dispatch(world, home!, {
+        kind: 'projectReceived',
+        project: 'climate',
+        heard: { people, ...heard },
+      })
+    }
+    const work = (change = {}): SignedJob => away({ project: 'climate', ...change })
+    const first = work()
+    submitJob(world, home!, first)
+    assert.equal(placed(home!, first), 1, 'there is no per-user limit yet')
+    hear({ each: { amount: microcredits(cap * 2n), period: 'month' } })
+    const [own, byAllocation] = [work({ tasks: '1-3', array: 1 }), away({ allocation: 'climate' })]
+    submitJob(world, home!, own)
+    submitJob(world, home!, byAllocation)
+    assert.equal([placed(home!, own), placed(home!, byAllocation)], [1, 0])
+    const [kept, counted] = spendings(world, home!)
+    assert.equal(kept, counted)
 
-  const goesLast = () =>
-    within(world, home!, (turn) => isSlow(turn, turn.view.get('jobs', own.id)!))
-  assert.equal(goesLast(), false)
-  hear({ isSlow: true })
-  assert.equal(goesLast(), true)
-})
+    const goesLast = () =>
+      within(world, home!, (turn) => isSlow(turn, turn.view.get('jobs', own.id)!))
+    assert.equal(goesLast(), false)
+    hear({ isSlow: true })
+    assert.equal(goesLast(), true)
+  },
+)
 
 t("[SLICE-1] a task that costs more than the project's allowance does not wait forever", () => {
   const climate = { people: [], of: 'site-a.example' as SiteName }
@@ -539,35 +552,32 @@ t("[SLICE-1] a task that costs more than the project's allowance does not wait f
   assert.equal([endOf(cap), endOf(cap - 1n)], ['open', 'ended'])
 })
 
-t(
-  "[SLICE-3] a slice excludes credit that the authority's users have held since its request",
-  () => {
-    const gets = cap * 3n
-    const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
-    const [world, authority, grantee] = federation(
-      2,
-      withPeople(allowance(0n), {
-        projects: new Map([['climate', climate]]),
-      }),
+t('[SLICE-3] a share granted to a site excludes credit that local jobs reserved meanwhile', () => {
+  const gets = cap * 3n
+  const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
+  const [world, authority, grantee] = federation(
+    2,
+    withPeople(allowance(0n), {
+      projects: new Map([['climate', climate]]),
+    }),
+  )
+  makeAuthority(world, authority!)
+  const ask = (wanted: bigint): bigint => {
+    dispatch(world, authority!, {
+      kind: 'sliceRequested',
+      request: 's',
+      project: 'climate',
+      grantee: grantee!.name,
+      wanted: microcredits(wanted),
+    })
+    return [...view(authority!).entries('ledgerGrants')].reduce(
+      (sum, [, { amount }]) => sum + amount,
+      0n,
     )
-    makeAuthority(world, authority!)
-    const ask = (wanted: bigint): bigint => {
-      dispatch(world, authority!, {
-        kind: 'sliceRequested',
-        request: 's',
-        project: 'climate',
-        grantee: grantee!.name,
-        wanted: microcredits(wanted),
-      })
-      return [...view(authority!).entries('ledgerGrants')].reduce(
-        (sum, [, { amount }]) => sum + amount,
-        0n,
-      )
-    }
-    submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
-    assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first request predates the tasks')
-    const late = away({ project: 'climate' })
-    submitJob(world, authority!, late)
-    assert.equal(placed(authority!, late), 0)
-  },
-)
+  }
+  submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
+  assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first request predates the tasks')
+  const late = away({ project: 'climate' })
+  submitJob(world, authority!, late)
+  assert.equal(placed(authority!, late), 0)
+})

@@ -97,7 +97,7 @@ t('[ARCHIVE-1] archiving preserves the job summary, and purging leaves no record
   assert.ok(home.effects.some((effect) => effect.kind === 'releaseInputs' && effect.job === id))
 })
 
-t('[ARCHIVE-2] a job is resident while another one waits for it or may inherit from it', () => {
+t('[ARCHIVE-2] a finished job is not archived while another job depends on it', () => {
   const { world, home, run, attempt, finish, ask, where } = scene()
   const parent = run()
   pair.pass(world, 2_000)
@@ -163,7 +163,7 @@ t('[ARCHIVE-3] the jobs of a busy hour are purged in bursts, at most 15 minutes 
   assert.equal([14, 16, 29, 31].map(purgedAfter), [0, 180, 180, 240])
 })
 
-t('[ARCHIVE-4] purge deletes the results of a finished job and keeps its record', () => {
+t("[ARCHIVE-4] the purge command deletes a finished job's results, but not its record", () => {
   const { world, home, attempt, finish, ask, where } = scene()
   const { id } = attempt()
   assert.match(ask(id, 'purge').detail!, 'is still active')

@@ -24,7 +24,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('checkpoints')
+const t = suite('checkpoints of interrupted tasks')
 const tree = sha256Hex('checkpoint')
 
 function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
@@ -88,7 +88,7 @@ function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
   return { world, home, host, response, next, interrupt, save, record, task, lost }
 }
 
-t('[RUN-14] a stop with a checkpoint is not an attempt, even if the home restarts', () => {
+t('[RUN-14] a task stopped with a checkpoint uses no attempt, even if the home restarts', () => {
   const { world, home, host, next, interrupt, save, record } = open()
   for (let run = 1; run <= limits.taskAttempts + 1; run++) {
     save(interrupt('stopped').ids)
@@ -131,7 +131,7 @@ t('[RUN-14] the credit hold of a lost task ends whether or not its checkpoint ar
   }
 })
 
-t('[RUN-15] every attempt without a complete checkpoint is recorded', () => {
+t('[RUN-15] each interrupted run with a missing or incomplete checkpoint is recorded', () => {
   const { world, home, host, next, interrupt, save, lost } = open()
   // A host of a released version does not support the patterns.
   const { checkpoint: _, ...older } = next()
@@ -158,13 +158,13 @@ t('[RUN-15] every attempt without a complete checkpoint is recorded', () => {
   assert.equal(lost(), [4, 'not_returned', 'earlier'])
 })
 
-t('[RUN-14] patterns that cannot take effect are rejected', () => {
+t('[RUN-14] a job whose checkpoint file patterns cannot take effect is rejected', () => {
   assert.match(open({ rerun: 0 }).response, 'not rerunnable')
   assert.match(open({ inherits: 0 }).response, 'must set inherits')
   assert.match(open({}, ['../state']).response, 'bad_wish')
 })
 
-t('[RUN-14] the saved files replace the inputs that match, unless there are none', () => {
+t('[RUN-14] checkpoint files replace the matching inputs, which remain if none was saved', () => {
   const treeOf = (files: Record<string, string>, directories: string[] = []): Manifest => ({
     files: Object.entries(files).map(([path, text]) => ({
       path,

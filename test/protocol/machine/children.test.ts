@@ -80,7 +80,7 @@ function open() {
   return { world, home, host, other, parent, send, submit, ask, add, activeTokens }
 }
 
-t('[CHILD-1] only a named host with the ability gets the job, and --sites stays required', () => {
+t('[CHILD-1] a --may-submit job requires --sites, and runs only at hosts that support it', () => {
   const { host, other, parent, submit, ask, add } = open()
   assert.equal(
     hostTranches(host).map(({ maySubmit }) => maySubmit),
@@ -99,109 +99,125 @@ t('[CHILD-1] only a named host with the ability gets the job, and --sites stays 
   assert.match(byToken.response, 'a job of a token cannot have --may-submit')
 })
 
-t('[CHILD-1] [TOKEN-7] children wait until the owner raises the budget, or the parent ends', () => {
-  const { world, home, host, other, parent, submit, ask, add } = open()
-  add(portal)
-  add(task, host.name)
-  const limit = (may_submit: bigint, job = parent, key = job.document.key): string =>
-    ask(job, { key, change: { may_submit: microcredits(may_submit) } })
-  const child = (hold: 0 | 1) => submit({ key: task, project: 'p', sites: [other.name], hold }).job
-  const [first, second, third] = [child(0), child(1), child(1)]
-  const { held } = tokenBalance(view(home), task)!
-  assert.match(limit(held - 1n), 'already spent or reserved')
-  assert.match(limit(0n), 'only at submission')
-  assert.match(limit(budget, first), 'only at submission')
-  assert.match(limit(2n * budget, parent, portal), 'a token cannot change')
-  assert.equal(tokenBalance(view(home), task)!.token.budget, budget)
-  assert.match(limit(held), 'altered: may submit')
-  ask(second, { verb: 'release' })
-  runAll(world, other)
-  takeAll(world, home)
-  pass(world, 120_000)
-  const jobOf = ({ id }: SignedJob) => view(home).get('jobs', id)!
-  assert.equal([jobOf(second).state.kind, jobOf(second).reserved], ['open', 0n])
-  limit(jobOf(first).spent + held)
-  pass(world, 1_000)
-  assert.equal(jobOf(second).reserved, held)
-  ask(third, { verb: 'release' })
-  for (const site of [other, host]) runOpen(world, site)
-  takeAll(world, home)
-  pass(world, 120_000)
-  assert.equal(jobOf(third).state.kind, 'ended')
-  assert.match(
-    jobOf(third).note,
-    /--may-submit budget of job \w+ has .* left, and that job has ended/,
-  )
-})
+t(
+  '[CHILD-1] [TOKEN-7] child jobs without budget wait until it is raised or the parent ends',
+  () => {
+    const { world, home, host, other, parent, submit, ask, add } = open()
+    add(portal)
+    add(task, host.name)
+    const limit = (may_submit: bigint, job = parent, key = job.document.key): string =>
+      ask(job, { key, change: { may_submit: microcredits(may_submit) } })
+    const child = (hold: 0 | 1) =>
+      submit({ key: task, project: 'p', sites: [other.name], hold }).job
+    const [first, second, third] = [child(0), child(1), child(1)]
+    const { held } = tokenBalance(view(home), task)!
+    assert.match(limit(held - 1n), 'already spent or reserved')
+    assert.match(limit(0n), 'only at submission')
+    assert.match(limit(budget, first), 'only at submission')
+    assert.match(limit(2n * budget, parent, portal), 'a token cannot change')
+    assert.equal(tokenBalance(view(home), task)!.token.budget, budget)
+    assert.match(limit(held), 'altered: may submit')
+    ask(second, { verb: 'release' })
+    runAll(world, other)
+    takeAll(world, home)
+    pass(world, 120_000)
+    const jobOf = ({ id }: SignedJob) => view(home).get('jobs', id)!
+    assert.equal([jobOf(second).state.kind, jobOf(second).reserved], ['open', 0n])
+    limit(jobOf(first).spent + held)
+    pass(world, 1_000)
+    assert.equal(jobOf(second).reserved, held)
+    ask(third, { verb: 'release' })
+    for (const site of [other, host]) runOpen(world, site)
+    takeAll(world, home)
+    pass(world, 120_000)
+    assert.equal(jobOf(third).state.kind, 'ended')
+    assert.match(
+      jobOf(third).note,
+      /--may-submit budget of job \w+ has .* left, and that job has ended/,
+    )
+  },
+)
 
-t('[CHILD-2] only the host of a task gets the token, and always the same one', async () => {
-  const { world, home, host, other, send, submit, activeTokens } = open()
-  let last: ReturnType<typeof send>
-  const issue = taskTokenIssuer({
-    site: home.name,
-    loop: { tables: home.tables, push: (event) => void (last = send(event)) },
-    watchers: { request: async (push) => (push('r'), last) },
-    secret: new Uint8Array(32),
-  })
-  const ask = async (from: Site, tranche: TrancheId) =>
-    decodeTaskTokenResponse(await issue(from.name, encodeTaskTokenRequest(tranche)))
-  const { id } = homeTranches(home)[0]!
-  const [first, second] = await Promise.all([ask(host, id), ask(host, id)])
-  assert.equal(
-    [first.kind, second, await ask(host, id), activeTokens()],
-    ['token', first, first, 1],
-  )
-  // [LOGIN-4] The owner can enter the tasks of the jobs that the token submits.
-  const { job: parent } = homeTranches(home)[0]!
-  const [token] = tokensOfJob(view(home), parent)[0]!
-  const { key, user } = view(home).get('jobNotes', parent)!.document
-  send({
-    kind: 'keyProven',
-    approvedBy: undefined,
-    request: 'r',
-    key,
-    proven: { user, account: -1, about: '', how: 'bound' },
-  })
-  const chain = { from: token, to: key, user, home: home.name, nowMs: world.nowMs }
-  assert.ok(isVouchedFor(vouchesFor(view(home), key, token, world.nowMs) ?? [], chain))
-  assert.equal((await ask(other, id)).kind, 'refused')
-  const plain = submit({ sites: [host.name] }).job
-  const ofPlain = homeTranches(home).find(({ job }) => job === plain.id)!
-  assert.equal((await ask(host, ofPlain.id)).kind, 'refused')
-})
+t(
+  "[CHILD-2] only a task's host is issued the submission token, and always the same one",
+  async () => {
+    const { world, home, host, other, send, submit, activeTokens } = open()
+    let last: ReturnType<typeof send>
+    const issue = taskTokenIssuer({
+      site: home.name,
+      loop: { tables: home.tables, push: (event) => void (last = send(event)) },
+      watchers: { request: async (push) => (push('r'), last) },
+      secret: new Uint8Array(32),
+    })
+    const ask = async (from: Site, tranche: TrancheId) =>
+      decodeTaskTokenResponse(await issue(from.name, encodeTaskTokenRequest(tranche)))
+    const { id } = homeTranches(home)[0]!
+    const [first, second] = await Promise.all([ask(host, id), ask(host, id)])
+    assert.equal(
+      [first.kind, second, await ask(host, id), activeTokens()],
+      ['token', first, first, 1],
+    )
+    // [LOGIN-4] The owner can enter the tasks of the jobs that the token submits.
+    const { job: parent } = homeTranches(home)[0]!
+    const [token] = tokensOfJob(view(home), parent)[0]!
+    const { key, user } = view(home).get('jobNotes', parent)!.document
+    send({
+      kind: 'keyProven',
+      approvedBy: undefined,
+      request: 'r',
+      key,
+      proven: { user, account: -1, about: '', how: 'bound' },
+    })
+    const chain = { from: token, to: key, user, home: home.name, nowMs: world.nowMs }
+    assert.ok(isVouchedFor(vouchesFor(view(home), key, token, world.nowMs) ?? [], chain))
+    assert.equal((await ask(other, id)).kind, 'refused')
+    const plain = submit({ sites: [host.name] }).job
+    const ofPlain = homeTranches(home).find(({ job }) => job === plain.id)!
+    assert.equal((await ask(host, ofPlain.id)).kind, 'refused')
+  },
+)
 
-t('[CHILD-2] the token ends when the task ends or can no longer be adopted', () => {
-  const ends: readonly ((site: ReturnType<typeof open>) => void)[] = [
-    ({ world, host }) => runAll(world, host),
-    ({ world }) => pass(world, 1_200_000, () => true),
-  ]
-  for (const end of ends) {
-    const site = open()
-    site.add(task, site.host.name)
-    // This host has no task of the job.
-    site.add(portal, site.other.name)
-    assert.equal(site.activeTokens(), 1)
-    end(site)
-    assert.equal(site.activeTokens(), 0)
-    assert.match(site.submit({ key: task, project: 'p' }).response, 'token_ended')
-  }
-})
+t(
+  "[CHILD-2] a task's submission token is revoked when the task ends or is given up as lost",
+  () => {
+    const ends: readonly ((site: ReturnType<typeof open>) => void)[] = [
+      ({ world, host }) => runAll(world, host),
+      ({ world }) => pass(world, 1_200_000, () => true),
+    ]
+    for (const end of ends) {
+      const site = open()
+      site.add(task, site.host.name)
+      // This host has no task of the job.
+      site.add(portal, site.other.name)
+      assert.equal(site.activeTokens(), 1)
+      end(site)
+      assert.equal(site.activeTokens(), 0)
+      assert.match(site.submit({ key: task, project: 'p' }).response, 'token_ended')
+    }
+  },
+)
 
-t("[CHILD-4] children have their parent's settings, and can be cancelled with it", () => {
-  const { home, host, parent, submit, ask, add } = open()
-  add(task, host.name)
-  const child = { key: task, project: 'p', hold: 1 }
-  assert.match(submit({ ...child, project: 'q' }).response, 'must have its project: p')
-  assert.match(submit({ ...child, queue: 'q' }).response, 'must have its queue: none')
-  assert.match(submit({ ...child, allocation: 'q' }).response, 'must have its allocation: none')
-  assert.match(submit({ ...child, place: 'home' }, { may_submit: budget }).response, 'token_scope')
-  const jobs = [submit(child).job, submit({ hold: 1 }).job]
-  const states = () => jobs.map(({ id }) => view(home).get('jobs', id)!.state.kind)
-  assert.match(ask(jobs[0]!, { change: { queue: 'q' } }), 'keeps the queue of its parent')
-  assert.match(ask(parent, { verb: 'cancel', children: 1, tasks: '0' }), 'whole job')
-  ask(parent, { verb: 'cancel' })
-  assert.equal(states(), ['open', 'open'])
-  assert.match(submit(child).response, 'token_ended')
-  ask(parent, { verb: 'cancel', children: 1 })
-  assert.equal(states(), ['ended', 'open'])
-})
+t(
+  "[CHILD-4] child jobs must use their parent's project and queue, and can be cancelled with it",
+  () => {
+    const { home, host, parent, submit, ask, add } = open()
+    add(task, host.name)
+    const child = { key: task, project: 'p', hold: 1 }
+    assert.match(submit({ ...child, project: 'q' }).response, 'must have its project: p')
+    assert.match(submit({ ...child, queue: 'q' }).response, 'must have its queue: none')
+    assert.match(submit({ ...child, allocation: 'q' }).response, 'must have its allocation: none')
+    assert.match(
+      submit({ ...child, place: 'home' }, { may_submit: budget }).response,
+      'token_scope',
+    )
+    const jobs = [submit(child).job, submit({ hold: 1 }).job]
+    const states = () => jobs.map(({ id }) => view(home).get('jobs', id)!.state.kind)
+    assert.match(ask(jobs[0]!, { change: { queue: 'q' } }), 'keeps the queue of its parent')
+    assert.match(ask(parent, { verb: 'cancel', children: 1, tasks: '0' }), 'whole job')
+    ask(parent, { verb: 'cancel' })
+    assert.equal(states(), ['open', 'open'])
+    assert.match(submit(child).response, 'token_ended')
+    ask(parent, { verb: 'cancel', children: 1 })
+    assert.equal(states(), ['ended', 'open'])
+  },
+)

@@ -64,7 +64,7 @@ function submit(world: World, home: Site, job: SignedJob, change: JobChange): Ma
   return told!.answer
 }
 
-t('[JOB-13] constraints submitted with a job apply from its first round', () => {
+t('[JOB-13] constraints submitted with a job apply from its first bidding round', () => {
   const [world, home, , third] = federation(3)
   const job = away()
   const budget = microcredits(2n * 61_000n)
@@ -77,7 +77,7 @@ t('[JOB-13] constraints submitted with a job apply from its first round', () => 
   assert.equal(view(home!).get('jobs', job.id)!.round, 1)
 })
 
-t('[JOB-13] a held job keeps its constraints until it is released', () => {
+t('[JOB-13] the constraints of a job submitted on hold apply when it is released', () => {
   const [world, home, , third] = federation(3)
   const job = away({ hold: 1 })
   submit(world, home!, job, { sites: [third!.name] })

@@ -141,13 +141,16 @@ t('after a crash at any point and a quick restart, every task runs and is paid o
   }
 })
 
-t('after any crash and a restart beyond the lease, the job ends and only runs are paid', () => {
-  for (const [at, point] of sampled([...points.entries()], 20)) {
-    const { world } = walk(at, leaseSeconds * 3_000)
-    const where = `crash ${at}: ${point}`
-    assert.equal(endOf(world), 'done, 2 done', where)
-    const runs = started(world)
-    assert.ok(runs >= 2 && runs <= 6, `${where}: ${runs} starts`)
-    assert.ok(paid(world).tasks <= runs, where)
-  }
-})
+t(
+  'after any crash that outlasts the lease, the job finishes and only started tasks are paid',
+  () => {
+    for (const [at, point] of sampled([...points.entries()], 20)) {
+      const { world } = walk(at, leaseSeconds * 3_000)
+      const where = `crash ${at}: ${point}`
+      assert.equal(endOf(world), 'done, 2 done', where)
+      const runs = started(world)
+      assert.ok(runs >= 2 && runs <= 6, `${where}: ${runs} starts`)
+      assert.ok(paid(world).tasks <= runs, where)
+    }
+  },
+)

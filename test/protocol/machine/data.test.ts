@@ -25,7 +25,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('jobs with data')
+const t = suite('jobs with external data')
 
 const gibibyte = 2 ** 30
 const store = 'http://store.example:9000'
@@ -117,7 +117,7 @@ function failSources(world: World, task?: number): string[] {
   return failedAt
 }
 
-t('[DATA-3] a job that fits nowhere names the site that provides most of its data', () => {
+t('[DATA-3] a job that fits no site shows the reason of the site that has its data set', () => {
   const [world, home, first, second] = dataFederation(3)
   observe(world, first, { missingDatasets: ['genomes'] })
   pass(world, untilHeardMs)
@@ -129,34 +129,43 @@ t('[DATA-3] a job that fits nowhere names the site that provides most of its dat
   assert.match(detail, `${second!.name}: the inputs require 800 GiB`)
 })
 
-t('[DATA-3] the home calls only sites that can provide the data, and states why', () => {
-  const [world, home, host] = dataFederation(2)
-  const image = { name: 'tiny', archs: ['x86_64'] }
-  const chunks = [{ nodes: 2, cores: 1, memory_mib: 128, gpus: 0 }]
-  const unfit: readonly (readonly [SignedJob, string])[] = [
-    [dataJob({ origins: ['http://data.example'] }), 'connections to http://data.example'],
-    [dataJob({ origins: ['https://data.example:444'] }), 'connections to https://data.example:444'],
-    [dataJob({ datasets: ['proteins'] }), 'the site has no data set proteins'],
-    [dataJob({ image: { ...image, archs: ['aarch64'] } }), 'for aarch64, but the site is x86_64'],
-    [dataJob({ common_bytes: 800 * gibibyte }), "800 GiB, but the site's cache is limited to 500"],
-    [dataJob({ image }, { gpus: 1 }), 'cannot run GPU tasks in an image'],
-    [dataJob({ image }, { cores: 2, chunks }), 'a multi-node task cannot run in an image'],
-    [dataJob({}, { requirements: 'datasets["genomes"] >= "2027"' }), '"genomes"] = "2026.09"'],
-    [dataJob({}, { requirements: '"apptainer" in software' }), 'apptainer'],
-  ]
-  for (const [job, expected] of unfit) {
-    submitJob(world, home, job)
-    assert.match(verdictAt(home, job, host), /^unfit: /)
-    assert.match(verdictAt(home, job, host), expected)
-    assert.match(view(home).get('jobs', job.id)!.note, /^no eligible site/)
-  }
-  const requirements = 'datasets["genomes"] >= "2026"'
-  const fit = dataJob({ origins: [store], datasets: ['genomes'], image }, { requirements })
-  submitJob(world, home, fit)
-  assert.equal([verdictAt(home, fit, host), hostTranches(host)[0]?.phase], ['bid', 'staging'])
-})
+t(
+  "[DATA-3] sites that cannot provide a job's data are not asked to bid, and the reason is shown",
+  () => {
+    const [world, home, host] = dataFederation(2)
+    const image = { name: 'tiny', archs: ['x86_64'] }
+    const chunks = [{ nodes: 2, cores: 1, memory_mib: 128, gpus: 0 }]
+    const unfit: readonly (readonly [SignedJob, string])[] = [
+      [dataJob({ origins: ['http://data.example'] }), 'connections to http://data.example'],
+      [
+        dataJob({ origins: ['https://data.example:444'] }),
+        'connections to https://data.example:444',
+      ],
+      [dataJob({ datasets: ['proteins'] }), 'the site has no data set proteins'],
+      [dataJob({ image: { ...image, archs: ['aarch64'] } }), 'for aarch64, but the site is x86_64'],
+      [
+        dataJob({ common_bytes: 800 * gibibyte }),
+        "800 GiB, but the site's cache is limited to 500",
+      ],
+      [dataJob({ image }, { gpus: 1 }), 'cannot run GPU tasks in an image'],
+      [dataJob({ image }, { cores: 2, chunks }), 'a multi-node task cannot run in an image'],
+      [dataJob({}, { requirements: 'datasets["genomes"] >= "2027"' }), '"genomes"] = "2026.09"'],
+      [dataJob({}, { requirements: '"apptainer" in software' }), 'apptainer'],
+    ]
+    for (const [job, expected] of unfit) {
+      submitJob(world, home, job)
+      assert.match(verdictAt(home, job, host), /^unfit: /)
+      assert.match(verdictAt(home, job, host), expected)
+      assert.match(view(home).get('jobs', job.id)!.note, /^no eligible site/)
+    }
+    const requirements = 'datasets["genomes"] >= "2026"'
+    const fit = dataJob({ origins: [store], datasets: ['genomes'], image }, { requirements })
+    submitJob(world, home, fit)
+    assert.equal([verdictAt(home, fit, host), hostTranches(host)[0]?.phase], ['bid', 'staging'])
+  },
+)
 
-t('[IMAGE-6] a site whose nodes pull images is called only for public ones', () => {
+t('[IMAGE-6] a site whose nodes pull images is asked to bid only if the image is public', () => {
   const [world, home, host] = dataFederation(2)
   observe(world, host, { pullsImages: true })
   pass(world, 2_000)
@@ -175,65 +184,77 @@ t('[IMAGE-6] a site whose nodes pull images is called only for public ones', () 
   assert.equal(verdictAt(home, fit, host), 'bid')
 })
 
-t('[ANNOUNCE-13] a call with data goes neither to a site without the ability nor by gossip', () => {
-  const [world, home, host, older] = dataFederation(3)
-  dispatch(world, older!, { kind: 'capacityObserved', capacity: capacity() })
-  pass(world, 2_000)
-  shareOffers(world)
-  const job = dataJob({})
-  dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
-  assert.equal(
-    home.out.flatMap(({ to, message }) => (isCall(message) ? [to] : [])),
-    [host.name],
-  )
-  pass(world, 10_000, isCall)
-  assert.ok(!home.effects.some(({ kind }) => kind === 'publishCall'))
-})
+t(
+  '[ANNOUNCE-13] a job with data is announced only to sites that support it, never by gossip',
+  () => {
+    const [world, home, host, older] = dataFederation(3)
+    dispatch(world, older!, { kind: 'capacityObserved', capacity: capacity() })
+    pass(world, 2_000)
+    shareOffers(world)
+    const job = dataJob({})
+    dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
+    assert.equal(
+      home.out.flatMap(({ to, message }) => (isCall(message) ? [to] : [])),
+      [host.name],
+    )
+    pass(world, 10_000, isCall)
+    assert.ok(!home.effects.some(({ kind }) => kind === 'publishCall'))
+  },
+)
 
 function isCall({ kind }: Message): boolean {
   return kind === 'announce'
 }
 
-t("[DATA-3] a host enforces a data set's list of homes, including for its own jobs", () => {
-  const [world, home, host] = dataFederation(2)
-  const datasets = [{ ...rules.datasets[0]!, homes: [host.name] }]
-  for (const site of [home, host]) site.self = { ...site.self, data: { ...rules, datasets } }
-  const job = dataJob({ datasets: ['genomes'] }, { place: 'anywhere' })
-  submitJob(world, home, job)
-  for (const site of [home, host]) {
-    assert.equal(
-      verdictAt(home, job, site),
-      'refused: data set genomes is restricted to other sites',
-    )
-  }
-})
-
-t('[DATA-3] [PRICE-9] a host checks the job itself against its config and the call', () => {
-  const alterations: readonly (readonly [(host: Site) => void, string])[] = [
-    [(host) => (host.self = { ...host.self, data: { from: [], datasets: [] } }), 'connections to'],
-    [
-      (host) => {
-        const bids = host.tables.get('openBids')!
-        const called = { tasks: 1, inputsBytes: 1_000, dataBytes: 1 }
-        for (const [key, bid] of view(host).entries('openBids')) bids.set(key, { ...bid, called })
-      },
-      'but its call for bids announced',
-    ],
-  ]
-  for (const [alter, expected] of alterations) {
+t(
+  '[DATA-3] a host refuses jobs from homes that a data set does not allow, including its own',
+  () => {
     const [world, home, host] = dataFederation(2)
-    const job = dataJob({})
-    dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
-    carry(world, (message) => {
-      if (message.kind === 'answer') alter(host)
-      return false
-    })
-    assert.match(view(home).get('jobs', job.id)!.refusedBy![0]!.words!, expected)
-    assert.ok(!host.effects.some(({ kind }) => kind === 'stageTranche'))
-  }
-})
+    const datasets = [{ ...rules.datasets[0]!, homes: [host.name] }]
+    for (const site of [home, host]) site.self = { ...site.self, data: { ...rules, datasets } }
+    const job = dataJob({ datasets: ['genomes'] }, { place: 'anywhere' })
+    submitJob(world, home, job)
+    for (const site of [home, host]) {
+      assert.equal(
+        verdictAt(home, job, site),
+        'refused: data set genomes is restricted to other sites',
+      )
+    }
+  },
+)
 
-t('[DATA-12] an eviction causes no offer, and the next offer reports it', () => {
+t(
+  '[DATA-3] [PRICE-9] a host rejects an awarded job that violates its config or the call for bids',
+  () => {
+    const alterations: readonly (readonly [(host: Site) => void, string])[] = [
+      [
+        (host) => (host.self = { ...host.self, data: { from: [], datasets: [] } }),
+        'connections to',
+      ],
+      [
+        (host) => {
+          const bids = host.tables.get('openBids')!
+          const called = { tasks: 1, inputsBytes: 1_000, dataBytes: 1 }
+          for (const [key, bid] of view(host).entries('openBids')) bids.set(key, { ...bid, called })
+        },
+        'but its call for bids announced',
+      ],
+    ]
+    for (const [alter, expected] of alterations) {
+      const [world, home, host] = dataFederation(2)
+      const job = dataJob({})
+      dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job })
+      carry(world, (message) => {
+        if (message.kind === 'answer') alter(host)
+        return false
+      })
+      assert.match(view(home).get('jobs', job.id)!.refusedBy![0]!.words!, expected)
+      assert.ok(!host.effects.some(({ kind }) => kind === 'stageTranche'))
+    }
+  },
+)
+
+t("[DATA-12] a cache eviction triggers no new offer, but the site's next offer reports it", () => {
   const [world, , host] = dataFederation(2)
   const before = view(host).get('offers', host.name)!.offer
   observe(world, host, { keptSinceEpochMs: 7 })
@@ -259,7 +280,7 @@ t('[DATA-4] a tranche has at most 4 GiB of per-task inputs, or one task', () => 
   }
 })
 
-t("[DATA-6] a task's source is tried at one other host; then only that task fails", () => {
+t('[DATA-6] a task whose URL input fails is retried at one other host, then fails alone', () => {
   const [world, home, ...hosts] = dataFederation(4)
   const job = dataJob({}, { tasks: '1-3', array: 1 })
   submitJob(world, home, job)
@@ -275,24 +296,27 @@ t("[DATA-6] a task's source is tried at one other host; then only that task fail
   assert.ok(ledgers.includes('source_other') && !ledgers.includes('ref.fa'), 'no path is public')
 })
 
-t('[DATA-6] a source that all tasks need fails a large array without placing each task', () => {
-  for (const [sites, stagingsMax] of [
-    [2, 2],
-    [3, 12],
-  ] as const) {
-    const [world, home] = dataFederation(sites)
-    const job = dataJob({}, { tasks: '1-2000', array: 1 })
-    submitJob(world, home, job)
-    const failedAt = failSources(world)
-    assert.ok(failedAt.length <= stagingsMax, failedAt.join())
-    const { state, failed, spent, reserved } = view(home).get('jobs', job.id)!
-    assert.equal([state.kind, failed, spent, reserved], ['ended', 2_000, 0n, 0n])
-    assert.equal(new Set(taskStates(home)), new Set(['source_failed 0']))
-  }
-})
+t(
+  '[DATA-6] a failing URL input common to all tasks fails a large array without placing each task',
+  () => {
+    for (const [sites, stagingsMax] of [
+      [2, 2],
+      [3, 12],
+    ] as const) {
+      const [world, home] = dataFederation(sites)
+      const job = dataJob({}, { tasks: '1-2000', array: 1 })
+      submitJob(world, home, job)
+      const failedAt = failSources(world)
+      assert.ok(failedAt.length <= stagingsMax, failedAt.join())
+      const { state, failed, spent, reserved } = view(home).get('jobs', job.id)!
+      assert.equal([state.kind, failed, spent, reserved], ['ended', 2_000, 0n, 0n])
+      assert.equal(new Set(taskStates(home)), new Set(['source_failed 0']))
+    }
+  },
+)
 
 t(
-  '[PRICE-9] a row with bytes_min prices large jobs, under a key that released sites ignore',
+  '[PRICE-9] a bytes_min price row applies to large inputs, and is hidden from older gridnode versions',
   () => {
     const free = microcredits(0n)
     const heavy = {

@@ -26,7 +26,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('deadlines')
+const t = suite('job deadlines')
 let asked = 0
 
 const minute = 60_000
@@ -133,15 +133,18 @@ t('[LATE-2] a job that no site can finish in time is rejected, unless it may fin
   assert.equal(hostsOf(home), [`${fast.name} 1-4`])
 })
 
-t('[AWARD-6] a job that may finish late prefers timely sites, and is not recalled', () => {
-  const [world, home, fast, slow] = sites()
-  const job = away({ policy: 'cheapest', tasks: '1-12' })
-  submit(world, home, job, { deadline_ms: startMs + 15 * minute, late: 'finish' })
-  const [first, second] = homeTranches(home)
-  assert.equal([first!.host, second!.host], [fast.name, slow.name])
-  pass(world, 14 * minute)
-  assert.equal(view(fast).get('hostOrders', first!.id), undefined)
-})
+t(
+  '[AWARD-6] a job allowed to finish late prefers sites that meet the deadline, and is not recalled',
+  () => {
+    const [world, home, fast, slow] = sites()
+    const job = away({ policy: 'cheapest', tasks: '1-12' })
+    submit(world, home, job, { deadline_ms: startMs + 15 * minute, late: 'finish' })
+    const [first, second] = homeTranches(home)
+    assert.equal([first!.host, second!.host], [fast.name, slow.name])
+    pass(world, 14 * minute)
+    assert.equal(view(fast).get('hostOrders', first!.id), undefined)
+  },
+)
 
 t(
   '[LATE-1] tasks queued too long at a host are held and recalled, and running ones continue',

@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { federation, view } from './pair.ts'
 
-const t = suite('default budget')
+const t = suite('default budget of a job')
 const cr = (credits: number) => microcredits(BigInt(credits) * 1_000_000n)
 
 /** A core-hour costs this much when the site is idle, and twice that when it is full. */
@@ -40,19 +40,25 @@ function budgetsAmong(...sites: Partial<Self>[]) {
 
 const limited = { defaultBudgetMax: cr(5_000) }
 
-t('[JOB-15] the budget covers all tasks at full load, between the minimum and the limit', () => {
-  const { of } = budgetsAmong(limited, selling(1))
-  assert.equal(of(), [200, 200])
-  assert.equal(of({ walltime_seconds: 3_600 }), [100, 10])
-  assert.equal(of({ tasks: '1-10' }), [2_000, 2_000])
-  assert.equal(of({ tasks: '1-100' }), [5_000, 20_000])
-  assert.equal(of({ place: 'home' }), [100, 0])
-})
+t(
+  '[JOB-15] the budget covers all tasks at full-load prices, within a minimum and a maximum',
+  () => {
+    const { of } = budgetsAmong(limited, selling(1))
+    assert.equal(of(), [200, 200])
+    assert.equal(of({ walltime_seconds: 3_600 }), [100, 10])
+    assert.equal(of({ tasks: '1-10' }), [2_000, 2_000])
+    assert.equal(of({ tasks: '1-100' }), [5_000, 20_000])
+    assert.equal(of({ place: 'home' }), [100, 0])
+  },
+)
 
-t('[JOB-15] the budget is 100 credits without a configured limit, and a lower limit wins', () => {
-  assert.equal(budgetsAmong({}, selling(1)).of(), [100, 200])
-  assert.equal(budgetsAmong({ defaultBudgetMax: cr(20) }, selling(1)).of(), [20, 200])
-})
+t(
+  '[JOB-15] the budget is 100 credits if no maximum is configured, and a lower maximum caps it',
+  () => {
+    assert.equal(budgetsAmong({}, selling(1)).of(), [100, 200])
+    assert.equal(budgetsAmong({ defaultBudgetMax: cr(20) }, selling(1)).of(), [20, 200])
+  },
+)
 
 t('[JOB-15] an expensive site raises the budget only for jobs that must run there', () => {
   const { of, hosts } = budgetsAmong(limited, selling(1), selling(20))
@@ -76,20 +82,23 @@ t('[JOB-15] the budget covers the most expensive hour of the week', () => {
   assert.equal(budgetsAmong(limited, host).of(), [700, 700])
 })
 
-t("[JOB-15] until other offers arrive, the budget follows the site's own prices", () => {
+t("[JOB-15] until other sites' offers arrive, the budget is based on the home's own prices", () => {
   const { of, home, hosts } = budgetsAmong(selling(2, limited), selling(1))
   home.tables.get('offers')!.delete(hosts[0]!.name)
   assert.equal(of(), [400, 400])
 })
 
-t("[JOB-15] before the site's first offer, the budget follows the configured prices", () => {
-  const { of, home } = budgetsAmong(selling(2, limited), selling(1))
-  home.tables.get('offers')!.clear()
-  assert.equal(of(), [400, 400])
-  assert.equal(of({ place: 'home' }), [100, 0])
-})
+t(
+  '[JOB-15] before the home publishes its first offer, the budget uses its configured prices',
+  () => {
+    const { of, home } = budgetsAmong(selling(2, limited), selling(1))
+    home.tables.get('offers')!.clear()
+    assert.equal(of(), [400, 400])
+    assert.equal(of({ place: 'home' }), [100, 0])
+  },
+)
 
-t("[JOB-15] before the first offer, the budget covers a queue's row and the default tariff", () => {
+t("[JOB-15] before the home's first offer, the budget covers both queue and default prices", () => {
   const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
   const budgets = [1, 7].map((credits) => {
     const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]

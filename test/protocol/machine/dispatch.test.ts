@@ -31,7 +31,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('the dispatcher')
+const t = suite('dispatch of pending jobs')
 
 const rules: QueueRules = {
   byDefault: 'normal',
@@ -175,25 +175,28 @@ t('[QUEUE-6] [QUEUE-9] jobs submitted in one millisecond keep their order across
   )
 })
 
-t('[QUEUE-6] the tasks that a user has placed count against the next ones', () => {
-  const [world, home, host] = withFullHost()
-  const flood = [1, 2, 3].map(() => submitted(world, home))
-  const other = submitted(world, home, { user: 'bob' })
-  setFree(world, host, 1)
-  const pending = [...flood.slice(1), other].map((job) => jobOf(home, job))
-  const order = within(world, home, (turn) => inOrder(turn, pending))
-  assert.equal(
-    order.map(({ points }) => points),
-    [0, -10_000, -10_000],
-  )
-  setFree(world, host, 2)
-  assert.equal(
-    [...flood, other].map((job) => placements(home, job).length),
-    [1, 0, 0, 1],
-  )
-})
+t(
+  "[QUEUE-6] a user's placed tasks lower the fair-share priority of that user's pending jobs",
+  () => {
+    const [world, home, host] = withFullHost()
+    const flood = [1, 2, 3].map(() => submitted(world, home))
+    const other = submitted(world, home, { user: 'bob' })
+    setFree(world, host, 1)
+    const pending = [...flood.slice(1), other].map((job) => jobOf(home, job))
+    const order = within(world, home, (turn) => inOrder(turn, pending))
+    assert.equal(
+      order.map(({ points }) => points),
+      [0, -10_000, -10_000],
+    )
+    setFree(world, host, 2)
+    assert.equal(
+      [...flood, other].map((job) => placements(home, job).length),
+      [1, 0, 0, 1],
+    )
+  },
+)
 
-t('[QUEUE-7] a job that has waited longer than its queue allows goes first', () => {
+t("[QUEUE-7] a job that has waited past its queue's urgency threshold is placed first", () => {
   const normal = { ...queueOf(rules, {})!, name: 'normal', urgentAfterSeconds: 30 }
   const queues = [normal, { ...normal, name: 'fast', priority: 500, urgentAfterSeconds: undefined }]
   const [world, home, host] = withFullHost({ queues: { ...rules, queues } })
@@ -223,22 +226,28 @@ t(
   },
 )
 
-t('[QUEUE-10] [QUEUE-12] jobs of many sizes wait without a call or a write for each', () => {
-  const [world, home, host] = withFullHost()
-  const jobs = Array.from({ length: 200 }, (_, at) =>
-    submitted(world, home, { memory_mib: 100 + at }),
-  )
-  pass(world, 180_000)
-  const before = jobs.map((job) => jobOf(home, job))
-  const calls = callsDuring(world, 60_000)
-  const written = jobs.filter((job, at) => jobOf(home, job) !== before[at]).length
-  assert.equal([calls, written], [1, 1])
-  assert.equal(new Set(before.map(({ wait }) => wait?.reason)), new Set(['resources', 'priority']))
-  setFree(world, host, 1)
-  assert.equal(placements(home, jobs[0]!).length, 1)
-})
+t(
+  '[QUEUE-10] [QUEUE-12] waiting jobs of many sizes do not each cause an auction or a database write',
+  () => {
+    const [world, home, host] = withFullHost()
+    const jobs = Array.from({ length: 200 }, (_, at) =>
+      submitted(world, home, { memory_mib: 100 + at }),
+    )
+    pass(world, 180_000)
+    const before = jobs.map((job) => jobOf(home, job))
+    const calls = callsDuring(world, 60_000)
+    const written = jobs.filter((job, at) => jobOf(home, job) !== before[at]).length
+    assert.equal([calls, written], [1, 1])
+    assert.equal(
+      new Set(before.map(({ wait }) => wait?.reason)),
+      new Set(['resources', 'priority']),
+    )
+    setFree(world, host, 1)
+    assert.equal(placements(home, jobs[0]!).length, 1)
+  },
+)
 
-t('[QUEUE-10] an array calls a host again when it has filled its contract there', () => {
+t('[QUEUE-10] an array that has used all its slots at a host asks that host for a new bid', () => {
   const [world, home, host] = withFullHost()
   setFree(world, host, 1)
   const array = submitted(world, home, { tasks: '1-3', array: 1 })
@@ -295,23 +304,26 @@ function withStuckTask(change: Parameters<typeof jobWith>[0] = {}) {
   return { world, home: home!, stuck: stuck!, idle: idle!, job, tranche: tranche! }
 }
 
-t('[RECALL-1] [RECALL-2] [RECALL-5] an overdue task moves, at no cost to its owner', () => {
-  const { world, home, stuck, idle, job, tranche } = withStuckTask({ rerun: 0 })
-  assert.equal(callsDuring(world, 115_000), 0)
-  pass(world, 10_000)
-  obeyRecall(world, stuck, tranche)
-  assert.equal(placements(home, job), [`${stuck.name} 0`, `${idle.name} 0`])
-  const [, task] = [...view(home).entries('homeTasks')][0]!
-  assert.equal(
-    [task.attempts, task.recalled],
-    [1, { times: 1, site: stuck.name, reason: 'overdue' }],
-  )
-  assert.equal([jobOf(home, job).spent, homeTranches(home)[0]!.state.kind], [0n, 'settled'])
-  const scores = within(world, home, (turn) =>
-    [stuck, idle].map(({ name }) => reputationOf(turn, name)),
-  )
-  assert.equal(scores, [478, 500])
-})
+t(
+  '[RECALL-1] [RECALL-2] [RECALL-5] a task that does not start on time moves to another host at no cost',
+  () => {
+    const { world, home, stuck, idle, job, tranche } = withStuckTask({ rerun: 0 })
+    assert.equal(callsDuring(world, 115_000), 0)
+    pass(world, 10_000)
+    obeyRecall(world, stuck, tranche)
+    assert.equal(placements(home, job), [`${stuck.name} 0`, `${idle.name} 0`])
+    const [, task] = [...view(home).entries('homeTasks')][0]!
+    assert.equal(
+      [task.attempts, task.recalled],
+      [1, { times: 1, site: stuck.name, reason: 'overdue' }],
+    )
+    assert.equal([jobOf(home, job).spent, homeTranches(home)[0]!.state.kind], [0n, 'settled'])
+    const scores = within(world, home, (turn) =>
+      [stuck, idle].map(({ name }) => reputationOf(turn, name)),
+    )
+    assert.equal(scores, [478, 500])
+  },
+)
 
 t('[RECALL-4] a task that starts during its recall keeps running, and is not placed again', () => {
   const { world, home, stuck, job, tranche } = withStuckTask()
@@ -322,7 +334,7 @@ t('[RECALL-4] a task that starts during its recall keeps running, and is not pla
   assert.equal([commandsAt(stuck, tranche), placements(home, job)], [[], [`${stuck.name} 0`]])
 })
 
-t('[RECALL-4] a task that its host does not report as held is released', () => {
+t('[RECALL-4] a recall releases its job hold if the host never reports the task as held', () => {
   const { world, stuck, tranche } = withStuckTask()
   pass(world, 125_000)
   finishCommand(world, stuck, tranche)
@@ -330,14 +342,17 @@ t('[RECALL-4] a task that its host does not report as held is released', () => {
   assert.equal(commandsAt(stuck, tranche)[0], 'release 0')
 })
 
-t('[RECALL-2] an overdue task stays if no other site bids a much earlier start', () => {
-  const { world, stuck, idle, tranche } = withStuckTask()
-  setFree(world, idle, 0)
-  assert.ok(callsDuring(world, 240_000) > 0)
-  assert.equal(commandsAt(stuck, tranche), [])
-})
+t(
+  '[RECALL-2] a task overdue to start stays at its host unless another bids a much earlier start',
+  () => {
+    const { world, stuck, idle, tranche } = withStuckTask()
+    setFree(world, idle, 0)
+    assert.ok(callsDuring(world, 240_000) > 0)
+    assert.equal(commandsAt(stuck, tranche), [])
+  },
+)
 
-t('[RECALL-3] the queued tasks of a flood are recalled for a job with more points', () => {
+t("[RECALL-3] one user's many queued tasks are recalled in favor of a higher-priority job", () => {
   const [world, home, host] = federation(2, [fair])
   setFree(world, host!, 0)
   const flood = submitted(world, home!, { tasks: '1-4', array: 1 })
@@ -358,7 +373,7 @@ t('[QUEUE-7] an array at its own task limit does not block other users as an urg
   assert.equal(placements(home!, submitted(world, home!, { user: 'bob' })).length, 1)
 })
 
-t('[JOB-7] jobs that wait their turn expire neither by a reload nor by a restart', () => {
+t('[JOB-7] jobs waiting behind other jobs do not expire after a config reload or a restart', () => {
   const [world, home, host] = federation(2, [fair])
   setFree(world, host!, 0)
   const jobs = Array.from({ length: 90 }, (_, at) =>
@@ -375,7 +390,7 @@ t('[JOB-7] jobs that wait their turn expire neither by a reload nor by a restart
   assert.equal(ended(), 0)
 })
 
-t('[QUEUE-9] a pending job that is moved leaves its class', () => {
+t('[QUEUE-9] a pending job moved to an idle site no longer waits behind similar jobs', () => {
   const [world, home, full, idle] = federation(3, [fair])
   setFree(world, full!, 0)
   const jobs = Array.from({ length: 12 }, () => submitted(world, home!, { sites: [full!.name] }))
@@ -386,16 +401,19 @@ t('[QUEUE-9] a pending job that is moved leaves its class', () => {
   assert.equal(placements(home!, jobs.at(-1)!), [`${idle!.name} 0`])
 })
 
-t('[RECALL-1] overdue tasks move although their array is at its task limit', () => {
-  const [world, home, stuck, idle] = federation(3)
-  const job = submitted(world, home!, { tasks: '1-10', array: 1, tasks_at_once: 2 })
-  const [tranche] = submitAll(world, stuck!)
-  pass(world, 125_000)
-  obeyRecall(world, stuck!, tranche!)
-  const later = homeTranches(home!).slice(1)
-  assert.equal(new Set(later.map(({ host }) => host)), new Set([idle!.name]))
-  assert.equal(rangesSize(jobOf(home!, job).waiting), 8)
-})
+t(
+  '[RECALL-1] tasks overdue to start move to another host even if the array is at its task limit',
+  () => {
+    const [world, home, stuck, idle] = federation(3)
+    const job = submitted(world, home!, { tasks: '1-10', array: 1, tasks_at_once: 2 })
+    const [tranche] = submitAll(world, stuck!)
+    pass(world, 125_000)
+    obeyRecall(world, stuck!, tranche!)
+    const later = homeTranches(home!).slice(1)
+    assert.equal(new Set(later.map(({ host }) => host)), new Set([idle!.name]))
+    assert.equal(rangesSize(jobOf(home!, job).waiting), 8)
+  },
+)
 
 t('[JOB-7] an array whose awards always fail backs off, and expires', () => {
   const [world, home] = federation(2)
@@ -446,7 +464,7 @@ t('[AWARD-11] [RECALL-1] a task avoids, and later leaves, a queue that is much l
   assert.equal(placements(home, job), [`${home.name} 0`, `${host.name} 0`])
 })
 
-t('[JOB-17] a job whose only site is retired ends, and a new one is rejected', () => {
+t('[JOB-17] a job restricted to a retired site expires, and a new such job is rejected', () => {
   const [world, home, host] = withFullHost()
   const job = submitted(world, home, { sites: [host.name] })
   within(world, home, ({ view }) =>
@@ -461,7 +479,7 @@ t('[JOB-17] a job whose only site is retired ends, and a new one is rejected', (
   assert.equal(effect?.kind === 'answer' && effect.answer.kind, 'refused')
 })
 
-t('the timers of pending jobs that a released version stored are removed at startup', () => {
+t('per-job auction timers stored by an older gridnode version are removed at startup', () => {
   const [world, home] = withFullHost()
   const { id } = submitted(world, home)
   within(world, home, ({ view }) => view.put('timers', `round/${id}`, world.nowMs + 60_000))

@@ -29,9 +29,9 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('floods')
+const t = suite('resource exhaustion by member sites')
 
-t("a member's endless key rotations are not written to the log", () => {
+t("a member's key rotations beyond the limit are not written to the ledger", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const { genesis, policy, addresses } = view(a).get('members', b.name) as MemberRecord
   const all = renewals(b, renewalsMax + 72)
@@ -80,27 +80,24 @@ t('a joining site gets a response, even if two members have huge records', () =>
   assert.equal(toldTo(identityOf(7), world, a).length, 4)
 })
 
-t(
-  '[PEER-5] if the members exceed one response, a joining site gets its chain of admissions',
-  () => {
-    const [world, a, b] = federation(2) as [World, Site, Site]
-    const draft = view(b)
-    for (let at = 0; at < limits.sitesMax - 3; at++) {
-      const site = `a${at}.example` as SiteName
-      const genesis = '-'.repeat(1_000)
-      draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
-    }
-    openRoster(draft)
-    commit(b, draft.writes())
-    const newcomer = identityOf(7)
-    const told = toldTo(newcomer, world, b)
-    assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
-    assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
-    assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
-  },
-)
+t('[PEER-5] a member list truncated for a joining site still has its chain of admissions', () => {
+  const [world, a, b] = federation(2) as [World, Site, Site]
+  const draft = view(b)
+  for (let at = 0; at < limits.sitesMax - 3; at++) {
+    const site = `a${at}.example` as SiteName
+    const genesis = '-'.repeat(1_000)
+    draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
+  }
+  openRoster(draft)
+  commit(b, draft.writes())
+  const newcomer = identityOf(7)
+  const told = toldTo(newcomer, world, b)
+  assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
+  assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
+  assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
+})
 
-t('a host that grants the maximum credit twice does not stop the home', () => {
+t('a host that grants the maximum credit twice does not crash the home by overflow', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   state(world, b, a, { kind: 'credit', to: a.name, limit: microcredits(microcreditsMax) })
   for (const amount of [microcreditsMax - 5n, 5n]) {
@@ -125,7 +122,7 @@ function headOf(of: Site, epoch: number, size: number) {
   return { note, checkpoint }
 }
 
-t('no log is asked to extend an epoch that has ended', () => {
+t("no consistency proof is demanded for a site's ledger epoch that has ended", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const [known, other] = [headOf(b, 1, 9), headOf(b, 1, 5)]
   within(world, a, (turn) =>
@@ -150,7 +147,7 @@ t('no log is asked to extend an epoch that has ended', () => {
   assert.equal(view(a).get('challenges', other.checkpoint.origin), undefined)
 })
 
-t('a witness that may have lost its record of cosignatures cosigns nothing', () => {
+t('a quarantined witness, which may have lost its cosignature records, cosigns nothing', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const show = (size: number) => {
     const { note } = headOf(b, 1, size)

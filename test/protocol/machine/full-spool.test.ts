@@ -18,7 +18,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('a full spool at the home')
+const t = suite('full result storage at the home')
 const [minuteMs, hourMs] = [60_000, 3_600_000]
 
 function open(fields: Partial<JobDocument> = {}) {
@@ -62,15 +62,18 @@ t('[TRANCHE-4] results wait at the host, and arrive once there is space', () => 
   assert.ok(record().spent > 0n)
 })
 
-t('[TRANCHE-4] the wait ends before the tranche stalls, and the task does not run again', () => {
-  const { task, record, stayFull } = open({ start_within_seconds: 600, walltime_seconds: 600 })
-  const waitedMs = stayFull(2 * hourMs)
-  assert.ok(waitedMs > 75 * minuteMs && waitedMs <= 80 * minuteMs, `waited ${waitedMs} ms`)
-  assert.equal([task().reason, task().attempts], ['results_not_stored', 1])
-  assert.ok(record().state.kind === 'ended' && record().spent > 0n)
-})
+t(
+  '[TRANCHE-4] a task whose results cannot be stored fails before its tranche times out, with no rerun',
+  () => {
+    const { task, record, stayFull } = open({ start_within_seconds: 600, walltime_seconds: 600 })
+    const waitedMs = stayFull(2 * hourMs)
+    assert.ok(waitedMs > 75 * minuteMs && waitedMs <= 80 * minuteMs, `waited ${waitedMs} ms`)
+    assert.equal([task().reason, task().attempts], ['results_not_stored', 1])
+    assert.ok(record().state.kind === 'ended' && record().spent > 0n)
+  },
+)
 
-t('[TRANCHE-4] the wait ends after three days', () => {
+t('[TRANCHE-4] a task fails after its results have waited three days for space', () => {
   const { world, task, refuse } = open({ start_within_seconds: 7 * 24 * 3_600 })
   world.nowMs += 71 * hourMs
   refuse()
@@ -80,7 +83,7 @@ t('[TRANCHE-4] the wait ends after three days', () => {
   assert.equal([task().state, task().reason], ['failed', 'results_not_stored'])
 })
 
-t('[TRANCHE-4] a job whose results wait can be cancelled', () => {
+t('[TRANCHE-4] a job whose results are waiting for space can be cancelled', () => {
   const { world, home, record, stayFull } = open()
   stayFull(20 * minuteMs)
   dispatch(world, home, { kind: 'cancelRequested', request: 'c', job: record().id })

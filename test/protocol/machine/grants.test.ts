@@ -21,7 +21,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('allocations')
+const t = suite('credit allocations from an authority')
 const yearMs = 365 * 86_400_000
 
 /**
@@ -51,7 +51,7 @@ function funded(): [World, Site, Site] {
   return [world, home!, host!]
 }
 
-t('[DELIVER-8] a site that has just started issues no public statement yet', () => {
+t('[DELIVER-8] a site refuses to issue a policy just after a restart, or in quarantine', () => {
   const [world, founder, other] = federation(2)
   const ask = (): string => {
     const effects = dispatch(world, founder!, {
@@ -81,33 +81,36 @@ const proofTimers = (site: Site): string[] =>
 const asked = (site: Site): number =>
   site.effects.splice(0).filter(({ kind }) => kind === 'showHeads').length
 
-t('[GRANT-1] the proof of a hold is requested only while its award is pending', () => {
-  const [world, home, host] = funded()
-  submitJob(
-    world,
-    home,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      sites: [host.name],
-      allocation: 'sky',
-    }),
-  )
-  pass(world, 2_000)
-  const { hold } = homeTranches(home)[0]!
-  const stateOf = (site: Site): string | undefined =>
-    hold === '' ? undefined : view(site).get('ledgerHolds', hold)?.state
-  asked(home)
-  pass(world, 12_000)
-  assert.equal([asked(home), proofTimers(home).length, stateOf(home)], [4, 1, 'asked'])
-  // The host never returns, so the award lapses and the hold keeps its state.
-  const isGone = (_: unknown, from: Site): boolean => from === host
-  pass(world, 16_000, isGone)
-  assert.equal(stateOf(home), 'asked')
-  assert.ok(!proofTimers(home).includes(`proof/${hold}`), 'its proof is no longer requested')
-  assert.equal(view(home).get('proofsOwed', hold as never), undefined)
-})
+t(
+  '[GRANT-1] the home requests witness proof of a credit hold only while the award is pending',
+  () => {
+    const [world, home, host] = funded()
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        sites: [host.name],
+        allocation: 'sky',
+      }),
+    )
+    pass(world, 2_000)
+    const { hold } = homeTranches(home)[0]!
+    const stateOf = (site: Site): string | undefined =>
+      hold === '' ? undefined : view(site).get('ledgerHolds', hold)?.state
+    asked(home)
+    pass(world, 12_000)
+    assert.equal([asked(home), proofTimers(home).length, stateOf(home)], [4, 1, 'asked'])
+    // The host never returns, so the award lapses and the hold keeps its state.
+    const isGone = (_: unknown, from: Site): boolean => from === host
+    pass(world, 16_000, isGone)
+    assert.equal(stateOf(home), 'asked')
+    assert.ok(!proofTimers(home).includes(`proof/${hold}`), 'its proof is no longer requested')
+    assert.equal(view(home).get('proofsOwed', hold as never), undefined)
+  },
+)
 
 t('[GRANT-4] a payer that is a witness needs one cosignature fewer, but at least one', () => {
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((letter) => `${letter}.example` as SiteName)
@@ -125,40 +128,50 @@ t('[GRANT-4] a payer that is a witness needs one cosignature fewer, but at least
   }
 })
 
-t('[GRANT-4] a payer that forks its log lacks cosignatures for one of the forks', () => {
-  for (let size = 2; size <= 100; size++) {
-    const witnesses = Array.from({ length: size }, (_, at) => `w${at}.example` as SiteName)
-    const quorum = Math.floor((2 * size) / 3) + 1
-    const liars = Math.floor((size - 1) / 3)
-    // The payer is one of the dishonest witnesses, and the others cosign both forks.
-    const needed = cosignaturesNeeded({ witnesses, quorum }, witnesses[0]!)
-    const inBoth = 2 * needed - (size - 1)
-    assert.ok(inBoth > Math.max(0, liars - 1), `${size} witnesses`)
-  }
-})
+t(
+  '[GRANT-4] a payer that forks its ledger cannot collect enough cosignatures for both forks',
+  () => {
+    for (let size = 2; size <= 100; size++) {
+      const witnesses = Array.from({ length: size }, (_, at) => `w${at}.example` as SiteName)
+      const quorum = Math.floor((2 * size) / 3) + 1
+      const liars = Math.floor((size - 1) / 3)
+      // The payer is one of the dishonest witnesses, and the others cosign both forks.
+      const needed = cosignaturesNeeded({ witnesses, quorum }, witnesses[0]!)
+      const inBoth = 2 * needed - (size - 1)
+      assert.ok(inBoth > Math.max(0, liars - 1), `${size} witnesses`)
+    }
+  },
+)
 
-t('[CONTRACT-6] a hold that awaits its proof keeps its slots after the contract is closed', () => {
-  const [world, home, host] = funded()
-  submitJob(
-    world,
-    home,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      sites: [host.name],
-      allocation: 'sky',
-      array: 1,
-      tasks: '1-10',
-    }),
-  )
-  pass(world, 2_000)
-  const [{ hold, contract }] = homeTranches(home) as [HomeTranche]
-  // All tasks are placed, so the home has closed the contract while the hold waits for its proof.
-  assert.equal(view(home).get('homeContracts', contract)?.open, false)
-  dispatch(world, host, { kind: 'payerReplayed', hold: hold as never, holds: true, detail: '' })
-  carry(world)
-  const stateAt = (site: Site): unknown => view(site).get('ledgerHolds', hold)?.state
-  assert.equal([stateAt(host), stateAt(home)], ['held', 'held'])
-  assert.equal(view(host).get('hostContracts', contract)?.open, false, 'idle slots are free again')
-})
+t(
+  '[CONTRACT-6] a credit hold awaiting witness proof keeps its slots after the contract closes',
+  () => {
+    const [world, home, host] = funded()
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        sites: [host.name],
+        allocation: 'sky',
+        array: 1,
+        tasks: '1-10',
+      }),
+    )
+    pass(world, 2_000)
+    const [{ hold, contract }] = homeTranches(home) as [HomeTranche]
+    // All tasks are placed, so the home has closed the contract while the hold waits for its proof.
+    assert.equal(view(home).get('homeContracts', contract)?.open, false)
+    dispatch(world, host, { kind: 'payerReplayed', hold: hold as never, holds: true, detail: '' })
+    carry(world)
+    const stateAt = (site: Site): unknown => view(site).get('ledgerHolds', hold)?.state
+    assert.equal([stateAt(host), stateAt(home)], ['held', 'held'])
+    assert.equal(
+      view(host).get('hostContracts', contract)?.open,
+      false,
+      'idle slots are free again',
+    )
+  },
+)

@@ -50,7 +50,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('hostile members')
+const t = suite('malicious member sites')
 
 const remote = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
@@ -151,7 +151,7 @@ t('an honest job is awarded and staged', () => {
   )
 })
 
-t('a hold that does not cover its tasks is declined', () => {
+t('a credit hold that does not cover the cost of its tasks is declined', () => {
   const [world, home, host] = federation(2)
   const job = remote()
   const of = contract(world, home!, host!, job, call(world, home!, host!))
@@ -162,7 +162,7 @@ t('a hold that does not cover its tasks is declined', () => {
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t('a hold for more tasks than one tranche can have is declined', () => {
+t('a credit hold for more tasks than one tranche can have is declined', () => {
   const [world, home, host] = federation(2)
   const large = {
     coresTotal: 4_000,
@@ -184,7 +184,7 @@ t('a hold for more tasks than one tranche can have is declined', () => {
   assert.equal(hostTranches(host!).length, 0)
 })
 
-t('an open bid is not replaced by the call of another home under the same auction', () => {
+t('an open bid is not replaced when another home reuses its auction id', () => {
   const [world, home, host, thief] = federation(3)
   const mine = call(world, home!, host!)
   call(world, thief!, host!, { cores: 2 })
@@ -224,7 +224,7 @@ function clone(site: Site): Site {
   return { ...site, tables, out: [], effects: [] }
 }
 
-t("another site's reason codes do not become counter names", () => {
+t('reason codes sent by another site do not become metric names', () => {
   const [world, home, host] = federation(2)
   const toHost = (message: Message, from: Site): boolean =>
     message.kind === 'statements' && from === home
@@ -255,7 +255,7 @@ function hear(at: Site, from: Site, notes: readonly string[]): void {
   applyWrites(at.tables, trial.writes(), coldTables)
 }
 
-t('an honest claim is paid', () => {
+t('an honest usage claim is paid', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   runAll(world, host!)
@@ -286,7 +286,7 @@ function claim(world: World, host: Site, home: Site, used: { core_s: number }): 
   })
 }
 
-t('a claim that exceeds the reports is not paid, and is flagged', () => {
+t("a usage claim that exceeds the host's task reports is not paid, and is flagged", () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   const liar = clone(host!)
@@ -309,7 +309,7 @@ t('a claim that exceeds the reports is not paid, and is flagged', () => {
   )
 })
 
-t('a lapsed tranche is not paid for usage that was never reported', () => {
+t('a tranche whose lease expired is not paid for usage that was never reported', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote({ sites: [host!.name] }))
   const liar = clone(host!)
@@ -373,7 +373,7 @@ t('slots are released if a home keeps acknowledging but never sends the job', ()
   )
 })
 
-t('a contract that uses one slot does not keep eight', () => {
+t('a contract that uses one of its eight slots releases the other seven', () => {
   const [world, home, host, other] = federation(3)
   take(world, home!, host!, 8)
   ack(world, home!, host!, { directive: 'go' })
@@ -404,7 +404,7 @@ t('results are not kept forever for a home that does not pay', () => {
   )
 })
 
-t('a home that declares a valid lease lapsed is still charged for what ran', () => {
+t('a home that falsely declares a lease expired is still charged for what ran', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go' })
@@ -417,7 +417,7 @@ t('a home that declares a valid lease lapsed is still charged for what ran', () 
   )
 })
 
-t('a stale ack does not undo the results that the home has fetched', () => {
+t('a stale acknowledgment does not mark fetched results as unfetched', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go', taken: '0' })
@@ -433,7 +433,7 @@ t('a stale ack does not undo the results that the home has fetched', () => {
   )
 })
 
-t('a failed cleanup is retried later', () => {
+t("a failed removal of a tranche's files is retried later", () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'stop' })
@@ -450,7 +450,7 @@ t('a failed cleanup is retried later', () => {
   assert.equal([...view(host!).entries('hostContracts')].length, 0)
 })
 
-t('rejects an ack with an unbounded lease', () => {
+t('an acknowledgment that grants an unbounded lease is rejected', () => {
   const acks = [
     {
       tranche: 'ab'.repeat(8) as TrancheId,
@@ -525,7 +525,7 @@ t('a cancelled job ends even if its host never finishes', () => {
   assert.equal(view(home!).get('jobs', job.id)?.state.kind, 'ended')
 })
 
-t('a host that never finishes loses the job after its time limit', () => {
+t('the home gives up a tranche that its host reports as running far beyond the time limit', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote({ start_within_seconds: 60, walltime_seconds: 60 }))
   allIsWell(world, host!, home!, 3_600)
@@ -540,7 +540,7 @@ t('a host that never finishes loses the job after its time limit', () => {
   )
 })
 
-t('a home reserves no more than it could pay for', () => {
+t("a host reserves no more slots for a home than the home's credit can pay for", () => {
   const allowed = new Map([[identityOf(0).site, microcredits(200_000n)]])
   const [world, home, host] = federation(2, [
     {},

@@ -30,7 +30,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('interim claims')
+const t = suite('interim usage claims for running tasks')
 
 const interimSeconds = 100
 
@@ -157,21 +157,24 @@ t('[METER-1] no claim is issued if the usage has not increased', () => {
   assert.equal(holdOf(host).claims, [])
 })
 
-t('[TRANCHE-8] a claim that exceeds the reports is paid only up to them, and is flagged', () => {
-  const [world, home, host] = two({ exposurePermille: 1_000 })
-  submitJob(world, home, hours())
-  const id = startAll(world, host)
-  // Alters the host's record, so that a task started earlier than was reported.
-  const key = `${id}/000000001`
-  const told = host.tables.get('hostTasks')!.get(key) as { started_ms: number }
-  const began = world.nowMs - 500_000
-  host.tables.get('hostTasks')!.set(key, { ...told, started_ms: began, seenEpochMs: began })
-  pass(world, 101_000)
-  const hold = holdOf(home)
-  assert.equal([hold.claimed, hold.accepted], [692_000n, 202_000n])
-  const { trouble } = homeTranches(home)[0]!
-  assert.match(trouble, /claims 2 tasks, 690 core-seconds.*reported only 2 tasks, 200/)
-})
+t(
+  "[TRANCHE-8] a claim above the host's task reports is paid only as reported, and is flagged",
+  () => {
+    const [world, home, host] = two({ exposurePermille: 1_000 })
+    submitJob(world, home, hours())
+    const id = startAll(world, host)
+    // Alters the host's record, so that a task started earlier than was reported.
+    const key = `${id}/000000001`
+    const told = host.tables.get('hostTasks')!.get(key) as { started_ms: number }
+    const began = world.nowMs - 500_000
+    host.tables.get('hostTasks')!.set(key, { ...told, started_ms: began, seenEpochMs: began })
+    pass(world, 101_000)
+    const hold = holdOf(home)
+    assert.equal([hold.claimed, hold.accepted], [692_000n, 202_000n])
+    const { trouble } = homeTranches(home)[0]!
+    assert.match(trouble, /claims 2 tasks, 690 core-seconds.*reported only 2 tasks, 200/)
+  },
+)
 
 t('[TRANCHE-8] no task is paid for longer than its walltime, regardless of the clock', () => {
   const [world, home, host] = two({ exposurePermille: 1_000 })
@@ -181,57 +184,69 @@ t('[TRANCHE-8] no task is paid for longer than its walltime, regardless of the c
   assert.equal([holdOf(home).claimed, holdOf(home).accepted], [242_000n, 242_000n])
 })
 
-t('[TRANCHE-9] [CLAIM-5] a lost task keeps its accepted amount, and adds nothing more', () => {
-  const [world, home, host] = two()
-  submitJob(world, home, hours())
-  const id = startAll(world, host)
-  pass(world, 101_000)
-  end(world, host, id, 2, 'lost')
-  end(world, host, id, 1, 'exited')
-  takeAll(world, home)
-  const hold = holdOf(home)
-  // Only task 1 counts, with 101 s. That is less than the 192,000 already accepted for both.
-  assert.equal([hold.state, hold.claimed, hold.accepted], ['done', 192_000n, 192_000n])
-  const job = [...view(home).entries('jobs')][0]![1]
-  assert.equal([job.state.kind, job.done], ['open', 1])
-})
-
-t('[CLAIM-5] a waiver that crosses an acceptance ends the hold identically in both logs', () => {
-  const [world, home, host] = two({ exposurePermille: 1_000 })
-  submitJob(world, home, hours())
-  const id = startAll(world, host)
-  const deaf = statementsOf(home)
-  pass(world, 101_000, deaf)
-  assert.equal([holdOf(host).claimed, holdOf(host).accepted], [192_000n, 0n])
-  // The home has issued its statements, but the host receives none before its final claim.
-  end(world, host, id, 2, 'lost')
-  assert.equal(said(home, 'accept').length, 1)
-  end(world, host, id, 1, 'exited')
-  takeAll(world, home)
-  pass(world, 10_000)
-  for (const site of [home, host]) {
-    const hold = holdOf(site)
-    assert.equal([hold.state, hold.asks, hold.accepted], ['done', 102_000n, 192_000n])
-  }
-})
-
-t('[DAY-3] a host that writes a snapshot stops no tranche, and states why it is paused', () => {
-  const [world, home, host] = two({ exposurePermille: 90 })
-  submitJob(world, home, hours())
-  startAll(world, host)
-  pass(world, 100_000, statementsOf(home))
-  assert.equal([holdOf(host).claimed > 0n, holdOf(host).accepted], [true, 0n])
-  commit(host, [{ table: 'archivedTables', key: 'ledgerHolds', value: { records: 1 } }])
-  dispatch(world, host, { kind: 'snapshotRequested', request: 's' })
-  pass(world, 201_000)
-  assert.equal(
-    [hostTranches(host)[0]!.notice, within(world, host, (turn) => whyNoWorkWith(turn, home.name))],
-    ['', `${host.name} is writing a snapshot of its ledger`],
-  )
-})
+t(
+  "[TRANCHE-9] [CLAIM-5] a lost task's interim payments stand, but nothing more is charged for it",
+  () => {
+    const [world, home, host] = two()
+    submitJob(world, home, hours())
+    const id = startAll(world, host)
+    pass(world, 101_000)
+    end(world, host, id, 2, 'lost')
+    end(world, host, id, 1, 'exited')
+    takeAll(world, home)
+    const hold = holdOf(home)
+    // Only task 1 counts, with 101 s. That is less than the 192,000 already accepted for both.
+    assert.equal([hold.state, hold.claimed, hold.accepted], ['done', 192_000n, 192_000n])
+    const job = [...view(home).entries('jobs')][0]![1]
+    assert.equal([job.state.kind, job.done], ['open', 1])
+  },
+)
 
 t(
-  '[EXPOSURE-1] a home that accepts no claim is stopped with notice after one more interval',
+  '[CLAIM-5] a concurrent waiver and acceptance close the credit hold identically in both ledgers',
+  () => {
+    const [world, home, host] = two({ exposurePermille: 1_000 })
+    submitJob(world, home, hours())
+    const id = startAll(world, host)
+    const deaf = statementsOf(home)
+    pass(world, 101_000, deaf)
+    assert.equal([holdOf(host).claimed, holdOf(host).accepted], [192_000n, 0n])
+    // The home has issued its statements, but the host receives none before its final claim.
+    end(world, host, id, 2, 'lost')
+    assert.equal(said(home, 'accept').length, 1)
+    end(world, host, id, 1, 'exited')
+    takeAll(world, home)
+    pass(world, 10_000)
+    for (const site of [home, host]) {
+      const hold = holdOf(site)
+      assert.equal([hold.state, hold.asks, hold.accepted], ['done', 102_000n, 192_000n])
+    }
+  },
+)
+
+t(
+  '[DAY-3] a host that is writing a ledger snapshot stops no tranche, and states why it is paused',
+  () => {
+    const [world, home, host] = two({ exposurePermille: 90 })
+    submitJob(world, home, hours())
+    startAll(world, host)
+    pass(world, 100_000, statementsOf(home))
+    assert.equal([holdOf(host).claimed > 0n, holdOf(host).accepted], [true, 0n])
+    commit(host, [{ table: 'archivedTables', key: 'ledgerHolds', value: { records: 1 } }])
+    dispatch(world, host, { kind: 'snapshotRequested', request: 's' })
+    pass(world, 201_000)
+    assert.equal(
+      [
+        hostTranches(host)[0]!.notice,
+        within(world, host, (turn) => whyNoWorkWith(turn, home.name)),
+      ],
+      ['', `${host.name} is writing a snapshot of its ledger`],
+    )
+  },
+)
+
+t(
+  '[EXPOSURE-1] a host stops the tasks of a home that accepts no claim after one more interval',
   () => {
     const [world, home, host] = two({ exposurePermille: 90 })
     submitJob(world, home, hours())
@@ -284,7 +299,7 @@ t(
   },
 )
 
-t('[METER-2] the number of claims without a response is limited', () => {
+t('[METER-2] a host stops issuing interim claims at the limit of unaccepted claims', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home, hours())

@@ -45,7 +45,7 @@ function stopAlways(world: World, home: Site, host: Site, job: SignedJob): numbe
   return runs
 }
 
-t('[SPARE-1] only a site with the ability gets the key', () => {
+t('[SPARE-1] the interruptible flag is sent only to sites that support it', () => {
   const [world, home, able, other] = federation(3, [{}, seller, {}])
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
   const alter = alterOf(home!.name, job, { interruptible: 1 })
@@ -59,24 +59,27 @@ t('[SPARE-1] only a site with the ability gets the key', () => {
   assert.equal([hasKey(able!), hasKey(other!)], [[true], [false]])
 })
 
-t('[SPARE-3] the first 20 preemptions use no attempt, and none counts against the host', () => {
-  const [world, home, host] = federation(2, [{}, seller])
-  const job = submit(world, home!, true)
-  const runs = stopAlways(world, home!, host!, job)
-  assert.equal(runs, limits.taskPreemptions + limits.taskAttempts)
-  const [[, task] = []] = [...view(home!).entries('homeTasks')]
-  assert.equal([task?.state, task?.reason], ['failed', 'attempts_exhausted'])
-  assert.match(task!.detail, /preempted 25 times, last by \S+ after 1s.*without --interruptible/)
-  const reader = { view: view(home!), self: { site: home!.name }, now: world.nowMs }
-  assert.ok(reputationOf(reader, host!.name) >= 500)
-  const months = [...view(home!).entries('usageMonths')].map(([, month]) => month)
-  assert.equal(
-    months.map(({ tasks, failed, core_s }) => [tasks, failed, core_s]),
-    [[25, 0, 25 * job.document.cores]],
-  )
-})
+t(
+  "[SPARE-3] the first 20 preemptions use no attempt, and none lowers the host's reputation",
+  () => {
+    const [world, home, host] = federation(2, [{}, seller])
+    const job = submit(world, home!, true)
+    const runs = stopAlways(world, home!, host!, job)
+    assert.equal(runs, limits.taskPreemptions + limits.taskAttempts)
+    const [[, task] = []] = [...view(home!).entries('homeTasks')]
+    assert.equal([task?.state, task?.reason], ['failed', 'attempts_exhausted'])
+    assert.match(task!.detail, /preempted 25 times, last by \S+ after 1s.*without --interruptible/)
+    const reader = { view: view(home!), self: { site: home!.name }, now: world.nowMs }
+    assert.ok(reputationOf(reader, host!.name) >= 500)
+    const months = [...view(home!).entries('usageMonths')].map(([, month]) => month)
+    assert.equal(
+      months.map(({ tasks, failed, core_s }) => [tasks, failed, core_s]),
+      [[25, 0, 25 * job.document.cores]],
+    )
+  },
+)
 
-t('[SPARE-3] under any other contract, a stopped task has used an attempt', () => {
+t('[SPARE-3] each stop of a task that is not interruptible uses an attempt', () => {
   const [world, home, host] = federation(2, [{}, seller])
   const job = submit(world, home!, false)
   assert.equal(stopAlways(world, home!, host!, job), limits.taskAttempts)

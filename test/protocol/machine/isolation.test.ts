@@ -19,15 +19,18 @@ function taken(sandbox: string, set: Record<string, string>): string[] {
   )
 }
 
-t('[ACCOUNT-1] a new site without a sandbox accepts only jobs of its own account', () => {
-  const shared = { 'api.socket_mode': '"0660"' }
-  assert.equal(taken('none', {}), ['own'])
-  assert.equal(taken('none', shared), [])
-  assert.equal(taken('bubblewrap', shared), ['own', 'guest'])
-  for (const accepted of [
-    { 'accounts.shared': 'true' },
-    { 'scheduler.sandbox': '"none"' },
-    { 'accounts.map': '["* * * = grid1"]' },
-  ])
-    assert.equal(taken('none', { ...shared, ...accepted }), ['own', 'guest'])
-})
+t(
+  "[ACCOUNT-1] a new site without a sandbox accepts only jobs from the daemon's own Unix account",
+  () => {
+    const shared = { 'api.socket_mode': '"0660"' }
+    assert.equal(taken('none', {}), ['own'])
+    assert.equal(taken('none', shared), [])
+    assert.equal(taken('bubblewrap', shared), ['own', 'guest'])
+    for (const accepted of [
+      { 'accounts.shared': 'true' },
+      { 'scheduler.sandbox': '"none"' },
+      { 'accounts.map': '["* * * = grid1"]' },
+    ])
+      assert.equal(taken('none', { ...shared, ...accepted }), ['own', 'guest'])
+  },
+)

@@ -22,7 +22,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('whole jobs')
+const t = suite('all-or-nothing placement of quoted jobs')
 
 /**
  * A core-hour costs `credits`, and a task runs at `speedPermille` thousandths of the standard
@@ -129,21 +129,24 @@ function tasksBySite(home: Site): Record<string, number> {
   return counts
 }
 
-t('[QUOTE-6] all tasks run within the budget, although the policy would spend more', () => {
-  const [world, home, ...hosts] = federation(3, [{}, selling(1), selling(2, 2_000)])
-  // The soonest plan for 64 credits: 16 tasks at the cheap site, 24 at the fast one.
-  submit(world, home!, job, 64)
-  assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
-  for (let turn = 0; turn < 20 && jobAt(home!).state.kind === 'open'; turn++) {
-    // The expensive site is ready long before the cheap one.
-    work(world, home!, turn < 10 ? [hosts[1]!] : (hosts as Site[]))
-    const { spent, reserved } = jobAt(home!)
-    assert.ok(spent + reserved <= 64_000_000n, formatCredits(spent + reserved))
-  }
-  const { state, done: ended } = jobAt(home!)
-  assert.equal([state.kind === 'ended' && state.how, ended], ['done', 40])
-  assert.ok(tasksBySite(home!)['site-c']! <= 24)
-})
+t(
+  '[QUOTE-6] all tasks run within the budget, although the placement policy would spend more',
+  () => {
+    const [world, home, ...hosts] = federation(3, [{}, selling(1), selling(2, 2_000)])
+    // The soonest plan for 64 credits: 16 tasks at the cheap site, 24 at the fast one.
+    submit(world, home!, job, 64)
+    assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
+    for (let turn = 0; turn < 20 && jobAt(home!).state.kind === 'open'; turn++) {
+      // The expensive site is ready long before the cheap one.
+      work(world, home!, turn < 10 ? [hosts[1]!] : (hosts as Site[]))
+      const { spent, reserved } = jobAt(home!)
+      assert.ok(spent + reserved <= 64_000_000n, formatCredits(spent + reserved))
+    }
+    const { state, done: ended } = jobAt(home!)
+    assert.equal([state.kind === 'ended' && state.how, ended], ['done', 40])
+    assert.ok(tasksBySite(home!)['site-c']! <= 24)
+  },
+)
 
 t('[QUOTE-6] a job whose price has risen above its quote expires before anything runs', () => {
   const [world, home] = federation(3, [{}, selling(2), selling(3)])
@@ -173,7 +176,7 @@ t('[QUOTE-6] a job does not run where it would take longer than quoted, however 
   assert.equal(state.kind === 'ended' && state.how, 'expired')
 })
 
-t('[QUOTE-5] [QUOTE-6] a job does not wait for a site that is not bidding now', () => {
+t('[QUOTE-5] [QUOTE-6] a job expires at once instead of waiting for a drained site', () => {
   const [world, home, , other] = federation(3)
   dispatch(world, other!, {
     kind: 'drainRequested',

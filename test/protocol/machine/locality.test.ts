@@ -36,7 +36,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('placement by data')
+const t = suite('placement by data locality')
 const [mib, gigabyte] = [2 ** 20, 10 ** 9]
 let jobs = 0
 
@@ -81,54 +81,63 @@ function estimate(world: World, home: Site, host: Site, pieces = reference) {
   return within(world, home, (turn) => transferTo(turn, host.name, pieces))
 }
 
-t('[PLACE-1] divides inputs into the 16 largest, the rest, and those of one task', () => {
-  const file = (path: string, sizeBytes: number) =>
-    ({ path, sizeBytes, executable: 0, chunks: [sha256Hex(path)] }) as const
-  const source = (path: string, size_bytes: number) =>
-    ({ kind: 'source', path, size_bytes, url: `https://x.example/${path}`, etag: '"1"' }) as const
-  const large = Array.from({ length: 17 }, (_, at) => file(`large${at}`, (20 + at) * mib))
-  const files = [...large, file('small', 5), file('own/a', 7), file('own/b', 8), file('owner', 1)]
-  const entries = [
-    source('tiny', 9),
-    { ...source('part', 100), task: 1 },
-    { ...source('part', 110), task: 2 },
-    { kind: 'local', path: 'own', task: 1 } as const,
-  ]
-  const { common, task } = piecesOf({ manifest: { files }, dataList: { entries }, owner: 'a' })!
-  assert.equal(
-    common.slice(15).map(({ from, bytes }) => [from, bytes]),
-    [
-      ['home', 21 * mib],
-      ['home', 20 * mib + 6],
-      ['urls', 9],
-    ],
-  )
-  assert.equal(task, { home: 15, urls: 100 })
-  assert.equal(piecesOf({ manifest: { files: [file('a', 16 * mib - 1)] }, owner: 'a' }), undefined)
+t(
+  '[PLACE-1] inputs are tracked as the 16 largest files, the remainder, and per-task inputs',
+  () => {
+    const file = (path: string, sizeBytes: number) =>
+      ({ path, sizeBytes, executable: 0, chunks: [sha256Hex(path)] }) as const
+    const source = (path: string, size_bytes: number) =>
+      ({ kind: 'source', path, size_bytes, url: `https://x.example/${path}`, etag: '"1"' }) as const
+    const large = Array.from({ length: 17 }, (_, at) => file(`large${at}`, (20 + at) * mib))
+    const files = [...large, file('small', 5), file('own/a', 7), file('own/b', 8), file('owner', 1)]
+    const entries = [
+      source('tiny', 9),
+      { ...source('part', 100), task: 1 },
+      { ...source('part', 110), task: 2 },
+      { kind: 'local', path: 'own', task: 1 } as const,
+    ]
+    const { common, task } = piecesOf({ manifest: { files }, dataList: { entries }, owner: 'a' })!
+    assert.equal(
+      common.slice(15).map(({ from, bytes }) => [from, bytes]),
+      [
+        ['home', 21 * mib],
+        ['home', 20 * mib + 6],
+        ['urls', 9],
+      ],
+    )
+    assert.equal(task, { home: 15, urls: 100 })
+    assert.equal(
+      piecesOf({ manifest: { files: [file('a', 16 * mib - 1)] }, owner: 'a' }),
+      undefined,
+    )
 
-  const idOf = (owner: string, secret?: { secret: string }): string => {
-    const dataList = { entries: [{ ...source('big', gigabyte), ...secret }] }
-    return piecesOf({ manifest: { files: [] }, dataList, owner })!.common[0]!.id
-  }
-  assert.equal(idOf('a'), idOf('b'))
-  assert.ok(idOf('a', { secret: 's' }) !== idOf('b', { secret: 's' }))
-})
+    const idOf = (owner: string, secret?: { secret: string }): string => {
+      const dataList = { entries: [{ ...source('big', gigabyte), ...secret }] }
+      return piecesOf({ manifest: { files: [] }, dataList, owner })!.common[0]!.id
+    }
+    assert.equal(idOf('a'), idOf('b'))
+    assert.ok(idOf('a', { secret: 's' }) !== idOf('b', { secret: 's' }))
+  },
+)
 
-t('[PLACE-3] a job goes where its inputs are under every policy, unless they are small', () => {
-  for (const policy of ['cheapest', 'balanced', 'soonest'] as const) {
+t(
+  '[PLACE-3] every policy places a job at the host that caches its inputs, unless they are small',
+  () => {
+    for (const policy of ['cheapest', 'balanced', 'soonest'] as const) {
+      const [world, home, other, holder] = afterFirstJob()
+      const job = submit(world, home, reference, { policy })
+      assert.equal(hostsOf(home, job), [holder.name], policy)
+      const { transfer, completionSeconds } = bidOf(home, job, other)
+      assert.equal([transfer, completionSeconds], [{ bytes: gigabyte, seconds: 50 }, 110])
+    }
     const [world, home, other, holder] = afterFirstJob()
-    const job = submit(world, home, reference, { policy })
-    assert.equal(hostsOf(home, job), [holder.name], policy)
-    const { transfer, completionSeconds } = bidOf(home, job, other)
-    assert.equal([transfer, completionSeconds], [{ bytes: gigabyte, seconds: 50 }, 110])
-  }
-  const [world, home, other, holder] = afterFirstJob()
-  const small = inputs(piece('small', 16 * mib - 1))
-  within(world, home, (turn) => notePieces(turn, holder.name, small.common))
-  assert.equal(hostsOf(home, submit(world, home, small)), [other.name])
-})
+    const small = inputs(piece('small', 16 * mib - 1))
+    within(world, home, (turn) => notePieces(turn, holder.name, small.common))
+    assert.equal(hostsOf(home, submit(world, home, small)), [other.name])
+  },
+)
 
-t('[PLACE-1] a piece counts after kept_since_ms, or else for an hour, even after a restart', () => {
+t('[PLACE-1] an input counts as cached if sent after kept_since_ms, or else for an hour', () => {
   const [world, home, , holder] = afterFirstJob()
   const notedMs = world.nowMs
   const missing = (kept_since_ms?: number): number | undefined => {
@@ -146,28 +155,31 @@ t('[PLACE-1] a piece counts after kept_since_ms, or else for an hour, even after
   assert.equal(estimate(world, home, holder)?.bytes, 0)
 })
 
-t('[PLACE-1] the home lacks only sources, and a host has what its task produced', () => {
-  const [world, home, host] = federation(2)
-  const both = inputs(piece('file', gigabyte), piece('source', 2 * gigabyte, 'urls'))
-  assert.equal(estimate(world, home!, home!, both), { bytes: 2 * gigabyte, seconds: 100 })
-  const job = submit(world, home!, reference)
-  assert.equal(estimate(world, home!, host!)?.bytes, gigabyte, 'an award alone proves nothing')
-  runAll(world, host!)
-  const [tranche, pieces] = [homeTranches(home!)[0]!.id, [piece('result', gigabyte)]]
-  dispatch(world, home!, {
-    kind: 'resultTaken',
-    job: job.id,
-    task: 0,
-    tranche,
-    pieces,
-    bytesPerMs: 100_000,
-  })
-  assert.equal(estimate(world, home!, host!, inputs(...pieces))?.bytes, 0)
-  const fresh = estimate(world, home!, host!, inputs(piece('new', gigabyte)))
-  assert.equal(fresh?.seconds, 10, '[PLACE-2] the rate of the results applies')
-})
+t(
+  "[PLACE-1] the home must fetch only URL inputs, and a host already has its tasks' outputs",
+  () => {
+    const [world, home, host] = federation(2)
+    const both = inputs(piece('file', gigabyte), piece('source', 2 * gigabyte, 'urls'))
+    assert.equal(estimate(world, home!, home!, both), { bytes: 2 * gigabyte, seconds: 100 })
+    const job = submit(world, home!, reference)
+    assert.equal(estimate(world, home!, host!)?.bytes, gigabyte, 'an award alone proves nothing')
+    runAll(world, host!)
+    const [tranche, pieces] = [homeTranches(home!)[0]!.id, [piece('result', gigabyte)]]
+    dispatch(world, home!, {
+      kind: 'resultTaken',
+      job: job.id,
+      task: 0,
+      tranche,
+      pieces,
+      bytesPerMs: 100_000,
+    })
+    assert.equal(estimate(world, home!, host!, inputs(...pieces))?.bytes, 0)
+    const fresh = estimate(world, home!, host!, inputs(piece('new', gigabyte)))
+    assert.equal(fresh?.seconds, 10, '[PLACE-2] the rate of the results applies')
+  },
+)
 
-t('[PLACE-1] the oldest pieces are evicted at the limit', () => {
+t('[PLACE-1] the oldest records of cached inputs are evicted when their table is full', () => {
   const [world, home, , holder] = afterFirstJob()
   world.nowMs++
   const many = Array.from({ length: sitePiecesMax }, (_, at) => piece(String(at), gigabyte))
@@ -176,43 +188,46 @@ t('[PLACE-1] the oldest pieces are evicted at the limit', () => {
   assert.equal(estimate(world, home, holder)?.bytes, gigabyte)
 })
 
-t('[PLACE-2] progress reaches the job summary, and complete transfers set the rates', () => {
-  const [world, home, host] = federation(2)
-  const job = submit(world, home!, reference)
-  const { id: tranche, contract } = hostTranches(host!)[0]!
-  const summary = () => jobSummary(home!.tables, view(home!).get('jobs', job.id)!)
-  const report = (staged: Staged): string => {
-    dispatch(world, host!, { kind: 'trancheStagingProgressed', tranche, staged })
-    carry(world)
-    return summary().note
-  }
-  const seconds = (from: Piece['from']) =>
-    estimate(world, home!, host!, inputs(piece('new', gigabyte, from)))?.seconds
-  const served = (of: string, ms: number) =>
-    dispatch(world, home!, { kind: 'inputsServed', contract: of, bytes: gigabyte, ms })
+t(
+  '[PLACE-2] the job summary shows staging progress, and finished transfers set the rate estimates',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = submit(world, home!, reference)
+    const { id: tranche, contract } = hostTranches(host!)[0]!
+    const summary = () => jobSummary(home!.tables, view(home!).get('jobs', job.id)!)
+    const report = (staged: Staged): string => {
+      dispatch(world, host!, { kind: 'trancheStagingProgressed', tranche, staged })
+      carry(world)
+      return summary().note
+    }
+    const seconds = (from: Piece['from']) =>
+      estimate(world, home!, host!, inputs(piece('new', gigabyte, from)))?.seconds
+    const served = (of: string, ms: number) =>
+      dispatch(world, home!, { kind: 'inputsServed', contract: of, bytes: gigabyte, ms })
 
-  served(contract, 4_000)
-  assert.equal([seconds('home'), seconds('urls')], [4, 50])
-  const urls = { bytes_done: 1_229 * mib, bytes_total: 3_174 * mib, ms: 1 }
-  assert.match(report({ urls }), /fetching 1\.2 of 3\.1 GiB$/)
-  assert.equal(jobDetail(home!.tables, view(home!).get('jobs', job.id)!).transfers, [
-    { site: host!.name, from: 'urls', bytesDone: urls.bytes_done, bytesTotal: urls.bytes_total },
-  ])
-  assert.equal(seconds('urls'), 50)
-  const complete = { bytes_done: gigabyte, bytes_total: gigabyte, ms: 10_000 }
-  assert.match(
-    report({ urls: complete, unpacking: 1 }),
-    /queued at site-b\.example, unpacking software$/,
-  )
-  served(contract, 1_000)
-  assert.equal([seconds('home'), seconds('urls')], [4, 10])
-  report({ urls: complete })
-  assert.equal(view(home!).get('siteRates', host!.name)?.urls.length, 1)
-  runAll(world, host!)
-  assert.equal([summary().staging, view(home!).get('stagings', job.id)], [undefined, undefined])
-})
+    served(contract, 4_000)
+    assert.equal([seconds('home'), seconds('urls')], [4, 50])
+    const urls = { bytes_done: 1_229 * mib, bytes_total: 3_174 * mib, ms: 1 }
+    assert.match(report({ urls }), /fetching 1\.2 of 3\.1 GiB$/)
+    assert.equal(jobDetail(home!.tables, view(home!).get('jobs', job.id)!).transfers, [
+      { site: host!.name, from: 'urls', bytesDone: urls.bytes_done, bytesTotal: urls.bytes_total },
+    ])
+    assert.equal(seconds('urls'), 50)
+    const complete = { bytes_done: gigabyte, bytes_total: gigabyte, ms: 10_000 }
+    assert.match(
+      report({ urls: complete, unpacking: 1 }),
+      /queued at site-b\.example, unpacking software$/,
+    )
+    served(contract, 1_000)
+    assert.equal([seconds('home'), seconds('urls')], [4, 10])
+    report({ urls: complete })
+    assert.equal(view(home!).get('siteRates', host!.name)?.urls.length, 1)
+    runAll(world, host!)
+    assert.equal([summary().staging, view(home!).get('stagings', job.id)], [undefined, undefined])
+  },
+)
 
-t('[PLACE-3] a site gets no task if the others would finish before it could start', () => {
+t('[PLACE-3] a site gets no task if other sites would finish before its inputs arrived', () => {
   // The holder finishes 20 tasks in 8 slots within three walltimes.
   const array = (walltime_seconds: number) =>
     ({ tasks: '1-20', array: 1, walltime_seconds }) as const
@@ -227,26 +242,29 @@ t('[PLACE-3] a site gets no task if the others would finish before it could star
   assert.equal(hostsOf(secondHome, submit(later, secondHome, reference, array(60))).length, 2)
 })
 
-t('[PLACE-3] the transfer counts against start times, and against a short queue', () => {
-  const [world, home, other, holder] = afterFirstJob()
-  const job = submit(world, home, reference)
-  const [slow, fast] = [bidOf(home, job, other), bidOf(home, job, holder)]
-  const reason = (withinMs: number) => {
-    const times = { endMs: Infinity, startMs: world.nowMs + withinMs, walltimeSeconds: 60 }
-    const terms = { document: job.document, times }
-    return within(world, home, (turn) => withinTerms(turn, terms, slow)).leftOut?.reason
-  }
-  assert.equal([reason(49_000), reason(50_000)], ['too_late', undefined])
+t(
+  '[PLACE-3] transfer time delays the estimated start, so a host with a short queue can win',
+  () => {
+    const [world, home, other, holder] = afterFirstJob()
+    const job = submit(world, home, reference)
+    const [slow, fast] = [bidOf(home, job, other), bidOf(home, job, holder)]
+    const reason = (withinMs: number) => {
+      const times = { endMs: Infinity, startMs: world.nowMs + withinMs, walltimeSeconds: 60 }
+      const terms = { document: job.document, times }
+      return within(world, home, (turn) => withinTerms(turn, terms, slow)).leftOut?.reason
+    }
+    assert.equal([reason(49_000), reason(50_000)], ['too_late', undefined])
 
-  const winner = (queue_seconds: number) => {
-    const queued = { ...fast, bid: { ...fast.bid, slots: 0, queue_slots: 1, queue_seconds } }
-    const ranked = [queued, slow].map((entry) => ({ ...entry, rank: 0n, affordable: 9 }))
-    return allot(ranked, 1, job.document.budget, job.document.policy)[0]?.host
-  }
-  assert.equal([winner(49), winner(50)], [holder.name, other.name])
-})
+    const winner = (queue_seconds: number) => {
+      const queued = { ...fast, bid: { ...fast.bid, slots: 0, queue_slots: 1, queue_seconds } }
+      const ranked = [queued, slow].map((entry) => ({ ...entry, rank: 0n, affordable: 9 }))
+      return allot(ranked, 1, job.document.budget, job.document.policy)[0]?.host
+    }
+    assert.equal([winner(49), winner(50)], [holder.name, other.name])
+  },
+)
 
-t('[PLACE-3] plans and the shortlist count the transfer', () => {
+t('[PLACE-3] quoted plans and the shortlist of sites include the input transfer time', () => {
   const [world, home, other, holder] = afterFirstJob()
   const plans = (pieces: JobPieces) => {
     const { document } = jobWith({ place: 'remote', nonce: String(++jobs).padStart(32, '0') })

@@ -28,7 +28,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('notices')
+const t = suite('job notifications')
 type TaskStatus = EventOf<'tasksObserved'>['tasks'][number]['status']
 
 /** Submits a job whose owner requests every kind of notification. */
@@ -72,7 +72,7 @@ function kept(home: Site): string[] {
   return [...view(home).entries('notices')].map(([key]) => key).toSorted()
 }
 
-t('[JOB-14] the end is recorded once, and kept until that notification is delivered', () => {
+t("[JOB-14] a job's end queues one notification, which is retained until it is delivered", () => {
   const [world, home, { id }] = submitted()
   assert.equal(kept(home), [])
   const effects = dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: id })
@@ -142,7 +142,7 @@ t('the first failed task and a nearly spent budget each cause a notification', (
   assert.equal(changes({ spent: most }, { spent: budget }), [])
 })
 
-t('the start is notified once, however many tasks start', () => {
+t('a job sends one start notification, however many tasks start', () => {
   const [world, home, { id }] = submitted()
   const start = (): string[] => {
     within(world, home, (turn) => noteJobStart(turn, id as JobId))
@@ -154,33 +154,36 @@ t('the start is notified once, however many tasks start', () => {
   assert.equal(start(), [])
 })
 
-t('the start is notified for a task too short to be observed, but not one that never ran', () => {
-  const toldAfter = (startedEpochMs: number): string[] => {
-    const [world, home, { id }] = submitted()
-    for (let attempt = 0; attempt < 5; attempt++) {
-      pass(world, 120_000)
-      const { id: tranche, tasks } = hostTranches(home).at(-1)!
-      dispatch(world, home, { kind: 'trancheStaged', tranche })
-      dispatch(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
-      const status = {
-        kind: 'ended',
-        how: 'lost',
-        exitCode: -1,
-        startedEpochMs,
-        endedEpochMs: startedEpochMs && startedEpochMs + 1,
-      } as const
-      dispatch(world, home, {
-        kind: 'tasksObserved',
-        tasks: Array.from(rangesValues(tasks), (task) => ({ tranche, task, status })),
-      })
-      carry(world)
+t(
+  'a task too short to be observed sends a start notification, but one that never ran does not',
+  () => {
+    const toldAfter = (startedEpochMs: number): string[] => {
+      const [world, home, { id }] = submitted()
+      for (let attempt = 0; attempt < 5; attempt++) {
+        pass(world, 120_000)
+        const { id: tranche, tasks } = hostTranches(home).at(-1)!
+        dispatch(world, home, { kind: 'trancheStaged', tranche })
+        dispatch(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
+        const status = {
+          kind: 'ended',
+          how: 'lost',
+          exitCode: -1,
+          startedEpochMs,
+          endedEpochMs: startedEpochMs && startedEpochMs + 1,
+        } as const
+        dispatch(world, home, {
+          kind: 'tasksObserved',
+          tasks: Array.from(rangesValues(tasks), (task) => ({ tranche, task, status })),
+        })
+        carry(world)
+      }
+      assert.equal(view(home).get('jobs', id as JobId)?.failed, 4)
+      return kept(home).map((key) => key.split('/')[0]!)
     }
-    assert.equal(view(home).get('jobs', id as JobId)?.failed, 4)
-    return kept(home).map((key) => key.split('/')[0]!)
-  }
-  assert.equal(toldAfter(0), ['end', 'fail'])
-  assert.equal(toldAfter(startMs), ['end', 'fail', 'start'])
-})
+    assert.equal(toldAfter(0), ['end', 'fail'])
+    assert.equal(toldAfter(startMs), ['end', 'fail', 'start'])
+  },
+)
 
 t('a job that cannot be placed for an hour causes one notification, with the reason', () => {
   const [world, home, { id }] = submitted(true, 999)
@@ -205,7 +208,7 @@ t('a job that cannot be placed for an hour causes one notification, with the rea
   assert.equal(kept(home), [])
 })
 
-t('the hour before a stuck notification begins when the job becomes eligible', () => {
+t('the one-hour timer for a stuck-job notification starts when the job becomes eligible', () => {
   const minuteMs = 60_000
   const [world, home, { id }] = submitted(true, 999, startMs + 59 * minuteMs)
   const after = (minutes: number): string[] => {
@@ -217,7 +220,7 @@ t('the hour before a stuck notification begins when the job becomes eligible', (
   assert.equal(after(120), [`stuck/${id}`])
 })
 
-t('the hour before a stuck notification restarts when the last site returns its tasks', () => {
+t("the stuck-job timer restarts when the last host returns the job's tasks", () => {
   const [world, home, { id }] = submitted()
   const dueAfter = (minutes: number, change: Partial<Job>): number | undefined => {
     world.nowMs = startMs + minutes * 60_000
@@ -255,35 +258,41 @@ function observe(world: World, home: Site, status: TaskStatus): void {
   carry(world)
 }
 
-t('[JOB-14] a job that ends without running has failed, unless its owner cancelled it', () => {
-  const [world, home] = federation(1) as [World, Site]
-  const expiring = notifying(world, home, ['fail'], { cores: 999, start_within_seconds: 60 })
-  const parent = notifying(world, home, ['fail'], { cores: 998, start_within_seconds: 604_800 })
-  const child = notifying(world, home, ['fail'], {
-    after: [{ kind: 'afterok', job: parent, delay_seconds: 0 }],
-  })
-  dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: parent })
-  pass(world, 200_000)
-  assert.equal(kept(home), [`fail/${expiring}`, `fail/${child}`].toSorted())
-  const notice = view(home).get('notices', `fail/${child}`)!
-  assert.match('detail' in notice ? notice.detail : '', new RegExp(parent))
-})
+t(
+  '[JOB-14] a job that ends without running sends a failure notification, unless its owner cancelled it',
+  () => {
+    const [world, home] = federation(1) as [World, Site]
+    const expiring = notifying(world, home, ['fail'], { cores: 999, start_within_seconds: 60 })
+    const parent = notifying(world, home, ['fail'], { cores: 998, start_within_seconds: 604_800 })
+    const child = notifying(world, home, ['fail'], {
+      after: [{ kind: 'afterok', job: parent, delay_seconds: 0 }],
+    })
+    dispatch(world, home, { kind: 'cancelRequested', request: 'r', job: parent })
+    pass(world, 200_000)
+    assert.equal(kept(home), [`fail/${expiring}`, `fail/${child}`].toSorted())
+    const notice = view(home).get('notices', `fail/${child}`)!
+    assert.match('detail' in notice ? notice.detail : '', new RegExp(parent))
+  },
+)
 
-t('[JOB-14] shares of the walltime are reported once each, from the start of a task', () => {
-  const [world, home] = federation(1) as [World, Site]
-  const id = notifying(world, home, ['walltime-50', 'walltime-90'])
-  pass(world, 10_000)
-  observe(world, home, { kind: 'running', startedEpochMs: world.nowMs })
-  const after = (seconds: number): string[] => {
-    pass(world, seconds * 1_000)
-    return kept(home)
-  }
-  assert.equal(after(45), [])
-  assert.equal(after(10), [`walltime-50/${id}`])
-  assert.equal(after(30), [`walltime-50/${id}`])
-  assert.equal(after(10), [`walltime-50/${id}`, `walltime-90/${id}`])
-  assert.equal(view(home).get('timers', `walltime/${id}`), undefined)
-})
+t(
+  "[JOB-14] the 50% and 90% walltime notifications are sent once each, timed from the task's start",
+  () => {
+    const [world, home] = federation(1) as [World, Site]
+    const id = notifying(world, home, ['walltime-50', 'walltime-90'])
+    pass(world, 10_000)
+    observe(world, home, { kind: 'running', startedEpochMs: world.nowMs })
+    const after = (seconds: number): string[] => {
+      pass(world, seconds * 1_000)
+      return kept(home)
+    }
+    assert.equal(after(45), [])
+    assert.equal(after(10), [`walltime-50/${id}`])
+    assert.equal(after(30), [`walltime-50/${id}`])
+    assert.equal(after(10), [`walltime-50/${id}`, `walltime-90/${id}`])
+    assert.equal(view(home).get('timers', `walltime/${id}`), undefined)
+  },
+)
 
 t('a site that sends no notifications rejects a job that requests them', () => {
   const [, home, { id }] = submitted(false)

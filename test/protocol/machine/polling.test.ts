@@ -7,7 +7,7 @@ import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { federation, dispatch, hostTranches, pass, submitJob, view } from './pair.ts'
 
-const t = suite('records that a step reads')
+const t = suite('state machine without table scans')
 
 const watched = ['jobs', 'homeContracts', 'hostContracts', 'hostTranches']
 
@@ -61,18 +61,21 @@ t("no step in a job's life cycle scans a table of jobs or contracts", () => {
   assert.equal([...seen], [])
 })
 
-t('jobs with the same owner and name get distinct times, regardless of the clock', () => {
-  const [world, home] = federation(1)
-  for (const [nonce, agoMs] of [
-    ['01', 0],
-    ['02', 0],
-    ['03', 5_000],
-    ['04', 4_999],
-  ] as const) {
-    world.nowMs -= agoMs
-    submitJob(world, home!, jobWith({ nonce: nonce.repeat(16), hold: 1 }))
-  }
-  const times = [...view(home!).entries('jobs')].map(([, job]) => job.submittedEpochMs)
-  const [first = 0] = times
-  assert.equal(times, [first, first + 1, first + 2, first + 3])
-})
+t(
+  'jobs with the same owner and name get increasing submit times, even if the clock goes back',
+  () => {
+    const [world, home] = federation(1)
+    for (const [nonce, agoMs] of [
+      ['01', 0],
+      ['02', 0],
+      ['03', 5_000],
+      ['04', 4_999],
+    ] as const) {
+      world.nowMs -= agoMs
+      submitJob(world, home!, jobWith({ nonce: nonce.repeat(16), hold: 1 }))
+    }
+    const times = [...view(home!).entries('jobs')].map(([, job]) => job.submittedEpochMs)
+    const [first = 0] = times
+    assert.equal(times, [first, first + 1, first + 2, first + 3])
+  },
+)

@@ -24,7 +24,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('quotes')
+const t = suite('price quotes for jobs')
 let asked = 0
 
 /** Sets the price of a core-hour in credits, and the site's relative speed in thousandths. */
@@ -166,7 +166,7 @@ t('[QUOTE-7] a later start uses the price of that hour, and counts toward a dead
   assert.equal([of(ceiling).plans.length, of({ ...ceiling, begin_ms: begin }).plans.length], [1, 0])
 })
 
-t('an estimate is computed immediately from the offers, without calling any site', () => {
+t('an estimate is computed immediately from the stored offers, without contacting any site', () => {
   const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
   const estimate = (change: Partial<ConstrainedJob>): Estimated => {
     dispatch(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
@@ -191,7 +191,7 @@ t('an estimate is computed immediately from the offers, without calling any site
   assert.equal([none.obstacle?.reason, none.obstacle?.most], ['cores', 8])
 })
 
-t('[QUOTE-4] a site has a bounded number of open quotes', () => {
+t('[QUOTE-4] a quote is refused as busy when the limit of quotes in progress is reached', () => {
   const [world, home] = federation(2)
   for (let open = 0; open < quotesOpenMax; open++) ask(world, home!, work())
   assert.equal(answersOf(home!), [])
@@ -203,7 +203,7 @@ t('[QUOTE-4] a site has a bounded number of open quotes', () => {
   )
 })
 
-t('the usual cost is derived from earlier tasks with the same job name', () => {
+t("a quote's typical cost is derived from earlier tasks with the same job name", () => {
   const [world, home, host] = federation(2, [{}, selling(3, 2_000)])
   assert.equal(quote(world, home!, work()).plans[0]!.usual, undefined)
   const done = jobWith({
@@ -221,7 +221,7 @@ t('the usual cost is derived from earlier tasks with the same job name', () => {
   assert.equal(quote(world, home!, work({ name: 'other' })).plans[0]!.usual, undefined)
 })
 
-t("a site's standing reflects its completed tasks and its accepted and refused claims", () => {
+t("a host's reputation reflects its completed tasks and its accepted and refused claims", () => {
   const done = { home: 'a', host: 'b', state: 'done', claimedEpochMs: 0, tasks: 4 }
   const holds = [
     { ...done, claimed: 9_000_000n, accepted: 9_000_000n },

@@ -17,7 +17,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('recalls')
+const t = suite('recall of queued tasks')
 
 function setFree(world: World, host: Site, coresFree: number): void {
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
@@ -57,9 +57,12 @@ function recallEarly(reason: { words: string; isDelayed?: true }): (string | und
   return (view(home).get('jobs', job.id)!.refusedBy ?? []).map(({ words }) => words)
 }
 
-t('[RECALL-2] a host that cannot start a recalled task counts as having returned it', () => {
-  assert.equal(recallEarly({ words: 'AssocMaxJobsLimit', isDelayed: true }), [
-    'tasks could not start: AssocMaxJobsLimit',
-  ])
-  assert.equal(recallEarly({ words: 'Resources' }), [])
-})
+t(
+  '[RECALL-2] a recall is recorded as a start failure if the scheduler was blocking the task',
+  () => {
+    assert.equal(recallEarly({ words: 'AssocMaxJobsLimit', isDelayed: true }), [
+      'tasks could not start: AssocMaxJobsLimit',
+    ])
+    assert.equal(recallEarly({ words: 'Resources' }), [])
+  },
+)

@@ -194,7 +194,7 @@ t('[RENT-6] nothing is booked unless every site bids its share within the budget
   assert.match(refused(rent({ ...at([b, 1]), start_ms: 1 }).response), /has passed/)
 })
 
-t('[RENT-9] a refused reservation releases the other machines at no cost', () => {
+t('[RENT-9] if one host cannot reserve its machines, the others are released at no cost', () => {
   const { b, c, at, job, notices, rent, quote, schedule, end } = open()
   const { id } = rent(at([b, 4], [c, 1]))
   schedule(b)
@@ -224,32 +224,38 @@ t('[RENT-9] an unconfirmed rental is stopped before its start', () => {
   assert.equal(hostTranches(b)[0]?.directive, 'stop')
 })
 
-t('[RENT-9] the owner learns of a lost machine at once, and a host whenever it reconnects', () => {
-  const { world, home, b, c, job, notices, confirmed, end } = open()
-  const id = confirmed()
-  restart(world, b)
-  end(c, 'stopped')
-  assert.equal([job(id).rental?.failure?.reason, notices()], ['lost', ['fail']])
-  assert.match(job(id).note, new RegExp(`^${c.name}: .*stopped.*\\. Nothing is rented`))
-  // Longer than TRANCHE-7 allows after a stop.
-  world.nowMs += 20 * 60_000
-  meet(world, home, b)
-  assert.equal(new Set(hostTranches(b).map(({ directive }) => directive)), new Set(['stop']))
-})
+t(
+  '[RENT-9] a machine lost before the start notifies the owner, and stops other hosts on reconnection',
+  () => {
+    const { world, home, b, c, job, notices, confirmed, end } = open()
+    const id = confirmed()
+    restart(world, b)
+    end(c, 'stopped')
+    assert.equal([job(id).rental?.failure?.reason, notices()], ['lost', ['fail']])
+    assert.match(job(id).note, new RegExp(`^${c.name}: .*stopped.*\\. Nothing is rented`))
+    // Longer than TRANCHE-7 allows after a stop.
+    world.nowMs += 20 * 60_000
+    meet(world, home, b)
+    assert.equal(new Set(hostTranches(b).map(({ directive }) => directive)), new Set(['stop']))
+  },
+)
 
-t('[RENT-11] after the start a lost machine fails alone, and the owner is notified', () => {
-  const { world, home, b, c, start, job, notices, confirmed, observe, end } = open()
-  const id = confirmed()
-  pass(world, leadMs)
-  observe(b, { kind: 'running', startedEpochMs: start })
-  end(c, 'stopped')
-  const { state, failed, waiting } = job(id)
-  assert.equal([state.kind, failed, waiting, notices()], ['open', 1, [], ['fail', 'start']])
-  assert.equal(view(home).get('homeTasks', taskKey(id, 0))?.reason, 'machine_lost')
-  assert.equal(new Set(hostTranches(b).map(({ directive }) => directive)), new Set(['go']))
-})
+t(
+  '[RENT-11] a machine lost after the start does not stop the others, and the owner is notified',
+  () => {
+    const { world, home, b, c, start, job, notices, confirmed, observe, end } = open()
+    const id = confirmed()
+    pass(world, leadMs)
+    observe(b, { kind: 'running', startedEpochMs: start })
+    end(c, 'stopped')
+    const { state, failed, waiting } = job(id)
+    assert.equal([state.kind, failed, waiting, notices()], ['open', 1, [], ['fail', 'start']])
+    assert.equal(view(home).get('homeTasks', taskKey(id, 0))?.reason, 'machine_lost')
+    assert.equal(new Set(hostTranches(b).map(({ directive }) => directive)), new Set(['go']))
+  },
+)
 
-t('[RENT-11] the owner is notified of a site that does not report its start', () => {
+t('[RENT-11] the owner is notified if a host does not report that its machine started', () => {
   const { world, home, b, c, start, confirmed, observe } = open()
   const id = confirmed()
   const fromC = (_: Message, from: Site): boolean => from === c
@@ -260,7 +266,7 @@ t('[RENT-11] the owner is notified of a site that does not report its start', ()
   assert.match('detail' in notice ? notice.detail : '', new RegExp(`^${c.name} did not report`))
 })
 
-t('[RENT-14] only notifications can be changed', () => {
+t('[RENT-14] only the notification settings of a rental can be altered', () => {
   const { send, request, confirmed } = open()
   const job = confirmed()
   const respond = (fields: Partial<JobRequest>): string =>
@@ -272,15 +278,18 @@ t('[RENT-14] only notifications can be changed', () => {
   assert.match(respond({ change: { notify: ['end'] } }), /altered: notify/)
 })
 
-t('[RENT-6] a rental reserves its allowance at booking, and never waits for it', () => {
-  const { b, c, at, job, rent, quote } = open(allowing(3n * machineCost))
-  assert.equal(job(rent(at([b, 2])).id).reserved, 2n * machineCost)
-  const left = /costs up to 1\.40\d* cr, but the allowance of \w+ has 0\.70\d* cr left/
-  assert.match(quote(2).unaffordable?.detail ?? '', left)
-  const { state, rental, note } = job(rent(at([c, 2])).id)
-  assert.equal([state.kind, rental?.failure?.reason], ['ended', 'funds'])
-  assert.match(note, left)
-})
+t(
+  '[RENT-6] a rental reserves its cost at booking, and fails at once if the allowance is too low',
+  () => {
+    const { b, c, at, job, rent, quote } = open(allowing(3n * machineCost))
+    assert.equal(job(rent(at([b, 2])).id).reserved, 2n * machineCost)
+    const left = /costs up to 1\.40\d* cr, but the allowance of \w+ has 0\.70\d* cr left/
+    assert.match(quote(2).unaffordable?.detail ?? '', left)
+    const { state, rental, note } = job(rent(at([c, 2])).id)
+    assert.equal([state.kind, rental?.failure?.reason], ['ended', 'funds'])
+    assert.match(note, left)
+  },
+)
 
 t('[RENT-6] the machines count toward the task limit of their queue', () => {
   const none = { jobs: 0, jobsPerUser: 0, tasksPerUser: 0, tasksPerJob: 0, coresPerTask: 0 }
@@ -298,7 +307,7 @@ t('[RENT-6] the machines count toward the task limit of their queue', () => {
   assert.match(JSON.stringify(rent(at([c, 2])).response), /queue_full.*allow 1 more/)
 })
 
-t('[RENT-10] a site whose clock differs by more than 5 s is not called', () => {
+t('[RENT-10] a site whose clock differs by more than 5 s is not asked to bid', () => {
   const { world, home, b, c, quote } = open()
   // b's clock is ahead. c's is behind, or else its offer was only delayed.
   const present = world.nowMs + 100_000

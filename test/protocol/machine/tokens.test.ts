@@ -30,7 +30,7 @@ import {
   within,
 } from './pair.ts'
 
-const t = suite('tokens')
+const t = suite('access tokens and remote logins')
 const dayMs = 86_400_000
 const user = 'ada'
 const [portal, first, second] = tokens.map(({ key }) => key) as [string, string, string]
@@ -105,57 +105,63 @@ t('[TOKEN-2] the scope decides which jobs a token submits, reads and controls', 
   assert.match(submit(portal, { user: 'bob' }).response, 'belongs to ada, not bob')
 })
 
-t('[TOKEN-3] jobs wait for a budget that is reserved, and are rejected once it is spent', () => {
-  const { world, home, host, add, submit } = open()
-  add(portal, { budget: cap })
-  const [placed, waiting] = [submit(portal), submit(portal, { start_within_seconds: 60 })]
-  pass(world, 120_000)
-  assert.equal(
-    homeTranches(home).map(({ job }) => job),
-    [placed.id],
-  )
-  assert.match(view(home).get('jobs', waiting.id)!.note, /budget of token .* is reserved/)
-  runAll(world, host)
-  takeAll(world, home)
-  pass(world, 180_000)
-  assert.match(JSON.stringify(view(home).get('jobs', waiting.id)!.state), 'expired')
-  assert.match(submit(portal).response, /over_allowance.*token alter \w+ --budget/)
-  const { spent } = view(home).get('jobs', placed.id)!
-  assert.ok(spent > 0n)
-  within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', placed.id)!))
-  assert.equal(view(home).get('jobs', placed.id), undefined)
-  const before = tokenBalance(view(home), portal)!
-  restart(world, home)
-  assert.equal([before.left, tokenBalance(view(home), portal)], [cap - spent, before])
-})
-
-t('[AWARD-10] an array that exhausts a shared budget names it and closes its contracts', () => {
-  for (const isChild of [false, true]) {
+t(
+  "[TOKEN-3] jobs wait while a token's budget is reserved, and are rejected once it is spent",
+  () => {
     const { world, home, host, add, submit } = open()
-    const parent = isChild ? submit(own, { hold: 1 }).id : undefined
-    add(portal, { name: 'z', budget: cap, ...(parent && { parent }) })
-    const name = parent ? `the --may-submit budget of job ${parent}` : 'the budget of token z'
-    const { id } = submit(portal, { tasks: '1-4', array: 1 })
-    const summary = () => jobSummary(home.tables, view(home).get('jobs', id)!)
-    assert.equal(summary().wait, { reason: 'budget' })
-    assert.match(summary().note, `3 waiting for ${name}`)
-    const other = submit(portal).id
-    assert.equal(view(home).get('jobs', other)!.wait, { reason: 'budget' })
+    add(portal, { budget: cap })
+    const [placed, waiting] = [submit(portal), submit(portal, { start_within_seconds: 60 })]
+    pass(world, 120_000)
+    assert.equal(
+      homeTranches(home).map(({ job }) => job),
+      [placed.id],
+    )
+    assert.match(view(home).get('jobs', waiting.id)!.note, /budget of token .* is reserved/)
     runAll(world, host)
     takeAll(world, home)
-    pass(world, 1_000)
-    const { tasks, wait, note } = summary()
-    assert.equal([tasks.done, wait?.reason, wait?.obstacle?.isShared], [1, 'budget', true])
-    assert.match(note, name)
-    assert.equal(
-      [...view(home).entries('homeContracts')].filter(([, one]) => one.open),
-      [],
-    )
-  }
-})
+    pass(world, 180_000)
+    assert.match(JSON.stringify(view(home).get('jobs', waiting.id)!.state), 'expired')
+    assert.match(submit(portal).response, /over_allowance.*token alter \w+ --budget/)
+    const { spent } = view(home).get('jobs', placed.id)!
+    assert.ok(spent > 0n)
+    within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', placed.id)!))
+    assert.equal(view(home).get('jobs', placed.id), undefined)
+    const before = tokenBalance(view(home), portal)!
+    restart(world, home)
+    assert.equal([before.left, tokenBalance(view(home), portal)], [cap - spent, before])
+  },
+)
 
 t(
-  '[TOKEN-6] a renewed token keeps its jobs and its spending, also after its records are deleted',
+  '[AWARD-10] an array that exhausts a shared budget shows which one, and closes its contracts',
+  () => {
+    for (const isChild of [false, true]) {
+      const { world, home, host, add, submit } = open()
+      const parent = isChild ? submit(own, { hold: 1 }).id : undefined
+      add(portal, { name: 'z', budget: cap, ...(parent && { parent }) })
+      const name = parent ? `the --may-submit budget of job ${parent}` : 'the budget of token z'
+      const { id } = submit(portal, { tasks: '1-4', array: 1 })
+      const summary = () => jobSummary(home.tables, view(home).get('jobs', id)!)
+      assert.equal(summary().wait, { reason: 'budget' })
+      assert.match(summary().note, `3 waiting for ${name}`)
+      const other = submit(portal).id
+      assert.equal(view(home).get('jobs', other)!.wait, { reason: 'budget' })
+      runAll(world, host)
+      takeAll(world, home)
+      pass(world, 1_000)
+      const { tasks, wait, note } = summary()
+      assert.equal([tasks.done, wait?.reason, wait?.obstacle?.isShared], [1, 'budget', true])
+      assert.match(note, name)
+      assert.equal(
+        [...view(home).entries('homeContracts')].filter(([, one]) => one.open),
+        [],
+      )
+    }
+  },
+)
+
+t(
+  '[TOKEN-6] a renewed token keeps its jobs and spending, even after the old records are purged',
   () => {
     const { world, home, host, add, submit, revoke, wait } = open()
     const renew = (key: string, replaces: string, change: Partial<NewToken> = {}) =>
@@ -205,7 +211,7 @@ t(
 )
 
 t(
-  '[TOKEN-7] tasks wait for a spent budget until it is raised, or expire when the token ends',
+  '[TOKEN-7] tasks wait until a spent token budget is raised, and expire if the token is revoked',
   () => {
     const { world, home, host, add, submit, send, revoke } = open()
     const limit = (budget: bigint): string =>
@@ -248,7 +254,7 @@ t(
   },
 )
 
-t('the tokens of one job share a budget and their jobs', () => {
+t("tokens issued for one parent job share a budget and can control each other's jobs", () => {
   const { home, add, submit } = open()
   const shared = { parent: submit(own, { hold: 1 }).id, budget: cap, name: 'task' }
   assert.equal([add(first, shared), add(second, shared)], [undefined, undefined])
@@ -262,47 +268,56 @@ t('the tokens of one job share a budget and their jobs', () => {
   )
 })
 
-t('[TOKEN-3] tokens and their open jobs are limited', () => {
-  const { world, home, add, submit } = open()
-  add(portal)
-  assert.equal([add(first, { name: portal }), add(own)], ['token_exists', 'not_yours'])
-  const codes = Array.from({ length: 64 }, (_, at) => add(String(at).padStart(64, '0')))
-  assert.equal(codes.slice(-2), [undefined, 'too_many_keys'])
-  const use = { spent: 0n, held: 0n, openJobs: tokenJobsOpenMax - 1, jobs: tokenJobsOpenMax - 1 }
-  within(world, home, ({ view }) => view.put('tokenUse', portal, use))
-  assert.match(submit(portal).response, 'submitted')
-  assert.match(submit(portal).response, 'limit of 1000 active jobs')
-})
+t(
+  "[TOKEN-3] tokens beyond a user's limit, and active jobs beyond a token's limit, are rejected",
+  () => {
+    const { world, home, add, submit } = open()
+    add(portal)
+    assert.equal([add(first, { name: portal }), add(own)], ['token_exists', 'not_yours'])
+    const codes = Array.from({ length: 64 }, (_, at) => add(String(at).padStart(64, '0')))
+    assert.equal(codes.slice(-2), [undefined, 'too_many_keys'])
+    const use = { spent: 0n, held: 0n, openJobs: tokenJobsOpenMax - 1, jobs: tokenJobsOpenMax - 1 }
+    within(world, home, ({ view }) => view.put('tokenUse', portal, use))
+    assert.match(submit(portal).response, 'submitted')
+    assert.match(submit(portal).response, 'limit of 1000 active jobs')
+  },
+)
 
-t('[TOKEN-4] an ended token cannot be reactivated, and is retained while it has jobs', () => {
-  const { home, add, submit, login, revoke, wait } = open()
-  add(portal)
-  add(first, { scope: 'all' })
-  // Released versions accept only the state `good`.
-  assert.equal(
-    [view(home).get('keys', portal)!.state, isKeyOf(view(home), portal, user)],
-    ['removed', false],
-  )
-  const { id } = submit(portal, { hold: 1 })
-  revoke(portal)
-  assert.match(submit(portal).response, 'token_ended')
-  assert.match(login(portal, 1), 'cannot become a login')
-  assert.equal(view(home).get('jobs', id)!.state.kind, 'open')
-  wait(2)
-  assert.equal(speaksFor(view(home), first, own), false)
-  wait(30)
-  assert.equal(view(home).get('keys', first), undefined)
-  assert.ok(mayControl(view(home), own, portal))
-})
+t(
+  '[TOKEN-4] a revoked token cannot be reactivated, and its record is retained while it has jobs',
+  () => {
+    const { home, add, submit, login, revoke, wait } = open()
+    add(portal)
+    add(first, { scope: 'all' })
+    // Released versions accept only the state `good`.
+    assert.equal(
+      [view(home).get('keys', portal)!.state, isKeyOf(view(home), portal, user)],
+      ['removed', false],
+    )
+    const { id } = submit(portal, { hold: 1 })
+    revoke(portal)
+    assert.match(submit(portal).response, 'token_ended')
+    assert.match(login(portal, 1), 'cannot become a login')
+    assert.equal(view(home).get('jobs', id)!.state.kind, 'open')
+    wait(2)
+    assert.equal(speaksFor(view(home), first, own), false)
+    wait(30)
+    assert.equal(view(home).get('keys', first), undefined)
+    assert.ok(mayControl(view(home), own, portal))
+  },
+)
 
-t('[NAME-9] removing a user ends the tokens, and erasure deletes their names', () => {
-  const { home, add, submit, send } = open()
-  add(portal, { name: 'secret-project' })
-  send({ kind: 'userRemoved', request: 'r', user })
-  assert.match(submit(portal).response, 'token_ended')
-  send({ kind: 'userErased', request: 'r', user, pseudonym: 'erased-1' })
-  assert.ok(!/secret-project|"ada"/.test(JSON.stringify([...view(home).entries('keys')])))
-})
+t(
+  "[NAME-9] removing a user revokes the user's tokens, and erasing the user deletes the token names",
+  () => {
+    const { home, add, submit, send } = open()
+    add(portal, { name: 'secret-project' })
+    send({ kind: 'userRemoved', request: 'r', user })
+    assert.match(submit(portal).response, 'token_ended')
+    send({ kind: 'userErased', request: 'r', user, pseudonym: 'erased-1' })
+    assert.ok(!/secret-project|"ada"/.test(JSON.stringify([...view(home).entries('keys')])))
+  },
+)
 
 t('[LOGIN-1] an expired login can be renewed, and a revoked one cannot', () => {
   const { home, login, submit, revoke, wait } = open()
@@ -317,7 +332,7 @@ t('[LOGIN-1] an expired login can be renewed, and a revoked one cannot', () => {
 })
 
 t(
-  '[LOGIN-4] a chain has at most three notes and one direction, and passes no access through a revoked key',
+  '[LOGIN-4] key delegation is one-way, spans at most three steps, and breaks at a revoked key',
   () => {
     const { world, home, login, send, revoke } = open()
     const names = [user, 'b', 'c', 'd', 'e']
@@ -361,7 +376,7 @@ t(
   },
 )
 
-t('[LOGIN-5] a key from sign-on cannot add a key, although it has a system account', () => {
+t('[LOGIN-5] a browser sign-on key cannot approve another key, even with a system account', () => {
   const { world, send } = open()
   const prove = (key: string, fields: object, approvedBy?: string): string => {
     const proven = { user, account: -1, about: '', how: 'bound', ...fields } as const
@@ -374,7 +389,7 @@ t('[LOGIN-5] a key from sign-on cannot add a key, although it has a system accou
   assert.match(prove(portal, { ssh: 'key' }, second), 'done')
 })
 
-t('[TOKEN-3] a token is not added, renewed or altered for a key that was revoked meanwhile', () => {
+t('[TOKEN-3] a revoked key cannot add, renew or alter a token', () => {
   const { world, home, send, revoke } = open()
   const limits = { scope: 'all', budget: cap, untilEpochMs: world.nowMs + dayMs } as const
   const add = (key: string, change: Partial<NewToken> = {}): string => {
@@ -391,19 +406,22 @@ t('[TOKEN-3] a token is not added, renewed or altered for a key that was revoked
   assert.equal([view(home).get('keys', first), view(home).get('keys', second)], [before, undefined])
 })
 
-t('[CHILD-2] the cost of purged children counts for as long as another child is open', () => {
-  const { world, home, host, add, submit, send, revoke, wait } = open()
-  const shared = { parent: submit(own, { hold: 1 }).id, budget: cap, name: 'task' }
-  for (const key of [first, second]) add(key, shared)
-  submit(second, { hold: 1 })
-  const { id } = submit(first)
-  runAll(world, host)
-  takeAll(world, home)
-  pass(world, 180_000)
-  send({ kind: 'cancelRequested', request: 'r', job: shared.parent })
-  within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', id)!))
-  const { left } = tokenBalance(view(home), second)!
-  revoke(first)
-  wait(2)
-  assert.equal([left < cap, tokenBalance(view(home), second)!.left], [true, left])
-})
+t(
+  '[CHILD-2] purged child jobs still count against the shared budget while another child is active',
+  () => {
+    const { world, home, host, add, submit, send, revoke, wait } = open()
+    const shared = { parent: submit(own, { hold: 1 }).id, budget: cap, name: 'task' }
+    for (const key of [first, second]) add(key, shared)
+    submit(second, { hold: 1 })
+    const { id } = submit(first)
+    runAll(world, host)
+    takeAll(world, home)
+    pass(world, 180_000)
+    send({ kind: 'cancelRequested', request: 'r', job: shared.parent })
+    within(world, home, (turn) => purgeJob(turn, turn.view.get('jobs', id)!))
+    const { left } = tokenBalance(view(home), second)!
+    revoke(first)
+    wait(2)
+    assert.equal([left < cap, tokenBalance(view(home), second)!.left], [true, left])
+  },
+)

@@ -23,25 +23,28 @@ const entry = (path: string, sizeBytes: number): ZipEntry => ({
   modifiedEpochMs: sizeBytes * 1e12,
 })
 
-t('entries keep their names, contents and modes, and the size is exact', async (ctx) => {
-  const expected = [
-    ['job/gr\u00f6\u00dfe & \u{1f9ec}.txt', 'a\0b', 0o100644],
-    ['job/-run', '#!/bin/sh\n', 0o100755],
-    ['job/none', '', 0o100644],
-    ...Array.from({ length: 600 }, (_, index) => [`job/${index}/`, '', 0o40755] as const),
-  ] as const
-  const entries = expected.map(([path, text]) => ({ ...entry(path, text.length), text }))
-  const pieces = zipBytes(entries, async function* ({ text }) {
-    for (const character of text) yield Buffer.from(character)
-  })
-  const bytes = await buffer(pieces)
-  assert.equal(bytes.length, zipSize(entries))
-  const path = join(ctx.tmp(), 'job.zip')
-  writeFileSync(path, bytes)
-  const ran = spawnSync('python3', ['-c', reader, path], { encoding: 'utf8' })
-  assert.equal(ran.stderr, '')
-  assert.equal(JSON.parse(ran.stdout), expected)
-})
+t(
+  'entries keep their names, contents and modes, and the predicted zip size is exact',
+  async (ctx) => {
+    const expected = [
+      ['job/gr\u00f6\u00dfe & \u{1f9ec}.txt', 'a\0b', 0o100644],
+      ['job/-run', '#!/bin/sh\n', 0o100755],
+      ['job/none', '', 0o100644],
+      ...Array.from({ length: 600 }, (_, index) => [`job/${index}/`, '', 0o40755] as const),
+    ] as const
+    const entries = expected.map(([path, text]) => ({ ...entry(path, text.length), text }))
+    const pieces = zipBytes(entries, async function* ({ text }) {
+      for (const character of text) yield Buffer.from(character)
+    })
+    const bytes = await buffer(pieces)
+    assert.equal(bytes.length, zipSize(entries))
+    const path = join(ctx.tmp(), 'job.zip')
+    writeFileSync(path, bytes)
+    const ran = spawnSync('python3', ['-c', reader, path], { encoding: 'utf8' })
+    assert.equal(ran.stderr, '')
+    assert.equal(JSON.parse(ran.stdout), expected)
+  },
+)
 
 t('a file of 4 GiB switches its entry and all later ones to ZIP64', async () => {
   const entries = [entry('large', 2 ** 32), entry('after', 1)]

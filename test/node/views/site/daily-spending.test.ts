@@ -4,7 +4,7 @@ import { spentDays } from '../../../../node/views/site/daily-spending.ts'
 import { failedTaskCost } from '../../../../protocol/rules/ledger/failed-task-cost.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('daily spending')
+const t = suite('daily spending of a user')
 
 const now = Date.parse('2026-03-20T12:00:00Z')
 const record = (job: string, day: string | undefined, more: object): readonly [string, unknown] => [

@@ -10,7 +10,7 @@ import {
 } from '../../../../node/views/site/history.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('history')
+const t = suite('load and price history file')
 const [minuteMs, hourMs] = [60_000, 3_600_000]
 const startMs = 1_750_000_000_000 - (1_750_000_000_000 % hourMs)
 
@@ -77,7 +77,7 @@ t('keeps five-minute samples for two days, and hourly means for 90 days', async 
 })
 
 t(
-  "keeps this site's peak of waiting tasks, and its totals of finished tasks and calls",
+  "records this site's peak of waiting tasks, and totals of finished tasks and auctions",
   async (ctx) => {
     let sample = { ...none, tasksWaiting: 7, callsWon: 1, tasksOwn: 3 }
     const { state, history, path } = opened(ctx, undefined, () => sample)
@@ -114,21 +114,24 @@ t(
   },
 )
 
-t('the history survives a restart, and a truncated file has gaps', async (ctx) => {
-  const { history, path, state } = opened(ctx)
-  await history.take()
-  await history.stop()
-  const read = async () => {
-    const again = opened(ctx, path)
-    const answer = await again.history.read('a.example', startMs, startMs)
-    await again.history.stop()
-    return answer?.points.length
-  }
-  assert.equal(await read(), 1)
-  truncateSync(path, 70)
-  assert.equal(await read(), 0)
-  assert.equal(state.warned, 0)
-})
+t(
+  'samples survive a restart, and those cut off by file truncation are read as missing',
+  async (ctx) => {
+    const { history, path, state } = opened(ctx)
+    await history.take()
+    await history.stop()
+    const read = async () => {
+      const again = opened(ctx, path)
+      const answer = await again.history.read('a.example', startMs, startMs)
+      await again.history.stop()
+      return answer?.points.length
+    }
+    assert.equal(await read(), 1)
+    truncateSync(path, 70)
+    assert.equal(await read(), 0)
+    assert.equal(state.warned, 0)
+  },
+)
 
 t('the first 64 sites have a row each, and further sites are omitted', async (ctx) => {
   const { state, history, path } = opened(ctx)

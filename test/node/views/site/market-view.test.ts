@@ -9,7 +9,7 @@ import { sealStatement, statementSigner } from '../../../../protocol/rules/ledge
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('market view')
+const t = suite('price and load comparison of sites')
 const [minuteMs, dayMs] = [60_000, 86_400_000]
 const now = 20_000 * dayMs
 
@@ -45,50 +45,53 @@ function ledger(site: SiteName, minutesAgo: readonly number[]) {
   return { tables, store: { get: async (_: string, key: string) => notes.get(key) } }
 }
 
-t('points are means over a step, and tariffs published together are merged', async () => {
-  const point = (minutes: number, loadPermille: number) => ({
-    epochMs: now - minutes * minuteMs,
-    loadPermille,
-    coresFree: 1,
-    coreHour: '3',
-  })
-  const own = { callsWon: 1, callsLost: 0, tasksOwn: 2, tasksOfOthers: 0, tasksLost: 0 }
-  const history = {
-    read: async (site: string) =>
-      site === 'a'
-        ? { site, stepSeconds: 300, points: [point(20, 100), point(15, 200), point(10, 300)] }
-        : undefined,
-    readOwn: async () =>
-      [20, 15].map((minutes) => ({
-        ...own,
-        epochMs: now - minutes * minuteMs,
-        tasksWaiting: minutes,
-      })),
-  }
-  const parts = { ...ledger('a' as SiteName, [5_000, 12, 11, 5]), history }
-  const found = await marketView(parts, { sites: ['a', 'gone'], days: 2 }, now)
-  assert.equal(found.stepSeconds, 600)
-  assert.equal(found.sites, [
-    { site: 'a', points: [point(20, 150), point(10, 300)] },
-    { site: 'gone', points: [] },
-  ])
-  assert.equal(found.own, [
-    {
-      epochMs: now - 20 * minuteMs,
-      tasksWaiting: 20,
-      callsWon: 2,
-      callsLost: 0,
-      tasksOwn: 4,
-      tasksOfOthers: 0,
-      tasksLost: 0,
-    },
-  ])
-  assert.equal(
-    found.tariffs.map(({ index }) => index),
-    [2, 3],
-    'the oldest tariff was published days ago',
-  )
-  assert.equal((await marketView(parts, { sites: ['gone'], days: 90 }, now)).tariffs, [])
-  const hour = await marketView(parts, { sites: ['a'], days: 2, hours: 1 }, now)
-  assert.equal([hour.stepSeconds, hour.sites[0]!.points.length], [300, 3])
-})
+t(
+  'samples are averaged per time step, and tariffs published together are shown as one',
+  async () => {
+    const point = (minutes: number, loadPermille: number) => ({
+      epochMs: now - minutes * minuteMs,
+      loadPermille,
+      coresFree: 1,
+      coreHour: '3',
+    })
+    const own = { callsWon: 1, callsLost: 0, tasksOwn: 2, tasksOfOthers: 0, tasksLost: 0 }
+    const history = {
+      read: async (site: string) =>
+        site === 'a'
+          ? { site, stepSeconds: 300, points: [point(20, 100), point(15, 200), point(10, 300)] }
+          : undefined,
+      readOwn: async () =>
+        [20, 15].map((minutes) => ({
+          ...own,
+          epochMs: now - minutes * minuteMs,
+          tasksWaiting: minutes,
+        })),
+    }
+    const parts = { ...ledger('a' as SiteName, [5_000, 12, 11, 5]), history }
+    const found = await marketView(parts, { sites: ['a', 'gone'], days: 2 }, now)
+    assert.equal(found.stepSeconds, 600)
+    assert.equal(found.sites, [
+      { site: 'a', points: [point(20, 150), point(10, 300)] },
+      { site: 'gone', points: [] },
+    ])
+    assert.equal(found.own, [
+      {
+        epochMs: now - 20 * minuteMs,
+        tasksWaiting: 20,
+        callsWon: 2,
+        callsLost: 0,
+        tasksOwn: 4,
+        tasksOfOthers: 0,
+        tasksLost: 0,
+      },
+    ])
+    assert.equal(
+      found.tariffs.map(({ index }) => index),
+      [2, 3],
+      'the oldest tariff was published days ago',
+    )
+    assert.equal((await marketView(parts, { sites: ['gone'], days: 90 }, now)).tariffs, [])
+    const hour = await marketView(parts, { sites: ['a'], days: 2, hours: 1 }, now)
+    assert.equal([hour.stepSeconds, hour.sites[0]!.points.length], [300, 3])
+  },
+)

@@ -19,7 +19,7 @@ import {
 } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('queue order')
+const t = suite('queue status of pending jobs')
 
 const fairShare: QueueRules = {
   byDefault: '',
@@ -54,7 +54,7 @@ function setUp() {
   return { world, host: host!, tables, source, job, submit, patch, scheduling }
 }
 
-t('gives each pending job its position, its points and the current reason of its class', () => {
+t("shows a pending job's position, priority and the wait reason shared by similar jobs", () => {
   const { world, host, tables, source, job, submit, patch, scheduling } = setUp()
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 0 }) })
   const ids = Array.from({ length: 70 }, () => submit({ cores: 1_000 }))
@@ -99,7 +99,7 @@ t('sorts once for many requests, and places a new job in the cached order', () =
   assert.equal([scheduling(ids[39]!, world.nowMs + 1_000)?.position, scans], [41, 1])
 })
 
-t('never gives a job the advice that names another job', () => {
+t('the advice shown for a job that lacks budget names that job, not a similar one', () => {
   const { world, tables, job, submit } = setUp()
   const ids = Array.from({ length: 70 }, () => submit({ budget: microcredits(1n) }))
   pass(world, 3_000)
@@ -111,7 +111,7 @@ t('never gives a job the advice that names another job', () => {
   assert.ok(jobSummary(tables, job(ids[0]!)).wait?.obstacle)
 })
 
-t("shows a queued task's host, its scheduler's reason, its recalls and a revision", () => {
+t("shows a queued task's host, the scheduler's pending reason, and its recall history", () => {
   const { world, host, tables, job, submit, patch, scheduling } = setUp()
   const id = submit()
   carry(world)

@@ -6,7 +6,7 @@ import { assert, suite } from '../../../harness.ts'
 import { federation, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('queue view')
+const t = suite('list of pending jobs')
 
 const site = 'site-a.example' as never
 
@@ -36,7 +36,7 @@ const queues: QueueRules = {
   ],
 }
 
-t('jobs are ordered by their points, which are itemized', () => {
+t('jobs are ordered by priority points, and each component of the points is shown', () => {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ name: 'day', cores: 1_000 }))
   submitJob(world, home!, jobWith({ name: 'dark', cores: 1_000, queue: 'night' }))

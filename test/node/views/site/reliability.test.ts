@@ -5,9 +5,9 @@ import { reliabilityRows } from '../../../../node/views/site/reliability.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('reliability')
+const t = suite('reliability statistics of hosts')
 
-t('finished and lost tasks are counted even after reconciliation has deleted the holds', () => {
+t('finished and lost tasks are counted even after their credit holds are purged', () => {
   const tranches = [
     { host: 'b', reported: { ended: [[0, 9]] } },
     { host: 'b', reported: { ended: [[10, 11]] }, lost: 3 },

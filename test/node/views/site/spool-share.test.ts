@@ -7,7 +7,7 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('share of the spool')
+const t = suite('per-user share of result storage')
 
 /** Each user has an archived job with these results, and a task with 10 bytes that is returning. */
 function site(stored: Readonly<Record<string, number>>, bytes: number) {
@@ -29,22 +29,25 @@ function site(stored: Readonly<Record<string, number>>, bytes: number) {
   }
 }
 
-t("[SHARE-2] a result beyond its user's share waits, and those of others do not", async () => {
-  const { share, why } = site({ ada: 880, bob: 20, eve: 0 }, 900)
-  assert.equal(share('ada'), { resultBytes: 880, resultBytesMax: 882 })
-  assert.match(
-    (await why('ada'))!,
-    /^the results of ada take 880 B of a share of 882 B; .* 'gridnode purge'$/,
-  )
-  assert.equal([await why('bob'), await why('eve')], [undefined, undefined])
-})
+t(
+  "[SHARE-2] a result that exceeds its user's share is deferred, but other users' are not",
+  async () => {
+    const { share, why } = site({ ada: 880, bob: 20, eve: 0 }, 900)
+    assert.equal(share('ada'), { resultBytes: 880, resultBytesMax: 882 })
+    assert.match(
+      (await why('ada'))!,
+      /^the results of ada take 880 B of a share of 882 B; .* 'gridnode purge'$/,
+    )
+    assert.equal([await why('bob'), await why('eve')], [undefined, undefined])
+  },
+)
 
-t('[SHARE-2] equal files count once', async () => {
+t("[SHARE-2] identical result files count once toward a user's share", async () => {
   const { share, why } = site({ ada: 100_000 }, 600)
   assert.equal([share('ada').resultBytes, await why('ada')], [600, undefined])
 })
 
-t('[SHARE-2] results that are being transferred count', async () => {
+t("[SHARE-2] results that are still being transferred count toward a user's share", async () => {
   const { why } = site({ ada: 885 }, 885)
   let during: string | undefined
   assert.equal(await why('ada', async () => void (during = await why('ada'))), undefined)

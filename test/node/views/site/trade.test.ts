@@ -10,7 +10,7 @@ import { sealStatement, statementSigner } from '../../../../protocol/rules/ledge
 import { entryKey, publicKey } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('trade')
+const t = suite('totals of payments between sites')
 const [a, b, c] = ['a', 'b', 'c'] as SiteName[] as [SiteName, SiteName, SiteName]
 const dayMs = 86_400_000
 const now = 20_000 * dayMs + 5
@@ -72,7 +72,7 @@ const accept = (to: SiteName, hold: string, amount: number, final: 0 | 1 = 1): o
   amount: BigInt(amount) as Microcredits,
 })
 
-t('sums the last 30 days, and reads each entry once', async () => {
+t('sums the payments of the last 30 days, and reads each ledger entry only once', async () => {
   const log = logOfA()
   const trade = openTrade({ ...log, own: a })
   assert.equal(
@@ -103,7 +103,7 @@ t('sums the last 30 days, and reads each entry once', async () => {
   assert.equal((await trade.summarize(now + 28 * dayMs)).rows[0]!.earned, '8', 'days end')
 })
 
-t('entries that were read before a failure are counted once', async () => {
+t('ledger entries read before a disk error are not counted twice on the retry', async () => {
   const log = logOfA()
   log.say(a, 2, accept(b, 'first', 3))
   log.say(a, 1, accept(b, 'second', 4))
@@ -126,7 +126,7 @@ t('entries that were read before a failure are counted once', async () => {
   assert.equal((await trade.summarize(now)).rows[0]!.spent, '7')
 })
 
-t('entries older than the period are not read', async () => {
+t('ledger entries older than the 30-day period are not read', async () => {
   const log = logOfA()
   for (let at = 0; at < 40; at++) log.say(a, 100 - at, accept(b, `old ${at}`, 1))
   log.say(a, 1, accept(b, 'new', 5))
@@ -134,7 +134,7 @@ t('entries older than the period are not read', async () => {
   assert.equal(log.read, ['40-41'])
 })
 
-t("a member's start date is that of its admission in the log", async () => {
+t("a site's membership date is the date of its admission in the ledger", async () => {
   const log = logOfA()
   log.say(a, 9, accept(b, 'first', 1))
   const policy = log.say(a, 8, {

@@ -4,7 +4,7 @@ import { readHead } from '../../../../protocol/accounting/verify/log-head.ts'
 import { formatNote } from '../../../../protocol/base/note.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('heads of exported ledgers')
+const t = suite('signed checkpoints of exported ledgers')
 const text = `a.example/gridnode/${'0'.repeat(16)}/e1\n7\n${Buffer.alloc(32).toString('base64')}\n`
 
 async function kindOf(signatures: number, signatureBytes: number): Promise<string> {
@@ -20,9 +20,12 @@ async function kindOf(signatures: number, signatureBytes: number): Promise<strin
   return head.kind
 }
 
-t('accepts more than sixteen signatures, and long ones, up to a limit', async () => {
-  assert.equal(await kindOf(17, 72), 'head')
-  // An ML-DSA-44 signature, preceded by its timestamp.
-  assert.equal(await kindOf(20, 2_428), 'head')
-  assert.equal(await kindOf(65, 72), 'broken')
-})
+t(
+  'accepts more than sixteen signatures and long signatures, but rejects 65 signatures',
+  async () => {
+    assert.equal(await kindOf(17, 72), 'head')
+    // An ML-DSA-44 signature, preceded by its timestamp.
+    assert.equal(await kindOf(20, 2_428), 'head')
+    assert.equal(await kindOf(65, 72), 'broken')
+  },
+)

@@ -81,7 +81,7 @@ t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done
   assert.equal(jobOf(home!, child).round, 1)
 })
 
-t("[INHERIT-4] a job that inherits is placed with its parents' outputs", () => {
+t("[INHERIT-4] a job that sets inherits receives its parents' outputs as inputs", () => {
   const [world, home, host] = federation(2)
   const parent = remoteJob({ name: 'parent' })
   const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 0 }] as const
@@ -131,35 +131,38 @@ t("[INHERIT-4] a job that inherits is placed with its parents' outputs", () => {
   assert.equal(newParentOutputs(view(home!), child.id), [])
 })
 
-t('[INHERIT-4] a permanent failure to merge inputs ends the job, and others are retried', () => {
-  const [world, home, host] = federation(2)
-  const parent = remoteJob({ name: 'parent' })
-  submitJob(world, home!, parent)
-  const after = [{ kind: 'afterany', job: parent.id, delay_seconds: 0 }] as const
-  const child = remoteJob({ name: 'child', after, inherits: 1 })
-  submitJob(world, home!, child)
-  runOut(world, home!, host!)
-  pass(world, 1_000)
-  const asks = (): number =>
-    home!.effects.splice(0).filter(({ kind }) => kind === 'mergeInputs').length
-  assert.ok(asks() > 0)
-  const failed = {
-    kind: 'inputsMergeFailed',
-    job: child.id,
-    wish: 0,
-    tasks: [[1, 4]],
-    permanent: false,
-    detail: 'full',
-  } as const
-  dispatch(world, home!, failed)
-  assert.equal(asks(), 0)
-  pass(world, 5_000)
-  assert.ok(asks() > 0)
-  dispatch(world, home!, { ...failed, permanent: true, detail: 'too many files' })
-  const { state, note } = jobOf(home!, child)
-  assert.equal(state.kind, 'ended')
-  assert.match(note, 'cannot merge its inputs: too many files')
-})
+t(
+  '[INHERIT-4] a permanent failure to merge inputs ends the job, and a transient one is retried',
+  () => {
+    const [world, home, host] = federation(2)
+    const parent = remoteJob({ name: 'parent' })
+    submitJob(world, home!, parent)
+    const after = [{ kind: 'afterany', job: parent.id, delay_seconds: 0 }] as const
+    const child = remoteJob({ name: 'child', after, inherits: 1 })
+    submitJob(world, home!, child)
+    runOut(world, home!, host!)
+    pass(world, 1_000)
+    const asks = (): number =>
+      home!.effects.splice(0).filter(({ kind }) => kind === 'mergeInputs').length
+    assert.ok(asks() > 0)
+    const failed = {
+      kind: 'inputsMergeFailed',
+      job: child.id,
+      wish: 0,
+      tasks: [[1, 4]],
+      permanent: false,
+      detail: 'full',
+    } as const
+    dispatch(world, home!, failed)
+    assert.equal(asks(), 0)
+    pass(world, 5_000)
+    assert.ok(asks() > 0)
+    dispatch(world, home!, { ...failed, permanent: true, detail: 'too many files' })
+    const { state, note } = jobOf(home!, child)
+    assert.equal(state.kind, 'ended')
+    assert.match(note, 'cannot merge its inputs: too many files')
+  },
+)
 
 t('[JOB-9] a job whose dependency can never be satisfied ends, and names that dependency', () => {
   const [world, home] = federation(2)
@@ -208,7 +211,7 @@ t('singleton jobs of one owner and name run one at a time, in submission order',
   assert.equal(rounds(), [1, 0, 1])
 })
 
-t('a job starts at its begin time, and its parent is retained until then', () => {
+t('a job waits for its begin time, and a parent is not purged while a job waits for it', () => {
   const [world, home] = federation(2)
   const later = world.nowMs + 100_000
   const parent = remoteJob({ name: 'parent', tasks: '1', hold: 1 })

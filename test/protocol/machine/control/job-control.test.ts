@@ -56,28 +56,31 @@ function did(
   carry(world)
 }
 
-t('[VERB-1] [JOB-11] a held job is announced only when released, and a repeat is ignored', () => {
-  const [world, home] = federation(2)
-  const job = remoteJob({ hold: 1 })
-  submitJob(world, home!, job)
-  assert.equal([homeTranches(home!).length, jobOf(home!, job).round], [0, 0])
-  assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
-  assert.match(jobOf(home!, job).note, /held/)
-  pass(world, 3_000_000)
-  assert.equal(jobOf(home!, job).state.kind, 'open')
-  const some = request({ verb: 'release', tasks: '2-3' })
-  assert.equal(ask(world, home!, job, some).kind, 'done')
-  pass(world, 5_000)
-  assert.equal(
-    homeTranches(home!).map(({ tasks }) => formatRanges(tasks)),
-    ['2-3'],
-  )
-  assert.equal(ask(world, home!, job, some).kind, 'done')
-  assert.equal(view(home!).get('jobOrders', job.id)!.heard.length, 1)
-  ask(world, home!, job, request({ verb: 'release' }))
-  pass(world, 5_000)
-  assert.equal(rangesSize(jobOf(home!, job).parked), 0)
-})
+t(
+  '[VERB-1] [JOB-11] a held job is auctioned only when released, and a repeated release is ignored',
+  () => {
+    const [world, home] = federation(2)
+    const job = remoteJob({ hold: 1 })
+    submitJob(world, home!, job)
+    assert.equal([homeTranches(home!).length, jobOf(home!, job).round], [0, 0])
+    assert.equal(formatRanges(jobOf(home!, job).parked), '1-4')
+    assert.match(jobOf(home!, job).note, /held/)
+    pass(world, 3_000_000)
+    assert.equal(jobOf(home!, job).state.kind, 'open')
+    const some = request({ verb: 'release', tasks: '2-3' })
+    assert.equal(ask(world, home!, job, some).kind, 'done')
+    pass(world, 5_000)
+    assert.equal(
+      homeTranches(home!).map(({ tasks }) => formatRanges(tasks)),
+      ['2-3'],
+    )
+    assert.equal(ask(world, home!, job, some).kind, 'done')
+    assert.equal(view(home!).get('jobOrders', job.id)!.heard.length, 1)
+    ask(world, home!, job, request({ verb: 'release' }))
+    pass(world, 5_000)
+    assert.equal(rangesSize(jobOf(home!, job).parked), 0)
+  },
+)
 
 t(
   '[CONTROL-1] [CONTROL-2] a job hold reaches tasks queued at the host, despite lost messages',
@@ -139,28 +142,31 @@ t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () =>
   assert.equal(view(host).get('hostTasks', taskKey(tranche, 2))!.detail, '')
 })
 
-t('[FAILOVER-10] a forced takeover stages tasks again under a new id, without an attempt', () => {
-  const [world, home, host] = federation(2)
-  const job = remoteJob()
-  submitJob(world, home!, job)
-  const { id } = hostTranches(host!)[0]!
-  const stagedAtStart = (isForcedTakeover: boolean): boolean =>
-    dispatch(world, host!, { kind: 'started', addresses: [], isForcedTakeover }).some(
-      ({ kind }) => kind === 'stageTranche',
+t(
+  '[FAILOVER-10] a forced failover restages tasks in a new tranche, without using an attempt',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = remoteJob()
+    submitJob(world, home!, job)
+    const { id } = hostTranches(host!)[0]!
+    const stagedAtStart = (isForcedTakeover: boolean): boolean =>
+      dispatch(world, host!, { kind: 'started', addresses: [], isForcedTakeover }).some(
+        ({ kind }) => kind === 'stageTranche',
+      )
+    assert.equal([stagedAtStart(false), stagedAtStart(true)], [true, false])
+    carry(world)
+    pass(world, 5_000)
+    const staging = hostTranches(host!).filter(({ phase }) => phase === 'staging')
+    assert.equal(
+      staging.map((one) => [one.id === id, formatRanges(one.tasks)]),
+      [[false, '1-4']],
     )
-  assert.equal([stagedAtStart(false), stagedAtStart(true)], [true, false])
-  carry(world)
-  pass(world, 5_000)
-  const staging = hostTranches(host!).filter(({ phase }) => phase === 'staging')
-  assert.equal(
-    staging.map((one) => [one.id === id, formatRanges(one.tasks)]),
-    [[false, '1-4']],
-  )
-  assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
-})
+    assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
+  },
+)
 
 t(
-  '[CONTROL-6] tasks held before submission to the scheduler are returned, without an attempt',
+  '[CONTROL-6] tasks put on hold during staging return to the home without using an attempt',
   () => {
     const [world, home, host] = federation(2)
     const job = remoteJob()
@@ -184,7 +190,7 @@ t(
   },
 )
 
-t('[CONTROL-5] a restored host cancels a held task that it has no record of', () => {
+t('[CONTROL-5] a host restored from a backup cancels a held task that it has no record of', () => {
   const [world, , host] = federation(2)
   const tranche = 'ab'.repeat(8) as TrancheId
   const seen = (status: { kind: 'queued'; held?: true }): string[] =>
@@ -195,15 +201,18 @@ t('[CONTROL-5] a restored host cancels a held task that it has no record of', ()
   assert.equal(seen({ kind: 'queued', held: true }).includes('cancelTranche'), true)
 })
 
-t('[CONTROL-5] a restored host cancels a rented machine that it has no record of', () => {
-  const [world, , host] = federation(2)
-  const tranche = 'ab'.repeat(8) as TrancheId
-  for (const status of [{ kind: 'queued' }, { kind: 'running', startedEpochMs: 1 }] as const) {
-    const tasks = [{ tranche, task: 0, status, isRental: true as const }]
-    const effects = dispatch(world, host!, { kind: 'tasksObserved', tasks })
-    assert.equal(effects.filter(({ kind }) => kind === 'cancelTranche').length, 1, status.kind)
-  }
-})
+t(
+  '[CONTROL-5] a host restored from a backup cancels a rented machine that it has no record of',
+  () => {
+    const [world, , host] = federation(2)
+    const tranche = 'ab'.repeat(8) as TrancheId
+    for (const status of [{ kind: 'queued' }, { kind: 'running', startedEpochMs: 1 }] as const) {
+      const tasks = [{ tranche, task: 0, status, isRental: true as const }]
+      const effects = dispatch(world, host!, { kind: 'tasksObserved', tasks })
+      assert.equal(effects.filter(({ kind }) => kind === 'cancelTranche').length, 1, status.kind)
+    }
+  },
+)
 
 t('reports to the owner which commands a host cannot perform, and why', () => {
   const [world, home, host] = federation(2)
@@ -220,43 +229,46 @@ t('reports to the owner which commands a host cannot perform, and why', () => {
   )
 })
 
-t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, and other commands until done', () => {
-  const [world, home, host] = federation(2)
-  const job = remoteJob()
-  submitJob(world, home!, job)
-  const tranche = start(world, host!, [1, 2, 3, 4])
-  const sent = ask(world, home!, job, request({ verb: 'signal', signal: 'USR1' }))
-  assert.match('detail' in sent ? sent.detail : '', /^sent USR1: 4 tasks; notified /)
-  ask(world, home!, job, request({ verb: 'suspend' }))
-  assert.equal(
-    ordersAt(host!).map(({ n }) => n),
-    [1],
-  )
-  // The daemon dies while the first command is in progress.
-  dispatch(world, host!, { kind: 'started', addresses: [] })
-  carry(world)
-  assert.equal(
-    ordersAt(host!).map(({ n }) => n),
-    [2],
-  )
-  dispatch(world, host!, { kind: 'started', addresses: [] })
-  assert.equal(
-    ordersAt(host!).map(({ n }) => n),
-    [2],
-  )
-  dispatch(world, host!, { kind: 'commandFailed', tranche, n: 2, detail: 'no response' })
-  assert.equal(ordersAt(host!), [])
-  pass(world, 3_000)
-  did(world, host!, ordersAt(host!)[0]!)
-  const words = view(home!)
-    .get('jobOrders', job.id)!
-    .heard.map(({ told }) => told[0]!)
-  assert.equal(
-    words.map(({ state }) => state),
-    ['refused', 'done'],
-  )
-  assert.match(words[0]!.words, /the signal may not have been delivered/)
-})
+t(
+  '[CONTROL-3] [CONTROL-4] a signal is sent at most once, but other commands are retried until done',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = remoteJob()
+    submitJob(world, home!, job)
+    const tranche = start(world, host!, [1, 2, 3, 4])
+    const sent = ask(world, home!, job, request({ verb: 'signal', signal: 'USR1' }))
+    assert.match('detail' in sent ? sent.detail : '', /^sent USR1: 4 tasks; notified /)
+    ask(world, home!, job, request({ verb: 'suspend' }))
+    assert.equal(
+      ordersAt(host!).map(({ n }) => n),
+      [1],
+    )
+    // The daemon dies while the first command is in progress.
+    dispatch(world, host!, { kind: 'started', addresses: [] })
+    carry(world)
+    assert.equal(
+      ordersAt(host!).map(({ n }) => n),
+      [2],
+    )
+    dispatch(world, host!, { kind: 'started', addresses: [] })
+    assert.equal(
+      ordersAt(host!).map(({ n }) => n),
+      [2],
+    )
+    dispatch(world, host!, { kind: 'commandFailed', tranche, n: 2, detail: 'no response' })
+    assert.equal(ordersAt(host!), [])
+    pass(world, 3_000)
+    did(world, host!, ordersAt(host!)[0]!)
+    const words = view(home!)
+      .get('jobOrders', job.id)!
+      .heard.map(({ told }) => told[0]!)
+    assert.equal(
+      words.map(({ state }) => state),
+      ['refused', 'done'],
+    )
+    assert.match(words[0]!.words, /the signal may not have been delivered/)
+  },
+)
 
 function endTask(world: World, host: Site, tranche: TrancheId, task: number): void {
   const key = taskKey(tranche, task)
@@ -332,7 +344,7 @@ t('[JOB-10] a job that is not rerunnable is neither requeued nor placed again af
   assert.match(states[0]!.detail, /already started and is not rerunnable/)
 })
 
-t('move transfers tasks to the named sites, and excludes the other sites', () => {
+t('the move command reschedules tasks at another site, and rejects an unknown site', () => {
   const [world, home, first, second] = federation(3)
   const job = remoteJob({ tasks: '1-2', policy: 'cheapest' })
   submitJob(world, home!, job)
@@ -428,7 +440,7 @@ t('[VERB-3] waiting tasks receive the inputs that their owner sent after submiss
   assert.equal([...inputTrees(view(home!), job.id)], [sha256Hex('first'), inputs.tree])
 })
 
-t('[INHERIT-5] a job that does not set inherits keeps its signed inputs', () => {
+t('[INHERIT-5] the inputs of a job that does not set inherits cannot be altered', () => {
   const [world, home, host] = federation(2)
   const job = remoteJob({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
   submitJob(world, home!, job)

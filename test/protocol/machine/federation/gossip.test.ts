@@ -14,7 +14,7 @@ import { identityOf, type Identity } from '../../../sim/site/identity.ts'
 import { goodCall, goodOffer, otherFed } from '../../rules/market/notes.ts'
 import { federation, dispatch, startMs, view, type Site, type World } from '../pair.ts'
 
-const t = suite('gossip')
+const t = suite('validation of gossip messages')
 
 const [world, hearer, author, passer] = federation(3) as [World, Site, Site, Site]
 const outsider = identityOf(5)
@@ -54,7 +54,7 @@ t('[GOSSIP-1] an offer is accepted only from the site that signed it', () => {
   )
 })
 
-t('[GOSSIP-1] a call is accepted only from the site that signed it', () => {
+t('[GOSSIP-1] a call for bids is accepted only from the site that signed it', () => {
   const good = call(writer)
   assert.equal(verdict('announcements', writer, good), 'accept')
   assert.equal(verdict('announcements', other, good), 'reject')
@@ -63,7 +63,7 @@ t('[GOSSIP-1] a call is accepted only from the site that signed it', () => {
   assert.equal(verdict('announcements', writer, good.replace('"tasks":3', '"tasks":4')), 'reject')
 })
 
-t("[GOSSIP-2] a stale note, or an unknown site's note, is ignored without a penalty", () => {
+t('[GOSSIP-2] a stale message, or one from an unknown site, is ignored without a penalty', () => {
   const known = view(hearer).get('offers', author.name)!
   const { sequence } = known.offer
   assert.equal(verdict('offers', writer, known.note), 'ignore', 'a duplicate')
@@ -76,7 +76,7 @@ t("[GOSSIP-2] a stale note, or an unknown site's note, is ignored without a pena
   assert.equal(verdict('announcements', outsider, 'junk'), 'ignore')
 })
 
-t('[GOSSIP-2] a call of a later version is ignored without a penalty', () => {
+t('[GOSSIP-2] a call for bids from a newer gridnode version is ignored without a penalty', () => {
   const later = (by: Identity): string => {
     const body = { ...goodCall({ fed, home: writer.site }), telepathy: 1 }
     return seal('announce', unshape(body), by.signer.statement).note
@@ -86,7 +86,7 @@ t('[GOSSIP-2] a call of a later version is ignored without a penalty', () => {
   assert.equal(verdict('announcements', other, later(writer)), 'reject')
 })
 
-t('[GOSSIP-2] an invalid note is rejected, which penalizes the relaying peer', () => {
+t('[GOSSIP-2] an invalid message is rejected, which penalizes the relaying peer', () => {
   const wrong: readonly (readonly [GossipTopic, string])[] = [
     ['offers', 'junk'],
     ['offers', ''],
@@ -102,7 +102,7 @@ t('[GOSSIP-2] an invalid note is rejected, which penalizes the relaying peer', (
   for (const [topic, note] of wrong) assert.equal(verdict(topic, writer, note), 'reject', note)
 })
 
-t('an accepted note becomes the event for its topic', () => {
+t('an accepted offer or call for bids produces the matching state machine event', () => {
   const nowEpochMs = startMs + 5_000
   const [fresh, called] = [offer(writer), call(writer)]
   const heard = { from: author.name, nowEpochMs }
@@ -129,7 +129,7 @@ t('an accepted note becomes the event for its topic', () => {
   assert.equal(verdict('offers', writer, fresh), 'ignore', 'the offer is now a duplicate')
 })
 
-t("[GOSSIP-2] a site's notes are accepted once its admission arrives", () => {
+t("[GOSSIP-2] a site's messages are ignored until its admission to the federation is known", () => {
   const trial = view(hearer)
   const admitted = trial.get('ledgerMembers', passer.name)!
   trial.remove('ledgerMembers', passer.name)

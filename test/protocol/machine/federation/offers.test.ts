@@ -6,7 +6,7 @@ import type { CapacityRecord } from '../../../../protocol/machine/model/tables.t
 import { assert, suite } from '../../../harness.ts'
 import { capacity, federation, dispatch, view, type Site, type World } from '../pair.ts'
 
-const t = suite('offers')
+const t = suite('publication of site offers')
 
 const offersIn = (effects: readonly Effect[]) =>
   effects.filter((effect) => effect.kind === 'publishOffer')
@@ -15,7 +15,7 @@ function observe(world: World, site: Site, change: Partial<CapacityRecord>) {
   return offersIn(dispatch(world, site, { kind: 'capacityObserved', capacity: capacity(change) }))
 }
 
-t('[GOSSIP-3] an offer is flooded in a full mesh, and forwarded otherwise', () => {
+t('[GOSSIP-3] an offer is sent directly to all sites in a full mesh, and relayed otherwise', () => {
   const [world, receiver, meshed, sparse] = federation(3, [{}, {}, { linkedToAll: 2 }])
   world.nowMs += 1_000
   const outcomes = [meshed!, sparse!].map((author) => {

@@ -21,7 +21,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('reconciliation')
+const t = suite('ledger reconciliation between sites')
 
 function counted(site: Site, name: string): number {
   return view(site).get('counters', name) ?? 0
@@ -37,7 +37,7 @@ function oneJob(world: World, home: Site, host: Site): void {
   takeAll(world, home)
 }
 
-t('[RECONCILE-1] an idle pair reconciles once, and purges its closed holds', () => {
+t('[RECONCILE-1] two idle sites reconcile once, and purge their closed credit holds', () => {
   const [world, home, host] = federation(2)
   oneJob(world, home!, host!)
   assert.equal([holds(home!), holds(host!)], [1, 1])
@@ -58,7 +58,7 @@ t('[RECONCILE-1] an idle pair reconciles once, and purges its closed holds', () 
   assert.equal(counted(home!, 'reconcile_offered'), 1)
 })
 
-t('[RECONCILE-1] a pair reconciles at most once per hour, despite new statements', () => {
+t('[RECONCILE-1] two sites reconcile at most once per hour, despite new statements', () => {
   const [world, home, host] = federation(2)
   pass(world, 60_000)
   assert.equal(counted(home!, 'reconciled'), 1)
@@ -75,7 +75,7 @@ t('[RECONCILE-1] a pair reconciles at most once per hour, despite new statements
   assert.equal([counted(home!, 'reconcile_offered'), counted(host!, 'reconciled')], [2, 2])
 })
 
-t('[RECONCILE-3] an offer without a response is repeated at increasing intervals', () => {
+t('[RECONCILE-3] a proposal to reconcile is repeated at increasing intervals until agreed', () => {
   const [world, home, host] = federation(2)
   const deaf = (message: Message, from: Site): boolean =>
     from === host && message.kind === 'statements' && message.notes.length > 0
@@ -89,19 +89,22 @@ t('[RECONCILE-3] an offer without a response is repeated at increasing intervals
   assert.ok(counted(home!, 'reconciled') >= 1)
 })
 
-t('[RECONCILE-2] a site does not agree to accounts that differ from its own', () => {
-  const [world, home, host] = federation(2)
-  oneJob(world, home!, host!)
-  const key = `${host!.name}>${home!.name}`
-  const books = host!.tables.get('ledgerAccounts')!.get(key) as { posted: bigint }
-  host!.tables.get('ledgerAccounts')!.set(key, { ...books, posted: books.posted + 1n })
-  pass(world, 600_000)
-  assert.equal([counted(home!, 'reconciled'), counted(host!, 'reconciled')], [0, 0])
-  assert.ok(counted(host!, 'reconcile_differs') >= 1)
-  assert.equal([holds(home!), holds(host!)], [1, 1])
-})
+t(
+  "[RECONCILE-2] a site does not agree to reconcile if the peer's balances differ from its own",
+  () => {
+    const [world, home, host] = federation(2)
+    oneJob(world, home!, host!)
+    const key = `${host!.name}>${home!.name}`
+    const books = host!.tables.get('ledgerAccounts')!.get(key) as { posted: bigint }
+    host!.tables.get('ledgerAccounts')!.set(key, { ...books, posted: books.posted + 1n })
+    pass(world, 600_000)
+    assert.equal([counted(home!, 'reconciled'), counted(host!, 'reconciled')], [0, 0])
+    assert.ok(counted(host!, 'reconcile_differs') >= 1)
+    assert.equal([holds(home!), holds(host!)], [1, 1])
+  },
+)
 
-t('[RECONCILE-4] a hold without a tranche is released', () => {
+t('[RECONCILE-4] a host releases a credit hold whose tranche no longer exists', () => {
   const [world, home, host] = federation(2)
   dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))

@@ -48,7 +48,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('restored sites')
+const t = suite('sites restored from a backup')
 
 interface Backup {
   readonly tables: Tables
@@ -161,25 +161,28 @@ function work(world: World, home: Site, host: Site, nonce: string): void {
   }
 }
 
-t('[RECOVER-1] a site is quarantined when a peer presents a statement that it has lost', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const old = backup(a)
-  grant(world, a, b, 11n)
-  carry(world)
-  restore(a, old)
-  restart(world, a)
-  grant(world, a, b, 12n)
-  assert.equal(directionOf(view(a), a.name, b.name).n, directionOf(view(b), a.name, b.name).n - 1)
-  meet(world, a, b)
-  assert.match(
-    view(a).get('quarantine', 'own')?.detail ?? '',
-    /signed by this site, but the local ledger ends/,
-  )
-  grant(world, a, b, 12n)
-  pass(world, 60_000)
-  assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
-  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
-})
+t(
+  '[RECOVER-1] a site quarantines itself when a peer presents a statement lost in the restore',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const old = backup(a)
+    grant(world, a, b, 11n)
+    carry(world)
+    restore(a, old)
+    restart(world, a)
+    grant(world, a, b, 12n)
+    assert.equal(directionOf(view(a), a.name, b.name).n, directionOf(view(b), a.name, b.name).n - 1)
+    meet(world, a, b)
+    assert.match(
+      view(a).get('quarantine', 'own')?.detail ?? '',
+      /signed by this site, but the local ledger ends/,
+    )
+    grant(world, a, b, 12n)
+    pass(world, 60_000)
+    assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
+    assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
+  },
+)
 
 /** Raises the site's price per task. */
 function raisePrices(site: Site): void {
@@ -189,7 +192,7 @@ function raisePrices(site: Site): void {
 
 const postedBy = (site: Site): string => view(site).get('ownTariff', 'own') ?? ''
 
-t('[DELIVER-8] a site that has just started delays its new prices and its heads', () => {
+t('[DELIVER-8] a restarted site delays publishing new prices and its ledger checkpoint', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const [before, said] = [postedBy(a), directionOf(view(a), a.name, '*').n]
   raisePrices(a)
@@ -206,7 +209,7 @@ t('[DELIVER-8] a site that has just started delays its new prices and its heads'
   assert.equal(directionOf(view(a), a.name, '*').n, said + 1)
 })
 
-t('[DELIVER-8] a site whose peers are all unreachable continues after a minute', () => {
+t('[DELIVER-8] a restarted site that reaches no peer publishes its prices after a minute', () => {
   const [world, a] = federation(2) as [World, Site, Site]
   const before = postedBy(a)
   raisePrices(a)
@@ -217,34 +220,40 @@ t('[DELIVER-8] a site whose peers are all unreachable continues after a minute',
   assert.ok(postedBy(a) !== before)
 })
 
-t('[DELIVER-8] a peer that repeatedly retracts its counter cannot silence a site', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const before = postedBy(a)
-  raisePrices(a)
-  restart(world, a)
-  meet(world, a, b)
-  const { e, n } = directionOf(view(a), a.name, b.name)
-  for (let turn = 0; turn < 4; turn++) {
-    for (const have of [n + 5, n]) {
-      tell(world, b, a, { kind: 'statements', notes: [], have, have_e: e, heard: 1 })
-      pass(world, 3_000)
+t(
+  '[DELIVER-8] a peer that keeps changing its acknowledged sequence number cannot block new prices',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const before = postedBy(a)
+    raisePrices(a)
+    restart(world, a)
+    meet(world, a, b)
+    const { e, n } = directionOf(view(a), a.name, b.name)
+    for (let turn = 0; turn < 4; turn++) {
+      for (const have of [n + 5, n]) {
+        tell(world, b, a, { kind: 'statements', notes: [], have, have_e: e, heard: 1 })
+        pass(world, 3_000)
+      }
     }
-  }
-  assert.ok(postedBy(a) !== before)
-})
+    assert.ok(postedBy(a) !== before)
+  },
+)
 
-t('[RECOVER-1] an unproven claim to have later statements is only reported', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const have = directionOf(view(a), a.name, b.name).n + 5
-  tell(world, b, a, { kind: 'statements', notes: [], have, have_e: 1, heard: 1 })
-  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /it claims to have/)
-  carry(world)
-  pass(world, 10_000)
-  assert.equal(view(a).get('quarantine', 'own'), undefined)
-  grant(world, a, b, 13n)
-  carry(world)
-  assert.equal(creditLimit(view(b), a.name, b.name), microcredits(13n))
-})
+t(
+  "[RECOVER-1] a peer's unproven claim to have newer statements is reported, without quarantine",
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const have = directionOf(view(a), a.name, b.name).n + 5
+    tell(world, b, a, { kind: 'statements', notes: [], have, have_e: 1, heard: 1 })
+    assert.match(view(a).get('troubles', b.name)?.detail ?? '', /it claims to have/)
+    carry(world)
+    pass(world, 10_000)
+    assert.equal(view(a).get('quarantine', 'own'), undefined)
+    grant(world, a, b, 13n)
+    carry(world)
+    assert.equal(creditLimit(view(b), a.name, b.name), microcredits(13n))
+  },
+)
 
 t('[RECOVER-2] [RECOVER-3] a restored host recovers its accounts, and is paid again', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
@@ -431,20 +440,23 @@ t('[PEER-3] after a key rotation, statements signed with the old key are rejecte
   mirrored(a, b)
 })
 
-t('[CHARTER-1] [RECOVER-1] a non-neighbor presents a policy that a restored site has lost', () => {
-  const sparse = Array.from({ length: 5 }, () => ({ linkedToAll: 1 }))
-  const [world, founder, , distant] = federation(5, sparse) as [World, Site, Site, Site]
-  pass(world, untilHeardMs)
-  const old = backup(founder)
-  const policy = { witnesses: [distant.name], quorum: 1, authorities: [founder.name] }
-  dispatch(world, founder, { kind: 'policyRequested', request: 'p', policy })
-  carry(world)
-  restart(world, founder)
-  meet(world, founder, distant)
-  assert.equal(view(founder).get('quarantine', 'own'), undefined)
+t(
+  '[CHARTER-1] [RECOVER-1] a site quarantines itself when a non-neighbor presents a policy it lost',
+  () => {
+    const sparse = Array.from({ length: 5 }, () => ({ linkedToAll: 1 }))
+    const [world, founder, , distant] = federation(5, sparse) as [World, Site, Site, Site]
+    pass(world, untilHeardMs)
+    const old = backup(founder)
+    const policy = { witnesses: [distant.name], quorum: 1, authorities: [founder.name] }
+    dispatch(world, founder, { kind: 'policyRequested', request: 'p', policy })
+    carry(world)
+    restart(world, founder)
+    meet(world, founder, distant)
+    assert.equal(view(founder).get('quarantine', 'own'), undefined)
 
-  restore(founder, old)
-  restart(world, founder)
-  meet(world, founder, distant)
-  assert.match(view(founder).get('quarantine', 'own')?.detail ?? '', /it presented a policy/)
-})
+    restore(founder, old)
+    restart(world, founder)
+    meet(world, founder, distant)
+    assert.match(view(founder).get('quarantine', 'own')?.detail ?? '', /it presented a policy/)
+  },
+)

@@ -23,7 +23,7 @@ import {
 } from '../pair.ts'
 import { bidFor, openResponseTo } from './calls.ts'
 
-const t = suite('pool accounts')
+const t = suite('pool of Unix accounts for jobs')
 const dayMs = 86_400_000
 
 function withPool(size: number, more: Partial<AccountRules> = {}): [World, Site, Site] {
@@ -72,14 +72,17 @@ function call(world: World, sites: [Site, Site], user: string, daysAhead?: numbe
   return response.kind === 'bid' ? 'bid' : response.detail
 }
 
-t('[ACCOUNT-3] an account stays with its user, and the least recently used one is next', () => {
-  const [world, home, host] = withPool(3, { reserved: 0 })
-  const users = ['ada', 'bob', 'ada', 'cy', 'dan', 'ada', 'bob']
-  const accounts = users.map((user) => run(world, home, host, user))
-  assert.equal(accounts, ['g1', 'g2', 'g1', 'g3', 'g2', 'g1', 'g3'])
-})
+t(
+  '[ACCOUNT-3] a user keeps the same account, and a new user takes the least recently used one',
+  () => {
+    const [world, home, host] = withPool(3, { reserved: 0 })
+    const users = ['ada', 'bob', 'ada', 'cy', 'dan', 'ada', 'bob']
+    const accounts = users.map((user) => run(world, home, host, user))
+    assert.equal(accounts, ['g1', 'g2', 'g1', 'g3', 'g2', 'g1', 'g3'])
+  },
+)
 
-t('[ACCOUNT-3] a lost bid displaces no holder', () => {
+t('[ACCOUNT-3] a bid that is not awarded does not reassign an account', () => {
   const [world, home, host] = withPool(1)
   run(world, home, host, 'ada')
   const before = view(host).get('poolAccounts', 'g1')
@@ -95,19 +98,22 @@ t('[ACCOUNT-3] an account is not reassigned before reassign_after', () => {
   assert.equal(run(world, home, host, 'bob'), 'g1')
 })
 
-t('[ACCOUNT-4] guests leave accounts for local users, even for idle ones', () => {
-  const [world, home, host] = withPool(4)
-  assert.equal(run(world, host, host, 'local'), 'g1')
-  const guests = ['a', 'b', 'c', 'd'].map((user) => run(world, home, host, user))
-  assert.equal(guests, ['g2', 'g3', 'g4', 'g2'])
-  assert.equal(
-    ['a', 'b', 'c', 'd', 'a'].map((user) => call(world, [home, host], user)),
-    ['bid', 'bid', 'bid', 'all pool accounts for guests and bookings are in use (3)', 'bid'],
-  )
-  assert.equal(start(world, host, host, 'other'), 'g1')
-})
+t(
+  '[ACCOUNT-4] remote users cannot take the accounts reserved for local users, even idle ones',
+  () => {
+    const [world, home, host] = withPool(4)
+    assert.equal(run(world, host, host, 'local'), 'g1')
+    const guests = ['a', 'b', 'c', 'd'].map((user) => run(world, home, host, user))
+    assert.equal(guests, ['g2', 'g3', 'g4', 'g2'])
+    assert.equal(
+      ['a', 'b', 'c', 'd', 'a'].map((user) => call(world, [home, host], user)),
+      ['bid', 'bid', 'bid', 'all pool accounts for guests and bookings are in use (3)', 'bid'],
+    )
+    assert.equal(start(world, host, host, 'other'), 'g1')
+  },
+)
 
-t('[ACCOUNT-4] bookings for later days occupy at most half of the pool', () => {
+t('[ACCOUNT-4] rentals booked for later days occupy at most half of the pool', () => {
   const [world, home, host] = withPool(4)
   const full = 'all pool accounts for bookings are in use (2)'
   assert.equal(
@@ -121,24 +127,33 @@ t('[ACCOUNT-4] bookings for later days occupy at most half of the pool', () => {
   assert.equal(start(world, host, host, 'local'), 'g4')
 })
 
-t('[ACCOUNT-5] a reassigned account is unclean until its own cleanup is reported', () => {
-  const [world, home, host] = withPool(1)
-  run(world, home, host, 'ada')
-  const first = view(host).get('poolAccounts', 'g1')!
-  start(world, home, host, 'bob')
-  const { assignedEpochMs } = first
-  dispatch(world, host, { kind: 'accountCleaned', account: 'g1', assignedEpochMs })
-  restart(world, host)
-  const second = view(host).get('poolAccounts', 'g1')!
-  assert.equal([second.holder.user, second.previous, second.isClean], ['bob', first.holder, false])
-})
+t(
+  '[ACCOUNT-5] a reassigned account is not marked clean by a report from a previous assignment',
+  () => {
+    const [world, home, host] = withPool(1)
+    run(world, home, host, 'ada')
+    const first = view(host).get('poolAccounts', 'g1')!
+    start(world, home, host, 'bob')
+    const { assignedEpochMs } = first
+    dispatch(world, host, { kind: 'accountCleaned', account: 'g1', assignedEpochMs })
+    restart(world, host)
+    const second = view(host).get('poolAccounts', 'g1')!
+    assert.equal(
+      [second.holder.user, second.previous, second.isClean],
+      ['bob', first.holder, false],
+    )
+  },
+)
 
-t('[ACCOUNT-5] an upgrade adopts an account that is in use, without a cleanup', () => {
-  const [world, home, host] = withPool(2)
-  start(world, home, host, 'ada')
-  // Released versions have no such table.
-  host.tables.delete('poolAccounts')
-  restart(world, host)
-  const { holder, isClean, assignedEpochMs } = view(host).get('poolAccounts', 'g1')!
-  assert.equal([holder, isClean, assignedEpochMs], [{ home: home.name, user: 'ada' }, true, 0])
-})
+t(
+  '[ACCOUNT-5] after a gridnode upgrade, an account in use keeps its user and needs no cleanup',
+  () => {
+    const [world, home, host] = withPool(2)
+    start(world, home, host, 'ada')
+    // Released versions have no such table.
+    host.tables.delete('poolAccounts')
+    restart(world, host)
+    const { holder, isClean, assignedEpochMs } = view(host).get('poolAccounts', 'g1')!
+    assert.equal([holder, isClean, assignedEpochMs], [{ home: home.name, user: 'ada' }, true, 0])
+  },
+)

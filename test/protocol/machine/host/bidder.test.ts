@@ -28,7 +28,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('bidder')
+const t = suite('external pricing program')
 
 type Fails = Self['market']['bidderFails']
 
@@ -78,7 +78,7 @@ function heard(home: Site, host: Site) {
   return first
 }
 
-t("[BIDDER-1] the program's factor applies to the bid and to the contract", () => {
+t("[BIDDER-1] the program's price factor applies to the bid and to the contract", () => {
   const [made, home, host] = world('refuse', 3)
   const [{ about }] = askedOfCalls(host) as [ReturnType<typeof asked>[0]]
   assert.equal(about, {
@@ -195,7 +195,7 @@ t('[BIDDER-1] the program receives the load of the queue in which the tasks woul
   )
 })
 
-t('[BIDDER-1] a response that names an unknown row counts as a failure', () => {
+t('[BIDDER-1] a response that names an unknown price row is treated as a program failure', () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price', row: 'friends' })
   assert.equal(
@@ -204,7 +204,7 @@ t('[BIDDER-1] a response that names an unknown row counts as a failure', () => {
   )
 })
 
-t('[BIDDER-1] the load sets the factor if the program gives none', () => {
+t("[BIDDER-1] the site's load determines the price factor if the program returns none", () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price' })
   assert.equal(
@@ -256,7 +256,7 @@ for (const fails of ['refuse', 'posted'] as const) {
   )
 }
 
-t('[BIDDER-3] the rules are checked again after the program responds', () => {
+t('[BIDDER-3] the host checks again that it can bid after the program responds', () => {
   const [made, , host] = world('posted')
   dispatch(made, host, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   answer(made, host, { kind: 'price', factorPermille: 1_500 })
@@ -267,17 +267,20 @@ t('[BIDDER-3] the rules are checked again after the program responds', () => {
   assert.equal([...view(host).entries('openBids')], [])
 })
 
-t("[BIDDER-3] the program is not consulted on refused calls, or on the site's own jobs", () => {
-  const [made, home, host] = federation(2)
-  const market = { ...host!.self.market, bidderFails: 'refuse' } as const
-  for (const site of [home!, host!]) site.self = { ...site.self, market }
-  const plain = { inputs: '', inputs_bytes: 0 }
-  submitJob(made, home!, jobWith({ ...plain, place: 'remote', cores: 64 }))
-  submitJob(made, home!, jobWith({ ...plain, place: 'home', cores: 1 }))
-  assert.equal([...askedOfCalls(home!), ...askedOfCalls(host!)], [])
-})
+t(
+  '[BIDDER-3] the program is not consulted on jobs that the host refuses, or on its own jobs',
+  () => {
+    const [made, home, host] = federation(2)
+    const market = { ...host!.self.market, bidderFails: 'refuse' } as const
+    for (const site of [home!, host!]) site.self = { ...site.self, market }
+    const plain = { inputs: '', inputs_bytes: 0 }
+    submitJob(made, home!, jobWith({ ...plain, place: 'remote', cores: 64 }))
+    submitJob(made, home!, jobWith({ ...plain, place: 'home', cores: 1 }))
+    assert.equal([...askedOfCalls(home!), ...askedOfCalls(host!)], [])
+  },
+)
 
-t('[BIDDER-4] a repeated call causes one request to the program, and gets one response', () => {
+t('[BIDDER-4] a repeated call for bids causes one request to the program, and one bid', () => {
   const [made, home, host] = federation(2)
   host!.self = { ...host!.self, market: { ...host!.self.market, bidderFails: 'refuse' } }
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
@@ -293,7 +296,7 @@ t('[BIDDER-4] a repeated call causes one request to the program, and gets one re
   )
 })
 
-t("[BIDDER-5] the program's factor for an unspecified home is published and refreshed", () => {
+t("[BIDDER-5] the program's general price factor is published in the offer and refreshed", () => {
   const [made, , host] = federation(2)
   const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
   const market = { ...host!.self.market, bidderFails: 'refuse' } as const
@@ -329,7 +332,7 @@ t('a response to a request from before a crash is ignored', () => {
   assert.equal(view(host).get('timers', `bidder/${question}`), undefined)
 })
 
-t('the last thousand calls are kept, and the oldest is evicted first', () => {
+t('the bid history retains the last thousand calls for bids, and evicts the oldest first', () => {
   const [made, home, host] = federation(2)
   const open = { by: 'load', outcome: { kind: 'open' } } as const
   const refused = { by: 'rules', outcome: { kind: 'refused', reason: 'busy', detail: '' } } as const

@@ -37,7 +37,7 @@ t("[NEED-8] a job is not placed if it needs one queue's cores and another queue'
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t('[BUY-1] a site without a scheduler does not respond to a call', () => {
+t('[BUY-1] a site without a scheduler does not respond to a call for bids', () => {
   const [world, home, host] = federation(2)
   assert.equal(responseTo(world, [home!, host!], {})?.kind, 'bid')
   host!.self = { ...host!.self, scheduler: 'none' }
@@ -46,24 +46,27 @@ t('[BUY-1] a site without a scheduler does not respond to a call', () => {
 
 const remoteJob = { place: 'remote', inputs: '', inputs_bytes: 0 } as const
 
-t('[BID-14] a home that has its share of the contracts is refused, and others are not', () => {
-  const [world, home, host, other] = federation(3)
-  const fill = (count: number): void => {
-    const value = { home: home!.name, open: false, outstanding: 0, running: 0 }
-    const keys = Array.from({ length: count }, (_, at) => String(at))
-    commit(
-      host!,
-      keys.map((key) => ({ table: 'hostContracts', key, value })),
-    )
-  }
-  fill(limits.contractsOpenPerHost / 2 - 1)
-  assert.equal(responseTo(world, [home!, host!], {})?.kind, 'bid')
-  fill(limits.contractsOpenPerHost / 2)
-  assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* has 10000 of the 10000 /)
-  assert.equal(responseTo(world, [other!, host!], {})?.kind, 'bid')
-})
+t(
+  "[BID-14] a home that has reached its share of the host's contracts is refused, but not others",
+  () => {
+    const [world, home, host, other] = federation(3)
+    const fill = (count: number): void => {
+      const value = { home: home!.name, open: false, outstanding: 0, running: 0 }
+      const keys = Array.from({ length: count }, (_, at) => String(at))
+      commit(
+        host!,
+        keys.map((key) => ({ table: 'hostContracts', key, value })),
+      )
+    }
+    fill(limits.contractsOpenPerHost / 2 - 1)
+    assert.equal(responseTo(world, [home!, host!], {})?.kind, 'bid')
+    fill(limits.contractsOpenPerHost / 2)
+    assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* has 10000 of the 10000 /)
+    assert.equal(responseTo(world, [other!, host!], {})?.kind, 'bid')
+  },
+)
 
-t('a host retains no job, job size or watched claim after it has been paid', () => {
+t('a host deletes its copy of a job and its payment tracking once it has been paid', () => {
   const [world, home, host] = federation(2)
   home!.self = { ...home!.self, market: { ...home!.self.market, autoPermille: 500 } }
   const tables = ['hostJobs', 'hostJobCharacters', 'clauseWatch'] as const

@@ -25,7 +25,7 @@ import {
 } from '../pair.ts'
 import { bidFor } from './calls.ts'
 
-const t = suite('guest capacity')
+const t = suite('hours and cores for guest jobs')
 
 /** It is 15:06:40 on a Sunday. */
 function two(hours: string, cores: number): [World, Site, Site] {
@@ -51,7 +51,7 @@ const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
     ...change,
   })
 
-t('[GUEST-1] a call is refused if its walltime extends beyond the guest hours', () => {
+t('[GUEST-1] a host refuses to bid on a job whose walltime extends beyond the guest hours', () => {
   const [world, home, host] = two('sun 15:00-18:00', 0)
   const ask = (walltime: number): string => {
     const answer = bidFor(world, [home, host], { walltime_seconds: walltime })
@@ -74,102 +74,108 @@ function submitted(world: World, host: Site): TrancheId {
   return id
 }
 
-t('[GUEST-2] tasks that have waited too long are dequeued, and running ones continue', () => {
-  const [world, home, host] = two('sun 15:00-18:00', 0)
-  submitJob(world, home, work({ tasks: '1-3', array: 1, walltime_seconds: 3_600 }))
-  pass(world, 2_000)
-  const tranche = submitted(world, host)
-  const observe = (task: number, status: object): void => {
-    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] } as never)
-    carry(world)
-  }
-  observe(1, { kind: 'running', startedEpochMs: world.nowMs })
-  const cancelled = (): unknown[] =>
-    host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
-  // The latest start is one minute before 17:00.
-  pass(world, 6_700_000)
-  assert.equal(cancelled(), [])
-  pass(world, 60_000)
-  assert.equal(cancelled()[0], [[2, 3]])
-  const { nowMs } = world
-  for (const task of [2, 3]) {
-    observe(task, {
-      kind: 'ended',
-      how: 'cancelled',
-      exitCode: -1,
-      startedEpochMs: nowMs,
-      endedEpochMs: nowMs,
-    })
-  }
-  const [first, ...rest] = [...view(host).entries('hostTasks')].map(([, task]) => task)
-  assert.equal([first?.state, ...rest.map(({ how }) => how)], ['running', 'stopped', 'stopped'])
-  assert.match(rest[0]!.detail, /^not started at site-b\.example: guest hours end at 18:00: 5\d/)
-  const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
-  assert.equal(
-    [job?.state.kind, job?.waiting],
-    ['open', [[2, 3]]],
-    'the tasks await placement again',
-  )
-})
-
-t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks run', () => {
-  const [world, home, host] = two('', 3)
-  const random = seededRandom(1, 'guests')
-  for (let job = 0; job < 6; job++) {
-    const tasks = random.between(2, 12)
-    submitJob(world, home, work({ tasks: `1-${tasks}`, array: 1, cores: random.between(1, 2) }))
-  }
-  interface Running {
-    cores: number
-    tranche: TrancheId
-    task: number
-    ends: number
-  }
-  const running = new Map<string, Running>()
-  let most = 0
-  for (let second = 0; second < 4_000 && openJobs(home) > 0; second += 10) {
-    for (const { id, phase, tasks, contract, isStaged } of hostTranches(host)) {
-      if (phase === 'staging' && !isStaged) {
-        dispatch(world, host, { kind: 'trancheStaged', tranche: id })
-      }
-      if (view(host).get('hostTranches', id)?.phase !== 'submitting') continue
-      dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
-      const { cores } = view(host).get('hostContracts', contract)!
-      most = Math.max(
-        most,
-        [...running.values()].reduce((sum, one) => sum + one.cores, cores),
-      )
-      for (const task of rangesValues(tasks)) {
-        const ends = world.nowMs + random.between(1, 60) * 1_000
-        running.set(`${id}/${task}`, { cores, tranche: id, task, ends })
-      }
+t(
+  '[GUEST-2] queued tasks that can no longer finish in guest hours are returned, not running ones',
+  () => {
+    const [world, home, host] = two('sun 15:00-18:00', 0)
+    submitJob(world, home, work({ tasks: '1-3', array: 1, walltime_seconds: 3_600 }))
+    pass(world, 2_000)
+    const tranche = submitted(world, host)
+    const observe = (task: number, status: object): void => {
+      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] } as never)
+      carry(world)
     }
-    for (const [key, { tranche, task, ends }] of running) {
-      if (ends > world.nowMs) continue
-      running.delete(key)
-      const status = {
+    observe(1, { kind: 'running', startedEpochMs: world.nowMs })
+    const cancelled = (): unknown[] =>
+      host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
+    // The latest start is one minute before 17:00.
+    pass(world, 6_700_000)
+    assert.equal(cancelled(), [])
+    pass(world, 60_000)
+    assert.equal(cancelled()[0], [[2, 3]])
+    const { nowMs } = world
+    for (const task of [2, 3]) {
+      observe(task, {
         kind: 'ended',
-        how: 'exited',
-        exitCode: 0,
-        startedEpochMs: ends - 1_000,
-        endedEpochMs: ends,
-      } as const
-      dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
-      dispatch(world, host, {
-        kind: 'taskCollected',
-        tranche,
-        task,
-        tree: 'ab'.repeat(32) as never,
-        treeBytes: 1,
-        missing: [],
+        how: 'cancelled',
+        exitCode: -1,
+        startedEpochMs: nowMs,
+        endedEpochMs: nowMs,
       })
     }
-    carry(world)
-    takeAll(world, home)
-    pass(world, 10_000)
-  }
-  assert.equal([openJobs(home), most], [0, 3])
-})
+    const [first, ...rest] = [...view(host).entries('hostTasks')].map(([, task]) => task)
+    assert.equal([first?.state, ...rest.map(({ how }) => how)], ['running', 'stopped', 'stopped'])
+    assert.match(rest[0]!.detail, /^not started at site-b\.example: guest hours end at 18:00: 5\d/)
+    const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
+    assert.equal(
+      [job?.state.kind, job?.waiting],
+      ['open', [[2, 3]]],
+      'the tasks await placement again',
+    )
+  },
+)
+
+t(
+  '[GUEST-3] a tranche is submitted only when one task fits the guest core limit, and all tasks run',
+  () => {
+    const [world, home, host] = two('', 3)
+    const random = seededRandom(1, 'guests')
+    for (let job = 0; job < 6; job++) {
+      const tasks = random.between(2, 12)
+      submitJob(world, home, work({ tasks: `1-${tasks}`, array: 1, cores: random.between(1, 2) }))
+    }
+    interface Running {
+      cores: number
+      tranche: TrancheId
+      task: number
+      ends: number
+    }
+    const running = new Map<string, Running>()
+    let most = 0
+    for (let second = 0; second < 4_000 && openJobs(home) > 0; second += 10) {
+      for (const { id, phase, tasks, contract, isStaged } of hostTranches(host)) {
+        if (phase === 'staging' && !isStaged) {
+          dispatch(world, host, { kind: 'trancheStaged', tranche: id })
+        }
+        if (view(host).get('hostTranches', id)?.phase !== 'submitting') continue
+        dispatch(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
+        const { cores } = view(host).get('hostContracts', contract)!
+        most = Math.max(
+          most,
+          [...running.values()].reduce((sum, one) => sum + one.cores, cores),
+        )
+        for (const task of rangesValues(tasks)) {
+          const ends = world.nowMs + random.between(1, 60) * 1_000
+          running.set(`${id}/${task}`, { cores, tranche: id, task, ends })
+        }
+      }
+      for (const [key, { tranche, task, ends }] of running) {
+        if (ends > world.nowMs) continue
+        running.delete(key)
+        const status = {
+          kind: 'ended',
+          how: 'exited',
+          exitCode: 0,
+          startedEpochMs: ends - 1_000,
+          endedEpochMs: ends,
+        } as const
+        dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+        dispatch(world, host, {
+          kind: 'taskCollected',
+          tranche,
+          task,
+          tree: 'ab'.repeat(32) as never,
+          treeBytes: 1,
+          missing: [],
+        })
+      }
+      carry(world)
+      takeAll(world, home)
+      pass(world, 10_000)
+    }
+    assert.equal([openJobs(home), most], [0, 3])
+  },
+)
 
 /** Submits these jobs one after the other to a host with four cores for guests, and stages them. */
 function staged(...jobs: Parameters<typeof work>[0][]): [World, Site, () => string[]] {
@@ -188,7 +194,7 @@ t('[GUEST-3] a tranche with more tasks than free cores does not wait for a long 
   assert.equal(phases(), ['1 submitting', '4 submitting'])
 })
 
-t('[GUEST-3] a large task is overtaken only while older tranches keep it waiting', () => {
+t('[GUEST-3] small tasks overtake a large one only while older tranches keep it waiting', () => {
   const [world, host, phases] = staged({}, { cores: 4 }, {})
   assert.equal(phases(), ['1 submitting', '1 staging', '1 submitting'])
   const [first] = hostTranches(host).toSorted((a, b) => a.takenEpochMs - b.takenEpochMs)

@@ -17,7 +17,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('guests')
+const t = suite('administration of guest jobs')
 
 const words = 'cancelled by the administrator of site-b.example: new disks'
 
@@ -70,7 +70,7 @@ t("a guest job is listed with its owner, its cores and the scheduler's job id", 
   assert.refused(guestNamed(host.tables, host.name, '471'), 'not_found')
 })
 
-t('[RUN-11] running tasks are stopped, and the home receives the reason', () => {
+t('[RUN-11] ending a guest job stops its running tasks, and sends the reason to the home', () => {
   const [world, home, host] = withJob(true)
   const { id } = hostTranches(host)[0]!
   endAll(world, host)
@@ -88,24 +88,27 @@ t('[RUN-11] running tasks are stopped, and the home receives the reason', () => 
   assert.equal(job?.refusedBy, [{ site: host.name, epochMs: nowMs, words }])
 })
 
-t('[RUN-6] a task ended directly in the scheduler is placed again, and shows the reason', () => {
-  const [world, home, host] = withJob(true)
-  const { nowMs } = world
-  observe(world, host, hostTranches(host)[0]!.id, {
-    kind: 'ended',
-    how: 'stopped',
-    exitCode: 143,
-    startedEpochMs: nowMs - 5_000,
-    endedEpochMs: nowMs,
-    words: 'a user at the site cancelled it in the scheduler',
-  })
-  const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
-  assert.equal([job?.state.kind, job?.cancelled], ['open', 0])
-  const [task] = [...view(home).entries('homeTasks')].map(([, one]) => one)
-  assert.equal(task?.detail, `${host.name}: a user at the site cancelled it in the scheduler`)
-})
+t(
+  "[RUN-6] a task cancelled directly in the host's scheduler is placed again, with the reason",
+  () => {
+    const [world, home, host] = withJob(true)
+    const { nowMs } = world
+    observe(world, host, hostTranches(host)[0]!.id, {
+      kind: 'ended',
+      how: 'stopped',
+      exitCode: 143,
+      startedEpochMs: nowMs - 5_000,
+      endedEpochMs: nowMs,
+      words: 'a user at the site cancelled it in the scheduler',
+    })
+    const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
+    assert.equal([job?.state.kind, job?.cancelled], ['open', 0])
+    const [task] = [...view(home).entries('homeTasks')].map(([, one]) => one)
+    assert.equal(task?.detail, `${host.name}: a user at the site cancelled it in the scheduler`)
+  },
+)
 
-t('[RUN-11] waiting tasks are returned, and the host starts none of the job for a day', () => {
+t('[RUN-11] ending a guest job returns its waiting tasks, and bars the job for a day', () => {
   const [world, home, host] = withJob(false)
   endAll(world, host)
   pass(world, 300_000)

@@ -28,7 +28,7 @@ import {
 } from '../pair.ts'
 import { bidFor } from './calls.ts'
 
-const t = suite('prices by the hour')
+const t = suite('time-of-day prices')
 const plain = selfOf({} as never, '' as never)
 const hourMs = 3_600_000
 const sunday = (hour: number, minute = 0): number => Date.UTC(2025, 5, 15, hour, minute)
@@ -60,7 +60,7 @@ function released({ offset_minutes, rows }: PriceList): PriceList {
   return { offset_minutes, rows: rows.map(({ whole_walltime: _, ...row }) => row) }
 }
 
-t('[PRICE-7] only a task that ends within the hours is bid at their price', () => {
+t('[PRICE-7] a time-of-day price applies only to a task that would end within its hours', () => {
   const [world, home, host] = two()
   const rate = (walltime_seconds: number): bigint | undefined => {
     const answer = bidFor(world, [home, host], { walltime_seconds })
@@ -71,38 +71,44 @@ t('[PRICE-7] only a task that ends within the hours is bid at their price', () =
   assert.equal([rate(6_000), rate(10_000)], [1_000_000n, 3_600_000n])
 })
 
-t('[PRICE-7] homes find the same row in the offer, for now and for later', () => {
-  const [world, home, host] = two({ rows: [{ ...cheap, walltime_seconds_max: 9_000 }] })
-  pass(world, hourMs)
-  const list = pricesOf(offerAt(home, host))
-  const tomorrow = sunday(15) + 24 * hourMs
-  assert.equal(rowFor(list, taskOf(8_000), world.nowMs).name, 'default')
-  assert.equal(priceEnds(list, taskOf(8_000), world.nowMs), tomorrow)
-  assert.equal(rowFor(list, taskOf(8_000), tomorrow).name, 'cheap')
-  assert.equal(rowFor(list, taskOf(9_001), tomorrow).name, 'default')
-  assert.equal(priceEnds(list, taskOf(3_600), world.nowMs), sunday(16, 59))
-  const [shown] = pricesResponse(home.tables, home.name, host.name, world.nowMs)!.rows
-  assert.equal([shown?.wholeWalltime, shown?.walltimeSecondsMax], [true, 9_000])
-})
+t(
+  '[PRICE-7] a home derives the applicable price from the offer, for now and for a later start',
+  () => {
+    const [world, home, host] = two({ rows: [{ ...cheap, walltime_seconds_max: 9_000 }] })
+    pass(world, hourMs)
+    const list = pricesOf(offerAt(home, host))
+    const tomorrow = sunday(15) + 24 * hourMs
+    assert.equal(rowFor(list, taskOf(8_000), world.nowMs).name, 'default')
+    assert.equal(priceEnds(list, taskOf(8_000), world.nowMs), tomorrow)
+    assert.equal(rowFor(list, taskOf(8_000), tomorrow).name, 'cheap')
+    assert.equal(rowFor(list, taskOf(9_001), tomorrow).name, 'default')
+    assert.equal(priceEnds(list, taskOf(3_600), world.nowMs), sunday(16, 59))
+    const [shown] = pricesResponse(home.tables, home.name, host.name, world.nowMs)!.rows
+    assert.equal([shown?.wholeWalltime, shown?.walltimeSecondsMax], [true, 9_000])
+  },
+)
 
-t('[PRICE-7] a default budget ignores a row whose hours are too short for the task', () => {
+t('[PRICE-7] a default budget ignores a price whose time window is too short for the task', () => {
   const [, home, host] = two()
   const names = (seconds: number): string[] =>
     rowsAtAnyTime(pricesOf(offerAt(home, host)), taskOf(seconds)).map(({ name }) => name)
   assert.equal([names(10_000), names(11_000)], [['cheap', 'default'], ['default']])
 })
 
-t('[PRICE-7] a released home reads the time that is left as the limit of the row', () => {
-  const [world, home, host] = two()
-  const limit = () => released(offerAt(home, host).prices!).rows[0]?.walltime_seconds_max
-  assert.equal(limit(), 10_200)
-  pass(world, sunday(17, 30) - world.nowMs)
-  assert.equal(limit(), 1_500)
-  pass(world, hourMs)
-  assert.equal(limit(), 10_500)
-})
+t(
+  "[PRICE-7] an older gridnode version sees a price's remaining hours as its walltime limit",
+  () => {
+    const [world, home, host] = two()
+    const limit = () => released(offerAt(home, host).prices!).rows[0]?.walltime_seconds_max
+    assert.equal(limit(), 10_200)
+    pass(world, sunday(17, 30) - world.nowMs)
+    assert.equal(limit(), 1_500)
+    pass(world, hourMs)
+    assert.equal(limit(), 10_500)
+  },
+)
 
-t('[PRICE-7] a task that waits until it cannot end within the hours is returned', () => {
+t("[PRICE-7] a queued task that can no longer end within its price's hours is returned", () => {
   const [world, home, host] = two()
   submitJob(
     world,
@@ -132,27 +138,30 @@ t('[PRICE-7] a task that waits until it cannot end within the hours is returned'
   assert.equal(cancelled(), [[[2, 2]]])
 })
 
-t('[PRICE-7] a task whose inputs arrive too late for the hours is not submitted', () => {
-  const [world, home, host] = two()
-  submitJob(
-    world,
-    home,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      budget: microcredits(10n ** 12n),
-      walltime_seconds: 10_200,
-    }),
-  )
-  pass(world, 180_000)
-  dispatch(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
-  assert.ok(host.effects.every(({ kind }) => kind !== 'submitTranche'))
-  assert.equal(
-    [...view(host).entries('hostTasks')].map(([, { how }]) => how),
-    ['stopped'],
-  )
-})
+t(
+  "[PRICE-7] a task whose inputs arrive too late to end within its price's hours is not submitted",
+  () => {
+    const [world, home, host] = two()
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        budget: microcredits(10n ** 12n),
+        walltime_seconds: 10_200,
+      }),
+    )
+    pass(world, 180_000)
+    dispatch(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
+    assert.ok(host.effects.every(({ kind }) => kind !== 'submitTranche'))
+    assert.equal(
+      [...view(host).entries('hostTasks')].map(([, { how }]) => how),
+      ['stopped'],
+    )
+  },
+)
 
 t('[PRICE-8] the offer has the current UTC offset and its next changes', () => {
   const offset_changes = [-10, 16, 5_000, 9_000].map((hour, at) => ({

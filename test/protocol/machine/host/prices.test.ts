@@ -160,18 +160,21 @@ t('[PRICE-4] an array that runs across a change of the config pays both prices',
   assert.equal(all['3600000'], before)
 })
 
-t('[PRICE-5, PRICE-6] the offer follows the hours, and a partner gets its own row', () => {
-  const partner = row({ name: 'partner', homes: ['site-a.example' as never] })
-  const [world, home, host] = two(partner, row({ name: 'late', hours: ['sun 15:10-23:00'] }))
-  const rate = (): bigint => view(home).get('offers', host.name)!.offer.rate_core_hour
-  assert.equal([home.name, rate()], [partner.homes![0], 3_600_000n])
-  // The budget covers one core-minute at the partner's price.
-  submitJob(world, home, work({ budget: microcredits(20_000n) }))
-  go(world, home, host, 2)
-  assert.equal(noteOf(home), '1 of 1 task done')
-  pass(world, 120_000)
-  assert.equal(rate(), 1_000_000n)
-})
+t(
+  '[PRICE-5, PRICE-6] the offered price changes by time of day, and a partner pays its own price',
+  () => {
+    const partner = row({ name: 'partner', homes: ['site-a.example' as never] })
+    const [world, home, host] = two(partner, row({ name: 'late', hours: ['sun 15:10-23:00'] }))
+    const rate = (): bigint => view(home).get('offers', host.name)!.offer.rate_core_hour
+    assert.equal([home.name, rate()], [partner.homes![0], 3_600_000n])
+    // The budget covers one core-minute at the partner's price.
+    submitJob(world, home, work({ budget: microcredits(20_000n) }))
+    go(world, home, host, 2)
+    assert.equal(noteOf(home), '1 of 1 task done')
+    pass(world, 120_000)
+    assert.equal(rate(), 1_000_000n)
+  },
+)
 
 t('a site with very many attributes omits its price list, so that its offer still fits', () => {
   const [world, home, host] = two()
@@ -214,7 +217,7 @@ t('[PRICE-2] each tariff is issued once, across restarts and config changes', ()
   assert.equal(said(host), [5n, 1_000_000n, 3_600_000n])
 })
 
-t('[PRICE-2, PRICE-3] GPU tariffs are issued when a call needs them', () => {
+t('[PRICE-2, PRICE-3] GPU tariffs are issued on demand, when a call for bids needs them', () => {
   const [world, home, host] = two(row({ cores_min: 2 }))
   const pair = [home, host] as const
   assert.equal(said(host), [1_000_000n, 3_600_000n])
@@ -242,58 +245,65 @@ function keep(site: Site, table: string, records: Readonly<Record<string, unknow
   tables.set(table, new Map([...(tables.get(table) ?? []), ...Object.entries(records)]))
 }
 
-t('[PRICE-1] a row with a queue applies to tasks that fit that queue, and they run there', () => {
-  const bigmem = row({ name: 'large', memory_mib_min: 4_096, core_hour: microcredits(5_000_000n) })
-  const [world, home, host] = two({ ...bigmem, queue: 'bigmem' } as PriceRow)
-  const large = { memory_mib: 16_384, cores: 4 }
-  const pair = [home, host] as const
-  assert.match(ask(world, pair, large, 0), /^memory: /, 'the queue has not been observed yet')
-  const queue = {
-    name: 'bigmem',
-    coresTotal: 8,
-    coresFree: 8,
-    memoryMibTotal: 65_536,
-    memoryMibFree: 65_536,
-    coresPerTaskMax: 8,
-    memoryMibPerTaskMax: 32_768,
-    walltimeSecondsMax: 7_200,
-    nodesTotal: 2,
-    gpusTotal: 0,
-    gpusFree: 0,
-  }
-  const observed = { ...small, memoryMibPerTaskMax: 8_192, coresPerTaskMax: 2 }
-  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
-  carry(world)
-  assert.equal(ask(world, pair, large, 0), '5000000')
-  assert.match(ask(world, pair, { ...large, memory_mib: 40_000 }, 0), /^cores: /)
-  assert.equal(ask(world, pair, { memory_mib: 4_096, walltime_seconds: 7_201 }, 0), '3600000')
-  assert.equal(bidFor(world, pair, { ...large, tasks: 9 }).kind, 'bid')
-  const told = (): unknown => view(home).get('offers', host.name)?.offer.largest
-  pass(world, 30_000)
-  assert.equal(told(), [
-    { cores: 2, memory_mib: 8_192, walltime_seconds: small.walltimeSecondsMax },
-    { cores: 8, memory_mib: 32_768, walltime_seconds: 7_200 },
-  ])
-  const longer = { ...queue, walltimeSecondsMax: small.walltimeSecondsMax }
-  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [longer] } })
-  pass(world, 30_000)
-  assert.equal(told(), undefined, 'one queue has the maximum of every resource')
-  dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
-  // The home finds the queue in the offer, and the submission to the scheduler names it.
-  pass(world, 30_000)
-  submitJob(world, home, work({ ...large, tasks: '1-3', array: 1 }))
-  pass(world, 3_000)
-  const contracts = [...view(host).entries('hostContracts')].map(([, one]) => one)
-  assert.equal(
-    contracts.map(({ queue: name, slots }) => [name, slots]),
-    [['bigmem', 2]],
-  )
-  assert.equal(
-    ask(world, pair, { tasks: 2 }, 0),
-    '3600000',
-    "the default queue's cores are all free",
-  )
-})
+t(
+  '[PRICE-1] a price row that names a queue applies to tasks that fit it, and they run there',
+  () => {
+    const bigmem = row({
+      name: 'large',
+      memory_mib_min: 4_096,
+      core_hour: microcredits(5_000_000n),
+    })
+    const [world, home, host] = two({ ...bigmem, queue: 'bigmem' } as PriceRow)
+    const large = { memory_mib: 16_384, cores: 4 }
+    const pair = [home, host] as const
+    assert.match(ask(world, pair, large, 0), /^memory: /, 'the queue has not been observed yet')
+    const queue = {
+      name: 'bigmem',
+      coresTotal: 8,
+      coresFree: 8,
+      memoryMibTotal: 65_536,
+      memoryMibFree: 65_536,
+      coresPerTaskMax: 8,
+      memoryMibPerTaskMax: 32_768,
+      walltimeSecondsMax: 7_200,
+      nodesTotal: 2,
+      gpusTotal: 0,
+      gpusFree: 0,
+    }
+    const observed = { ...small, memoryMibPerTaskMax: 8_192, coresPerTaskMax: 2 }
+    dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
+    carry(world)
+    assert.equal(ask(world, pair, large, 0), '5000000')
+    assert.match(ask(world, pair, { ...large, memory_mib: 40_000 }, 0), /^cores: /)
+    assert.equal(ask(world, pair, { memory_mib: 4_096, walltime_seconds: 7_201 }, 0), '3600000')
+    assert.equal(bidFor(world, pair, { ...large, tasks: 9 }).kind, 'bid')
+    const told = (): unknown => view(home).get('offers', host.name)?.offer.largest
+    pass(world, 30_000)
+    assert.equal(told(), [
+      { cores: 2, memory_mib: 8_192, walltime_seconds: small.walltimeSecondsMax },
+      { cores: 8, memory_mib: 32_768, walltime_seconds: 7_200 },
+    ])
+    const longer = { ...queue, walltimeSecondsMax: small.walltimeSecondsMax }
+    dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [longer] } })
+    pass(world, 30_000)
+    assert.equal(told(), undefined, 'one queue has the maximum of every resource')
+    dispatch(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
+    // The home finds the queue in the offer, and the submission to the scheduler names it.
+    pass(world, 30_000)
+    submitJob(world, home, work({ ...large, tasks: '1-3', array: 1 }))
+    pass(world, 3_000)
+    const contracts = [...view(host).entries('hostContracts')].map(([, one]) => one)
+    assert.equal(
+      contracts.map(({ queue: name, slots }) => [name, slots]),
+      [['bigmem', 2]],
+    )
+    assert.equal(
+      ask(world, pair, { tasks: 2 }, 0),
+      '3600000',
+      "the default queue's cores are all free",
+    )
+  },
+)
 
 t('[PRICE-3] on-demand tariffs are limited across all homes, and cannot fill the log', () => {
   const [world, home, host] = two()

@@ -18,7 +18,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('queue of a host')
+const t = suite("queue estimates in a host's bids")
 
 function waitOf(world: World, host: Site, home: SiteName): number {
   const call: Announcement = {
@@ -35,50 +35,56 @@ function waitOf(world: World, host: Site, home: SiteName): number {
   return within(world, host, (turn) => queueSeconds(turn, call))
 }
 
-t("[BID-11] the site's own job overtakes waiting guests, but another guest does not", () => {
-  const [world, home, host] = federation(2)
-  dispatch(world, host!, {
-    kind: 'capacityObserved',
-    capacity: capacity({ coresTotal: 1, coresFree: 1 }),
-  })
-  submitJob(
-    world,
-    home!,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      cores: 1,
-      walltime_seconds: 600,
-    }),
-  )
-  assert.equal(
-    hostTranches(host!).map((tranche) => tranche.home),
-    [home!.name],
-  )
-  assert.equal([waitOf(world, host!, host!.name), waitOf(world, host!, home!.name)], [0, 600])
-})
+t(
+  '[BID-11] the estimated wait includes queued guest jobs for a guest, but not for a local job',
+  () => {
+    const [world, home, host] = federation(2)
+    dispatch(world, host!, {
+      kind: 'capacityObserved',
+      capacity: capacity({ coresTotal: 1, coresFree: 1 }),
+    })
+    submitJob(
+      world,
+      home!,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        cores: 1,
+        walltime_seconds: 600,
+      }),
+    )
+    assert.equal(
+      hostTranches(host!).map((tranche) => tranche.home),
+      [home!.name],
+    )
+    assert.equal([waitOf(world, host!, host!.name), waitOf(world, host!, home!.name)], [0, 600])
+  },
+)
 
-t("an array's last running tasks count as one core each, however short the earlier ones", () => {
-  const [world, home, host] = federation(2)
-  submitJob(
-    world,
-    home!,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      cores: 1,
-      walltime_seconds: 600,
-    }),
-  )
-  const contract = view(host!).get('hostContracts', hostTranches(host!)[0]!.contract)!
-  const left = within(world, host!, (turn) => {
-    const ran = { tasks: 4, ms: 4_000 }
-    const last = { ...contract, outstanding: 4, running: 4, open: false, ran }
-    turn.view.put('hostContracts', contract.id, last)
-    turn.view.put('capacity', 'own', capacity({ coresFree: 4 }))
-    return coresLeft(turn)
-  })
-  assert.equal(left, 4)
-})
+t(
+  "an array's last running tasks each occupy a core in the estimate, however short earlier ones were",
+  () => {
+    const [world, home, host] = federation(2)
+    submitJob(
+      world,
+      home!,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        cores: 1,
+        walltime_seconds: 600,
+      }),
+    )
+    const contract = view(host!).get('hostContracts', hostTranches(host!)[0]!.contract)!
+    const left = within(world, host!, (turn) => {
+      const ran = { tasks: 4, ms: 4_000 }
+      const last = { ...contract, outstanding: 4, running: 4, open: false, ran }
+      turn.view.put('hostContracts', contract.id, last)
+      turn.view.put('capacity', 'own', capacity({ coresFree: 4 }))
+      return coresLeft(turn)
+    })
+    assert.equal(left, 4)
+  },
+)

@@ -60,7 +60,7 @@ function addressesAt(host: Site): string {
     .join(' ')
 }
 
-t('[PEERS-2] every host has the list as soon as the last address is known', () => {
+t('[PEERS-2] every host has the full address list as soon as the last address is known', () => {
   const { world, b, c } = confirmed()
   for (const task of [0, 1]) locate(world, b, task)
   carry(world)
@@ -85,24 +85,27 @@ t('[PEERS-2] lost messages are repeated, and a changed address is distributed', 
   assert.equal(addressesAt(b), 'n0 n1 moved')
 })
 
-t('[PEERS-3] the rental runs while the home is unreachable, and the host stops asking', () => {
-  const { world, b } = confirmed()
-  const timer = `peers/${contractAt(b).id}`
-  pass(world, leadMs, cutOff)
-  const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-  const tasks = hostTranches(b).map(({ id, tasks }) => ({
-    tranche: id,
-    task: tasks[0]![0],
-    status,
-  }))
-  dispatch(world, b, { kind: 'tasksObserved', tasks })
-  assert.ok(view(b).get('timers', timer))
-  pass(world, 123_000, cutOff)
-  assert.equal(view(b).get('timers', timer), undefined)
-  assert.ok(!b.effects.some(({ kind }) => kind === 'cancelTranche'))
-})
+t(
+  '[PEERS-3] a rental runs while the home is unreachable, and the host stops requesting addresses',
+  () => {
+    const { world, b } = confirmed()
+    const timer = `peers/${contractAt(b).id}`
+    pass(world, leadMs, cutOff)
+    const status = { kind: 'running', startedEpochMs: world.nowMs } as const
+    const tasks = hostTranches(b).map(({ id, tasks }) => ({
+      tranche: id,
+      task: tasks[0]![0],
+      status,
+    }))
+    dispatch(world, b, { kind: 'tasksObserved', tasks })
+    assert.ok(view(b).get('timers', timer))
+    pass(world, 123_000, cutOff)
+    assert.equal(view(b).get('timers', timer), undefined)
+    assert.ok(!b.effects.some(({ kind }) => kind === 'cancelTranche'))
+  },
+)
 
-t('[PEERS-2] no site sets the address of a machine that runs elsewhere', () => {
+t('[PEERS-2] a site cannot overwrite the address of a machine that another site runs', () => {
   const { world, home, b, c } = confirmed()
   const machines = [{ task: 0, address: 'wrong' }]
   for (const host of [b, c]) {
@@ -117,7 +120,7 @@ t('[PEERS-2] no site sets the address of a machine that runs elsewhere', () => {
   assert.equal(addressesAt(b), '- - wrong')
 })
 
-t('[PEERS-1] an address is plain data', () => {
+t('[PEERS-1] an address with shell syntax, a leading dash or excessive length is rejected', () => {
   const contract = contractAt(confirmed().b).id
   const isAccepted = (address: string): boolean =>
     decodeMessage(

@@ -91,7 +91,7 @@ function book(world: World, [home, host]: Pair, start_ms: number) {
   }
 }
 
-t('bids never exceed rentals.cores, and name the next time with more machines', () => {
+t('bids never exceed rentals.cores, and state when more machines become available', () => {
   const [world, pair, host] = two()
   const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
   assert.equal(summary(openResponseTo(world, pair, machines(2, at(18)))), '2')
@@ -113,7 +113,7 @@ t('bids never exceed rentals.cores, and name the next time with more machines', 
   assert.equal(booked(host), 0)
 })
 
-t('jobs use booked cores until the start, and rentals fit around jobs', () => {
+t('jobs may use booked cores until a rental starts, and rentals are booked around jobs', () => {
   const [world, pair, host] = two()
   const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
   openResponseTo(world, pair, machines(3, at(16)))
@@ -128,7 +128,7 @@ t('jobs use booked cores until the start, and rentals fit around jobs', () => {
   assert.equal(summary(bidFor(busy, busyPair, machines(3, at(16)))), '1, next 17:07')
 })
 
-t('with a batch scheduler, rentals ignore its jobs, and need margins and whole nodes', () => {
+t('with Slurm, rental bids ignore batch jobs, and require time margins and whole nodes', () => {
   const [world, pair, host] = two({ scheduler: 'slurm' })
   const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
   openResponseTo(world, pair, { tasks: 8, walltime_seconds: 7_200 })
@@ -140,36 +140,41 @@ t('with a batch scheduler, rentals ignore its jobs, and need margins and whole n
   assert.equal(bid({ ...machines(2, at(20)), cores: 4 }), '1')
 })
 
-t('a rental must be within the hours of a price row and the guest hours', () => {
-  const rows = [
-    row('evening', 1n, { for: 'rentals', hours: ['18:00-20:00'] }),
-    row('rent', 2n, { for: 'rentals' }),
-  ]
-  const guests = { hours: assert.accepted(parseHours('17:00-23:00')), offsetMinutes: 0, cores: 4 }
-  const [world, pair, host] = two({ prices: { offset_minutes: 0, rows }, guests })
-  const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
-  assert.equal(
-    [at(17, 30), at(18), at(19), at(19, 1)].map((start) => ask(world, pair, machines(1, start), 0)),
-    ['2', '1', '1', '2'],
-  )
-  assert.equal(bid(machines(3, at(17))), '2, next 18:00')
-  assert.equal(bid(machines(1, at(18))), '1, next 19:01')
-  assert.match(bid(machines(1, at(16))), /^walltime: guest hours start at sun 17:00.*next 17:00$/)
-  assert.match(bid(machines(1, at(22, 1))), /^walltime: guest hours end at sun 23:00/)
+t(
+  'a rental must fit within guest hours, and gets a time-of-day price only within its hours',
+  () => {
+    const rows = [
+      row('evening', 1n, { for: 'rentals', hours: ['18:00-20:00'] }),
+      row('rent', 2n, { for: 'rentals' }),
+    ]
+    const guests = { hours: assert.accepted(parseHours('17:00-23:00')), offsetMinutes: 0, cores: 4 }
+    const [world, pair, host] = two({ prices: { offset_minutes: 0, rows }, guests })
+    const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
+    assert.equal(
+      [at(17, 30), at(18), at(19), at(19, 1)].map((start) =>
+        ask(world, pair, machines(1, start), 0),
+      ),
+      ['2', '1', '1', '2'],
+    )
+    assert.equal(bid(machines(3, at(17))), '2, next 18:00')
+    assert.equal(bid(machines(1, at(18))), '1, next 19:01')
+    assert.match(bid(machines(1, at(16))), /^walltime: guest hours start at sun 17:00.*next 17:00$/)
+    assert.match(bid(machines(1, at(22, 1))), /^walltime: guest hours end at sun 23:00/)
 
-  // Released homes read only `rows`, and the current hours must not exclude the site.
-  const { offer } = view(pair[0]).get('offers', host.name)!
-  assert.equal(
-    offer.prices!.rows.map(({ name }) => name),
-    ['default'],
-  )
-  assert.equal([offer.cores_per_task_max, offerForRentals(offer).cores_per_task_max], [0, 8])
-  const listed = pricesResponse(pair[0].tables, pair[0].name, host.name, world.nowMs)!
-  assert.equal(
-    [listed.now.row, listed.rows[0]!.for, listed.rentals?.cores],
-    ['default', 'rentals', 6],
-  )
-})
+    // Released homes read only `rows`, and the current hours must not exclude the site.
+    const { offer } = view(pair[0]).get('offers', host.name)!
+    assert.equal(
+      offer.prices!.rows.map(({ name }) => name),
+      ['default'],
+    )
+    assert.equal([offer.cores_per_task_max, offerForRentals(offer).cores_per_task_max], [0, 8])
+    const listed = pricesResponse(pair[0].tables, pair[0].name, host.name, world.nowMs)!
+    assert.equal(
+      [listed.now.row, listed.rows[0]!.for, listed.rentals?.cores],
+      ['default', 'rentals', 6],
+    )
+  },
+)
 
 t('a home may book only booked_max core-hours ahead', () => {
   const [world, pair] = two({ rentals: { ...rentals, bookedCoreHoursMax: 5 } })
@@ -180,7 +185,7 @@ t('a home may book only booked_max core-hours ahead', () => {
   assert.equal(summary(bidFor(world, pair, machines(1, at(22)))), `busy: ${limit(4)}`)
 })
 
-t('a confirmed rental outlasts its home, and ends if it does not start in time', () => {
+t('a confirmed rental survives an unreachable home, but is cancelled if it starts too late', () => {
   const [world, pair, host] = two()
   const { job, accept, observe, isCancelled } = book(world, pair, at(15, 10))
   const isConfirmed = () => view(pair[0]).get('jobs', job)!.rental!.confirmed
@@ -203,7 +208,7 @@ t('a confirmed rental outlasts its home, and ends if it does not start in time',
   assert.equal([task?.how, task?.core_s, booked(host)], ['stopped', 0, 0])
 })
 
-t('a machine that started while the daemon was down continues', () => {
+t('a rented machine that started while the daemon was down is not cancelled', () => {
   const [world, pair, host] = two()
   const { accept, observe, isCancelled } = book(world, pair, at(15, 10))
   accept()
@@ -218,7 +223,7 @@ t('a machine that started while the daemon was down continues', () => {
   assert.equal(view(host).get('offers', host.name)!.offer.cores_free, 2)
 })
 
-t('[FAILOVER-10] a confirmed rental survives a forced takeover', () => {
+t('[FAILOVER-10] a confirmed rental survives a forced failover', () => {
   const [world, pair, host] = two()
   const { job, accept, isCancelled } = book(world, pair, at(15, 10))
   accept()
@@ -240,15 +245,18 @@ t('an unconfirmed rental is stopped when its lease ends', () => {
   assert.equal(isCancelled(), true)
 })
 
-t('a refused reservation frees its time and does not count against the site', () => {
-  const [world, pair, host] = two()
-  const { id } = book(world, pair, at(18))
-  const detail = 'refused: Requested nodes are busy'
-  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail })
-  assert.equal([view(host).get('submitRefusals', 'own'), booked(host)], [undefined, 0])
-})
+t(
+  'a reservation that the scheduler refuses is unbooked, and is not counted as a site failure',
+  () => {
+    const [world, pair, host] = two()
+    const { id } = book(world, pair, at(18))
+    const detail = 'refused: Requested nodes are busy'
+    dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail })
+    assert.equal([view(host).get('submitRefusals', 'own'), booked(host)], [undefined, 0])
+  },
+)
 
-t('a long job is not submitted before the scheduler has the booking', () => {
+t('a job that overlaps a rental is not submitted until the scheduler has the reservation', () => {
   const [world, pair, host] = two()
   const rental = book(world, pair, at(15, 30))
   const change = { cores: 4, walltime_seconds: 3_600, sites: [host.name], nonce: '11'.repeat(16) }

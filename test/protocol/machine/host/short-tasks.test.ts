@@ -5,9 +5,9 @@ import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import { capacity, federation, dispatch, hostTranches, runAll, submitJob } from '../pair.ts'
 
-const t = suite('short tasks')
+const t = suite('tranches for arrays of short tasks')
 
-t('[CONTRACT-7] the first refill is split, so that its first tasks start soon', () => {
+t('[CONTRACT-7] the second batch of tasks is split into tranches, so that some start soon', () => {
   const [world, home, host] = federation(2)
   const cores = { coresTotal: 16, coresFree: 16 }
   dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity(cores) })

@@ -46,7 +46,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('archive of the ledger')
+const t = suite('archiving of ledger records')
 
 const dayMs = 86_400_000
 let submitted = 0
@@ -112,7 +112,7 @@ function reconcile(world: World, home: Site, host: Site): void {
   assert.ok(view(home).get('counters', 'reconciled') !== before)
 }
 
-t('contracts and holds are archived, covered by snapshots, and purged', () => {
+t('contracts and credit holds are archived, included in snapshots, and later purged', () => {
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 9)
@@ -142,7 +142,7 @@ t('contracts and holds are archived, covered by snapshots, and purged', () => {
   }
 })
 
-t('a purged hold is neither found nor in a snapshot while it awaits deletion', () => {
+t('a purged credit hold awaiting deletion is absent from lookups and snapshots', () => {
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 4)
@@ -159,24 +159,27 @@ t('a purged hold is neither found nor in a snapshot while it awaits deletion', (
   checkSnapshot(world, home)
 })
 
-t('the records of an earlier version are archived in batches after the start', () => {
-  const [world, home, host] = pair(1_000)
-  runJobs(world, home, host, 9)
-  const before = linesOf(home)
-  home.self = { ...home.self, ledgerResident: 2 }
-  restart(world, home)
-  assert.equal(stored(home, 'ledgerHolds'), [7, 2])
-  meet(world, home, host)
-  for (let step = 0; step < 20; step++) pass(world, 10)
-  assert.equal(
-    [stored(home, 'ledgerHolds'), stored(home, 'ledgerContracts')],
-    [
-      [3, 6],
-      [3, 6],
-    ],
-  )
-  assert.equal(linesOf(home), before)
-})
+t(
+  'records left unarchived by an older gridnode version are archived in batches after startup',
+  () => {
+    const [world, home, host] = pair(1_000)
+    runJobs(world, home, host, 9)
+    const before = linesOf(home)
+    home.self = { ...home.self, ledgerResident: 2 }
+    restart(world, home)
+    assert.equal(stored(home, 'ledgerHolds'), [7, 2])
+    meet(world, home, host)
+    for (let step = 0; step < 20; step++) pass(world, 10)
+    assert.equal(
+      [stored(home, 'ledgerHolds'), stored(home, 'ledgerContracts')],
+      [
+        [3, 6],
+        [3, 6],
+      ],
+    )
+    assert.equal(linesOf(home), before)
+  },
+)
 
 t('[DAY-3] the ledger pauses for a snapshot, and work continues afterwards', async (ctx) => {
   const [world, home, host] = pair()
@@ -245,7 +248,7 @@ t('[DAY-3] an administrator is notified that a snapshot is still being written',
   )
 })
 
-t('[RECONCILE-3] a busy pair offers every 30 s until no statement crosses the offer', () => {
+t('[RECONCILE-3] busy sites retry reconciliation every 30 s until no statement interferes', () => {
   const [world, home, host] = pair()
   runJobs(world, home, host, 5)
   const stream = (seconds: number, crosses: boolean): void => {
@@ -265,7 +268,7 @@ t('[RECONCILE-3] a busy pair offers every 30 s until no statement crosses the of
   assert.equal(counted('reconciled'), 1)
 })
 
-t('archived usage is reported, refunded, erased and purged', async () => {
+t('archived job usage can still be reported, refunded, anonymized and purged', async () => {
   const [world, home, host] = pair()
   runJobs(world, home, host, 7)
   assert.equal(stored(home, 'jobUsage'), [3, 4])
@@ -305,14 +308,18 @@ t('archived usage is reported, refunded, erased and purged', async () => {
   assert.equal([stored(home, 'jobUsage')[1], stored(home, 'jobUsageKeys')], [0, [0, 0]])
 })
 
-t('the documents of final claims are retained for 90 days, however many there are', () => {
-  const [world, home, host] = pair()
-  runJobs(world, home, host, 7)
-  const retainedAfter = (days: number): number => {
-    world.nowMs += days * dayMs
-    while (within(world, host, archiveDocuments));
-    return [...host.cold].filter(([key, lines]) => key.startsWith('documentLines/') && lines).length
-  }
-  assert.equal([retainedAfter(89), stored(host, 'documentsKept')], [7, [3, 4]])
-  assert.equal([retainedAfter(2), stored(host, 'documentsKept')], [0, [0, 0]])
-})
+t(
+  'the supporting records of final usage claims are retained for 90 days, however many exist',
+  () => {
+    const [world, home, host] = pair()
+    runJobs(world, home, host, 7)
+    const retainedAfter = (days: number): number => {
+      world.nowMs += days * dayMs
+      while (within(world, host, archiveDocuments));
+      return [...host.cold].filter(([key, lines]) => key.startsWith('documentLines/') && lines)
+        .length
+    }
+    assert.equal([retainedAfter(89), stored(host, 'documentsKept')], [7, [3, 4]])
+    assert.equal([retainedAfter(2), stored(host, 'documentsKept')], [0, [0, 0]])
+  },
+)

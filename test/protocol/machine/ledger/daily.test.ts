@@ -31,7 +31,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('daily log statements')
+const t = suite('daily ledger statements')
 
 function said<K extends Statement['kind']>(
   site: Site,
@@ -93,7 +93,7 @@ t("a day's local work is published as one root hash over salted records", () => 
   assert.equal(said(home, 'digest').length, 1, 'a day without local work has no digest')
 })
 
-t('work for other sites appears in usage statements, not in the digest', () => {
+t('work for other sites is left out of the daily digest of local work', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(world, 2_000)
@@ -102,7 +102,7 @@ t('work for other sites appears in usage statements, not in the digest', () => {
   assert.equal([records(home), records(host)], [[], []])
 })
 
-t('digest records are deleted after their retention period', () => {
+t('the records behind a daily digest are deleted after their retention period', () => {
   const [world, home] = federation(2) as [World, Site]
   runHere(world, home, 'local')
   nextDay(world, home)
@@ -114,7 +114,7 @@ t('digest records are deleted after their retention period', () => {
   assert.equal([records(home), [...view(home).entries('digests')]], [[], []])
 })
 
-t('the stored heads of other sites are published once a day', () => {
+t('the stored ledger checkpoints of other sites are published once a day', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const origin = `${b.name}/gridnode/${a.self.federation.slice(0, 16)}/e1`
   const head = { origin, size: 3, root: 'ab'.repeat(32) as never }
@@ -142,7 +142,7 @@ t('the stored heads of other sites are published once a day', () => {
   assert.equal(said(a, 'heads').length, 1)
 })
 
-t('many heads are published in at most four statements a day, in rotation', () => {
+t('300 ledger checkpoints are published in rotation, in at most four statements a day', () => {
   const [world, a] = federation(2) as [World, Site]
   const heads = new Map(
     Array.from({ length: 300 }, (_, at) => {
@@ -171,18 +171,21 @@ t('many heads are published in at most four statements a day, in rotation', () =
   assert.equal(seen.size, 300)
 })
 
-t("[DAY-1] a restarted site defers its daily statements until it has its peers' counters", () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  runHere(world, a, 'local')
-  restart(world, a)
-  nextDay(world, a)
-  assert.equal(said(a, 'digest'), [])
-  dispatch(world, a, { kind: 'snapshotRequested', request: 'r' })
-  assert.ok(a.effects.some((one) => one.kind === 'answer' && one.answer.kind === 'refused'))
-  meet(world, a, b)
-  pass(world, 61_000)
-  assert.equal(said(a, 'digest').length, 1)
-})
+t(
+  '[DAY-1] a restarted site defers daily statements until peers report their sequence numbers',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    runHere(world, a, 'local')
+    restart(world, a)
+    nextDay(world, a)
+    assert.equal(said(a, 'digest'), [])
+    dispatch(world, a, { kind: 'snapshotRequested', request: 'r' })
+    assert.ok(a.effects.some((one) => one.kind === 'answer' && one.answer.kind === 'refused'))
+    meet(world, a, b)
+    pass(world, 61_000)
+    assert.equal(said(a, 'digest').length, 1)
+  },
+)
 
 t('a peer that requests pruned entries is notified that they were pruned', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
@@ -213,17 +216,23 @@ function snapshotted(world: World, site: Site): { size: number; text: string } {
   return stored as Extract<Effect, { kind: 'storeSnapshot' }>
 }
 
-t("[LEDGER-15] a snapshot records the ledger's state immediately before it", () => {
-  const [world, a] = federation(2) as [World, Site]
-  const { frontier } = openHead(view(a))
-  const { size, text } = snapshotted(world, a)
-  assert.equal(size, frontier.size)
-  const [statement] = said(a, 'snapshot')
-  assert.equal([statement?.size, statement?.state], [size, assert.accepted(loadLedger(text)).state])
-  assert.equal(view(a).get('snapshots', snapshotKey(size))?.state, statement?.state)
-})
+t(
+  '[LEDGER-15] a snapshot statement records the ledger state immediately before that statement',
+  () => {
+    const [world, a] = federation(2) as [World, Site]
+    const { frontier } = openHead(view(a))
+    const { size, text } = snapshotted(world, a)
+    assert.equal(size, frontier.size)
+    const [statement] = said(a, 'snapshot')
+    assert.equal(
+      [statement?.size, statement?.state],
+      [size, assert.accepted(loadLedger(text)).state],
+    )
+    assert.equal(view(a).get('snapshots', snapshotKey(size))?.state, statement?.state)
+  },
+)
 
-t('[DAY-2] entries are pruned only below a snapshot and a reconciliation', () => {
+t('[DAY-2] only entries that precede both a snapshot and a reconciliation can be pruned', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const ask = (below: number, snapshot: number): Effect | undefined =>
     dispatch(world, a, {

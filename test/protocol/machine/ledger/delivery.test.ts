@@ -8,7 +8,7 @@ import { creditLimit, lastIssued, nextExpected } from '../../../../protocol/rule
 import { assert, suite } from '../../../harness.ts'
 import { carry, federation, dispatch, pass, view, type Site, type World } from '../pair.ts'
 
-const t = suite('delivery')
+const t = suite('delivery of ledger statements')
 
 function reconnect(world: World, left: Site, right: Site): void {
   for (const [site, other] of [
@@ -56,17 +56,22 @@ t('[DELIVER-1] statements issued while the connection was down arrive once it is
   assert.equal(view(a).get('delivery', b.name)?.acked, lastIssued(view(a), a.name, b.name))
 })
 
-t('[DELIVER-3] no statement is sent before the peer has reported its counter', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  reconnect(world, a, b)
-  grant(world, a, b, 9n)
-  const said = a.out.flatMap(({ message }) => (message.kind === 'statements' ? message.notes : []))
-  assert.equal(said, [])
-  carry(world)
-  assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
-})
+t(
+  '[DELIVER-3] no statement is sent before the peer reports its last received sequence number',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    reconnect(world, a, b)
+    grant(world, a, b, 9n)
+    const said = a.out.flatMap(({ message }) =>
+      message.kind === 'statements' ? message.notes : [],
+    )
+    assert.equal(said, [])
+    carry(world)
+    assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
+  },
+)
 
-t('[DELIVER-3] a lost initial counter is requested again', () => {
+t("[DELIVER-3] a peer's sequence number that was lost on reconnection is requested again", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   reconnect(world, a, b)
   grant(world, a, b, 9n)
@@ -76,7 +81,7 @@ t('[DELIVER-3] a lost initial counter is requested again', () => {
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
 })
 
-t('[DELIVER-3] a lost initial counter is requested again, even with nothing to send', () => {
+t("[DELIVER-3] a peer's lost sequence number is requested again, even with nothing to send", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   a.tables.get('heardPeers')?.clear()
   reconnect(world, a, b)
@@ -86,21 +91,24 @@ t('[DELIVER-3] a lost initial counter is requested again, even with nothing to s
   assert.ok(view(a).get('heardPeers', b.name))
 })
 
-t("[DELIVER-3] a database older than the peer's copy sends no conflicting statement", () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const backup = copyOf(a.tables)
-  grant(world, a, b, 11n)
-  carry(world)
-  const held = nextExpected(view(b), a.name, b.name)
-  restore(a, backup)
-  reconnect(world, a, b)
-  carry(world)
-  // A different statement with a number that the peer already holds. This equivocation must not be
-  // sent.
-  grant(world, a, b, 12n)
-  pass(world, 60_000)
-  assert.equal(nextExpected(view(b), a.name, b.name), held)
-  assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
-  assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
-  assert.match(view(a).get('troubles', b.name)?.detail ?? '', /this database is stale/)
-})
+t(
+  "[DELIVER-3] a site with a stale database sends no statement that conflicts with the peer's copy",
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const backup = copyOf(a.tables)
+    grant(world, a, b, 11n)
+    carry(world)
+    const held = nextExpected(view(b), a.name, b.name)
+    restore(a, backup)
+    reconnect(world, a, b)
+    carry(world)
+    // A different statement with a number that the peer already holds. This equivocation must not be
+    // sent.
+    grant(world, a, b, 12n)
+    pass(world, 60_000)
+    assert.equal(nextExpected(view(b), a.name, b.name), held)
+    assert.equal(creditLimit(view(b), a.name, b.name), microcredits(11n))
+    assert.equal(view(b).get('troubles', a.name), undefined, 'the peer sees no equivocation')
+    assert.match(view(a).get('troubles', b.name)?.detail ?? '', /this database is stale/)
+  },
+)

@@ -26,7 +26,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('receipts')
+const t = suite('inclusion receipts for ledger statements')
 
 type Receipts = MessageOf<'receipts'>
 
@@ -108,7 +108,7 @@ t("[RECEIPT-1] every statement that needs a receipt is proven by its addressee's
   }
 })
 
-t('one head proves a whole group', () => {
+t('receipts for statements issued seconds apart share one ledger checkpoint', () => {
   const [world, , host] = walked()
   pass(world, 3_000)
   const heads = (messages: Receipts[]): Set<string> =>
@@ -213,40 +213,43 @@ t('[RECEIPT-1] a proof for another statement, index, log or key is not stored', 
   assert.equal(view(home).get('counters', 'receipts_refused'), other.length + 3 * proofs.length)
 })
 
-t('[RECEIPT-2] a receipt under a second root of the same size is evidence of a fork', () => {
-  const [world, home, host] = walked()
-  exchange(world, home, host)
-  submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, name: 'again' }))
-  pass(world, 4_000)
-  const { federation: fed, frontier } = openHead(view(host))
-  const name = logOrigin(host.name, fed, 1)
-  const sign = (rootHash: Uint8Array): string =>
-    signNote(formatCheckpoint({ origin: name, size: frontier.size, rootHash }), {
-      name,
-      key: host.identity.log,
-    })
-  const shown = proven(host).flatMap(({ proofs }) => proofs)
-  assert.ok(shown.length > 0)
-  // The home has cosigned another head of the same size.
-  const note = sign(new Uint8Array(32).fill(7))
-  home.tables.get('heads')?.clear()
-  home.tables.set(
-    'heads',
-    new Map([
-      [
+t(
+  '[RECEIPT-2] a receipt with a different root hash for a known ledger size is evidence of a fork',
+  () => {
+    const [world, home, host] = walked()
+    exchange(world, home, host)
+    submitJob(world, home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, name: 'again' }))
+    pass(world, 4_000)
+    const { federation: fed, frontier } = openHead(view(host))
+    const name = logOrigin(host.name, fed, 1)
+    const sign = (rootHash: Uint8Array): string =>
+      signNote(formatCheckpoint({ origin: name, size: frontier.size, rootHash }), {
         name,
-        {
-          site: host.name,
-          origin: name,
-          size: frontier.size,
-          root: toHex(new Uint8Array(32).fill(7)),
-          note,
-          seenEpochMs: world.nowMs,
-        },
-      ],
-    ]),
-  )
-  tell(world, host, home, { kind: 'receipts', proofs: shown })
-  const [evidence] = [...view(home).entries('evidence')].map(([, one]) => one)
-  assert.equal([evidence?.accused, evidence?.proof], [host.name, 'fork_head'])
-})
+        key: host.identity.log,
+      })
+    const shown = proven(host).flatMap(({ proofs }) => proofs)
+    assert.ok(shown.length > 0)
+    // The home has cosigned another head of the same size.
+    const note = sign(new Uint8Array(32).fill(7))
+    home.tables.get('heads')?.clear()
+    home.tables.set(
+      'heads',
+      new Map([
+        [
+          name,
+          {
+            site: host.name,
+            origin: name,
+            size: frontier.size,
+            root: toHex(new Uint8Array(32).fill(7)),
+            note,
+            seenEpochMs: world.nowMs,
+          },
+        ],
+      ]),
+    )
+    tell(world, host, home, { kind: 'receipts', proofs: shown })
+    const [evidence] = [...view(home).entries('evidence')].map(([, one]) => one)
+    assert.equal([evidence?.accused, evidence?.proof], [host.name, 'fork_head'])
+  },
+)

@@ -17,7 +17,7 @@ import {
 import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('directory pages')
+const t = suite('paging of the site directory')
 
 function isOn({ after, until }: Page, site: string): boolean {
   return (after === '' || site > after) && (until === '' || site <= until)
@@ -74,7 +74,7 @@ t('the roster lists the members in sorted order, regardless of when they joined'
   assert.equal(namesOn(kept, { after: 'zz', until: 'a' }), [])
 })
 
-t('[DIRECTORY-2] exchanges rotate through all connected peers', () => {
+t('[DIRECTORY-2] directory exchanges rotate through all connected peers', () => {
   const view = withMembers(100)
   openRoster(view)
   assert.equal(
@@ -90,7 +90,7 @@ t('[DIRECTORY-2] exchanges rotate through all connected peers', () => {
   for (const site of up) assert.equal(asked.filter((name) => name === site).length, 2)
 })
 
-t("a page's digest depends only on its members", () => {
+t("a page's digest depends only on the members listed on that page", () => {
   const view = withMembers(0)
   const member = (site: string, statement: string): void => {
     view.put('members', site, {} as CoreTables['members'])

@@ -4,7 +4,7 @@
 import { areNeighbors } from '../../../../protocol/machine/links/neighbors.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('neighbors')
+const t = suite('graph of permanent links between sites')
 
 function neighboursOf(site: number, members: number): number[] {
   return Array.from({ length: members }, (_, other) => other).filter((other) =>
@@ -56,7 +56,7 @@ t('[LINK-1] the graph is connected, has equal degrees, and has a logarithmic dia
   )
 })
 
-t("[LINK-1] a site's neighbors stay connected without it", () => {
+t("[LINK-1] a site's neighbors remain connected to one another if that site is removed", () => {
   for (const members of [8, 9, 31, 64, 257, 10_000]) {
     const near = neighboursOf(0, members)
     assert.equal(walk(members, near).reached, near.length)

@@ -25,7 +25,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('reachability')
+const t = suite('on-demand links between sites')
 
 type Five = [World, Site, Site, Site, Site, Site]
 
@@ -120,7 +120,7 @@ t('[CLOSE-1] the account with a site is closed only after a recent attempt to re
   assert.ok(!answerOf(close('3')).includes('refused'))
 })
 
-t('[LINK-3] an unreached site is considered unreachable, for longer after each failure', () => {
+t('[LINK-3] each failed connection attempt marks a site as unreachable for longer', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
   const isAway = (): boolean =>
@@ -140,53 +140,59 @@ t('[LINK-3] an unreached site is considered unreachable, for longer after each f
   assert.equal(view(a).get('unreached', c.name), undefined)
 })
 
-t('[LINK-4] in a new epoch, every site is linked once to exchange the close', () => {
-  const [world, a, , c, d] = circle()
-  assert.equal(
-    reached(
-      within(world, a, (turn) => {
-        turn.view.put('ledgerHead', 'head', { ...openHead(turn.view), epoch: 2 })
-        seekClosers(turn, everySite)
-        return turn.effects
-      }),
-    ),
-    [c.name, d.name],
-  )
-  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
-  assert.equal(
-    reached(
-      within(world, a, (turn) => {
-        seekClosers(turn, everySite)
-        return turn.effects
-      }),
-    ),
-    [d.name],
-    'an unreachable site does not displace another',
-  )
-})
-
-t('[ANNOUNCE-2] [ANNOUNCE-16] a call to a site without prior contact waits for its link', () => {
-  const [world, a, , c] = circle()
-  within(world, a, ({ view: records }) => {
-    records.remove('heardPeers', c.name)
-    records.remove('ledgerCredits', `${c.name}>${a.name}`)
-  })
-  const job = jobWith({ place: 'remote', sites: [c.name], nonce: 'ab'.repeat(16) })
-  const effects = dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
-  assert.equal(reached(effects), [c.name])
-  const calls = (): number => a.out.filter(({ message }) => message.kind === 'announce').length
-  assert.equal(calls(), 0)
-  dispatch(world, a, { kind: 'peerCameUp', site: c.name })
-  assert.equal(calls(), 1)
-  const kinds = a.out.filter(({ to }) => to === c.name).map(({ message }) => message.kind)
-  assert.ok(
-    kinds.indexOf('statements') < kinds.indexOf('announce'),
-    "the site's counter is sent before the call",
-  )
-})
+t(
+  '[LINK-4] a site in a new ledger epoch connects to every non-neighbor to close the old epoch',
+  () => {
+    const [world, a, , c, d] = circle()
+    assert.equal(
+      reached(
+        within(world, a, (turn) => {
+          turn.view.put('ledgerHead', 'head', { ...openHead(turn.view), epoch: 2 })
+          seekClosers(turn, everySite)
+          return turn.effects
+        }),
+      ),
+      [c.name, d.name],
+    )
+    dispatch(world, a, { kind: 'peerNotReached', site: c.name })
+    assert.equal(
+      reached(
+        within(world, a, (turn) => {
+          seekClosers(turn, everySite)
+          return turn.effects
+        }),
+      ),
+      [d.name],
+      'an unreachable site does not displace another',
+    )
+  },
+)
 
 t(
-  '[ANNOUNCE-2] a round waits one extra window for links, and a full one for their responses',
+  '[ANNOUNCE-2] [ANNOUNCE-16] a call for bids to a new peer is sent only once its link is up',
+  () => {
+    const [world, a, , c] = circle()
+    within(world, a, ({ view: records }) => {
+      records.remove('heardPeers', c.name)
+      records.remove('ledgerCredits', `${c.name}>${a.name}`)
+    })
+    const job = jobWith({ place: 'remote', sites: [c.name], nonce: 'ab'.repeat(16) })
+    const effects = dispatch(world, a, { kind: 'jobSubmitted', request: 'r', job })
+    assert.equal(reached(effects), [c.name])
+    const calls = (): number => a.out.filter(({ message }) => message.kind === 'announce').length
+    assert.equal(calls(), 0)
+    dispatch(world, a, { kind: 'peerCameUp', site: c.name })
+    assert.equal(calls(), 1)
+    const kinds = a.out.filter(({ to }) => to === c.name).map(({ message }) => message.kind)
+    assert.ok(
+      kinds.indexOf('statements') < kinds.indexOf('announce'),
+      "the site's counter is sent before the call",
+    )
+  },
+)
+
+t(
+  '[ANNOUNCE-2] an auction waits one extra bidding window for a link, then a full one for the bid',
   () => {
     const [world, a, , c] = circle()
     const job = jobWith({ place: 'anywhere', sites: [a.name, c.name], nonce: 'ef'.repeat(16) })
@@ -228,38 +234,41 @@ t("[PEER-6] a member's update is forwarded from neighbor to neighbor, once", () 
   assert.equal(told(), [])
 })
 
-t("[HEAD-5] a customer forwards the head that it received to a neighbor of that log's site", () => {
-  const [world, a, b, c, d] = circle()
-  const spokenTo = (work: (turn: Turn) => void): string[] =>
-    within(world, a, (turn) => {
-      work(turn)
-      return turn.effects.flatMap((one) =>
-        one.kind === 'reach'
-          ? [one.site]
-          : one.kind === 'send'
-            ? [`${one.message.kind} ${one.to}`]
-            : [],
-      )
+t(
+  "[HEAD-5] a site forwards a trading partner's ledger checkpoint to a neighbor of that partner",
+  () => {
+    const [world, a, b, c, d] = circle()
+    const spokenTo = (work: (turn: Turn) => void): string[] =>
+      within(world, a, (turn) => {
+        work(turn)
+        return turn.effects.flatMap((one) =>
+          one.kind === 'reach'
+            ? [one.site]
+            : one.kind === 'send'
+              ? [`${one.message.kind} ${one.to}`]
+              : [],
+        )
+      })
+    meet(world, a, c)
+    assert.equal(
+      spokenTo((turn) => refreshHead(turn, b.name)),
+      [],
+    )
+    assert.equal(
+      spokenTo((turn) => refreshHead(turn, c.name)),
+      [`head_wanted ${c.name}`],
+    )
+    within(world, a, ({ view: records }) => {
+      records.put('heads', 'log of c', {
+        site: c.name,
+        origin: 'log of c',
+        size: 1,
+        root: '0'.repeat(64) as never,
+        note: 'a head',
+        seenEpochMs: world.nowMs,
+      })
     })
-  meet(world, a, c)
-  assert.equal(
-    spokenTo((turn) => refreshHead(turn, b.name)),
-    [],
-  )
-  assert.equal(
-    spokenTo((turn) => refreshHead(turn, c.name)),
-    [`head_wanted ${c.name}`],
-  )
-  within(world, a, ({ view: records }) => {
-    records.put('heads', 'log of c', {
-      site: c.name,
-      origin: 'log of c',
-      size: 1,
-      root: '0'.repeat(64) as never,
-      note: 'a head',
-      seenEpochMs: world.nowMs,
-    })
-  })
-  const visits = [20, 30, 40].flatMap((round) => spokenTo((turn) => visitWitness(turn, round)))
-  assert.equal(visits.toSorted(compareBytes), [`heads ${b.name}`, d.name])
-})
+    const visits = [20, 30, 40].flatMap((round) => spokenTo((turn) => visitWitness(turn, round)))
+    assert.equal(visits.toSorted(compareBytes), [`heads ${b.name}`, d.name])
+  },
+)

@@ -127,23 +127,26 @@ t('tasks refused for a temporary limit are resubmitted in smaller tranches', () 
   assert.equal([ended.done, ended.failed], [12, 0], JSON.stringify(sizes))
 })
 
-t('[RUN-10] three consecutive site-level refusals suspend its bids, with the reason', () => {
-  const [world, , host] = federation(2)
-  const refuse = (words: string): void =>
-    within(world, host!, (turn) => noteRefused(turn, words, 1))
-  const rests = (): string | undefined => within(world, host!, whyAutoDrained)?.reason
-  refuse('refused: expired account')
-  refuse('refused: expired account')
-  refuse('tooLarge: memory')
-  assert.equal(rests(), undefined)
-  refuse('refused: expired account')
-  assert.equal(
-    rests(),
-    'its scheduler rejected 3 consecutive submissions: refused: expired account',
-  )
-  pass(world, 60_000)
-  assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 0)
-  pass(world, 5 * 60_000)
-  assert.equal(rests(), undefined)
-  assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 8)
-})
+t(
+  "[RUN-10] three consecutive site-level refusals suspend the host's bidding, with the reason",
+  () => {
+    const [world, , host] = federation(2)
+    const refuse = (words: string): void =>
+      within(world, host!, (turn) => noteRefused(turn, words, 1))
+    const rests = (): string | undefined => within(world, host!, whyAutoDrained)?.reason
+    refuse('refused: expired account')
+    refuse('refused: expired account')
+    refuse('tooLarge: memory')
+    assert.equal(rests(), undefined)
+    refuse('refused: expired account')
+    assert.equal(
+      rests(),
+      'its scheduler rejected 3 consecutive submissions: refused: expired account',
+    )
+    pass(world, 60_000)
+    assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 0)
+    pass(world, 5 * 60_000)
+    assert.equal(rests(), undefined)
+    assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 8)
+  },
+)

@@ -6,9 +6,9 @@ import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
 import { change } from '../../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('changes of records')
+const t = suite('record updates in the state machine')
 
-t('a change preserves earlier changes of the same step', () => {
+t('an update preserves earlier updates to the record in the same step', () => {
   const invite = { expiresEpochMs: 5, usedBy: '' }
   const tables: Tables = new Map([['invites', new Map([['a', invite]])]])
   const view = draft<CoreTables>(tables)
@@ -18,7 +18,7 @@ t('a change preserves earlier changes of the same step', () => {
   assert.equal(invite, { expiresEpochMs: 5, usedBy: '' })
 })
 
-t('a change does not create a missing record', () => {
+t('an update does not create a missing record', () => {
   const view = draft<CoreTables>(new Map())
   change({ view }, 'invites', 'a', { usedBy: 'b.example' })
   assert.equal(view.writes(), [])

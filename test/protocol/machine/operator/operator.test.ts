@@ -31,7 +31,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('operators')
+const t = suite('operator commands for disputes and debts')
 
 type Terms = Partial<Self['market']>
 
@@ -131,41 +131,52 @@ function agreeOn(sites: readonly Site[], sid: Sid, wanted: { state: string; acce
   }
 }
 
-t('a claim above the reports is listed with advice; a dispute pays the uncontested part', () => {
-  const [world, home, host, , sid] = overclaimed()
-  const [row] = openRows(home.tables, home.name, world.nowMs)
-  const told = [row!.kind, row!.role, row!.claimed, row!.pastDue]
-  assert.equal(told, ['claim', 'home', '61000', false])
-  assert.match(row!.detail, /claims 1 task, 60 core-seconds.*reported only 1 task, 1 core-second,/)
-  assert.equal(row!.todo[0], `accept ${sid.slice(0, 16)}`)
-  const said: OperatorRequest = {
-    verb: 'dispute',
-    hold: sid.slice(0, 8),
-    contested: credits(59_000),
-    reason: '59 s too many',
-    doc: '',
-  }
-  refuses(world, host, said, /only site-a.example, the home of/)
-  refuses(world, home, { ...said, contested: credits(61_001) }, /at most 0.061 cr/)
-  assert.match(does(world, home, said, 1), /contested 0.059 cr, accepted 0.002 cr/)
-  assert.equal(does(world, home, said, 0), 'already contested 0.059 cr, accepted 0.002 cr')
-  agreeOn([home, host], sid, { state: 'held', accepted: 2_000 })
-  const [there] = openRows(host.tables, host.name, world.nowMs + 2 * 86_400_000)
-  assert.equal([there!.kind, there!.detail], ['dispute', 'disputed: 59 s too many'])
-  assert.equal(there!.pastDue, true)
+t(
+  'a claim above the reported usage is listed with advice, and a dispute pays the uncontested part',
+  () => {
+    const [world, home, host, , sid] = overclaimed()
+    const [row] = openRows(home.tables, home.name, world.nowMs)
+    const told = [row!.kind, row!.role, row!.claimed, row!.pastDue]
+    assert.equal(told, ['claim', 'home', '61000', false])
+    assert.match(
+      row!.detail,
+      /claims 1 task, 60 core-seconds.*reported only 1 task, 1 core-second,/,
+    )
+    assert.equal(row!.todo[0], `accept ${sid.slice(0, 16)}`)
+    const said: OperatorRequest = {
+      verb: 'dispute',
+      hold: sid.slice(0, 8),
+      contested: credits(59_000),
+      reason: '59 s too many',
+      doc: '',
+    }
+    refuses(world, host, said, /only site-a.example, the home of/)
+    refuses(world, home, { ...said, contested: credits(61_001) }, /at most 0.061 cr/)
+    assert.match(does(world, home, said, 1), /contested 0.059 cr, accepted 0.002 cr/)
+    assert.equal(does(world, home, said, 0), 'already contested 0.059 cr, accepted 0.002 cr')
+    agreeOn([home, host], sid, { state: 'held', accepted: 2_000 })
+    const [there] = openRows(host.tables, host.name, world.nowMs + 2 * 86_400_000)
+    assert.equal([there!.kind, there!.detail], ['dispute', 'disputed: 59 s too many'])
+    assert.equal(there!.pastDue, true)
 
-  does(world, host, { verb: 'offer', hold: sid, amount: credits(10_000) }, 1)
-  refuses(world, host, { verb: 'agree', hold: sid }, /site-a.example has made no proposal/)
-  refuses(world, home, { verb: 'agree', hold: sid, amount: credits(9_000) }, /has proposed 0.01 cr/)
-  does(world, home, { verb: 'agree', hold: sid }, 1)
-  does(world, home, { verb: 'agree', hold: sid }, 0)
-  agreeOn([home, host], sid, { state: 'done', accepted: 10_000 })
-  assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'accepted' })
-  assert.equal([...view(home).entries('jobs')][0]![1].spent, 10_000n)
-  assert.equal(openRows(home.tables, home.name, world.nowMs), [])
-})
+    does(world, host, { verb: 'offer', hold: sid, amount: credits(10_000) }, 1)
+    refuses(world, host, { verb: 'agree', hold: sid }, /site-a.example has made no proposal/)
+    refuses(
+      world,
+      home,
+      { verb: 'agree', hold: sid, amount: credits(9_000) },
+      /has proposed 0.01 cr/,
+    )
+    does(world, home, { verb: 'agree', hold: sid }, 1)
+    does(world, home, { verb: 'agree', hold: sid }, 0)
+    agreeOn([home, host], sid, { state: 'done', accepted: 10_000 })
+    assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'accepted' })
+    assert.equal([...view(home).entries('jobs')][0]![1].spent, 10_000n)
+    assert.equal(openRows(home.tables, home.name, world.nowMs), [])
+  },
+)
 
-t('a preview shows the statements of a request without issuing them', () => {
+t('a preview shows the ledger statements of a command without issuing them', () => {
   const [world, home, , , sid] = overclaimed()
   const draft = (asked: OperatorRequest) =>
     previewStatements(home, { kind: 'operatorRequested', asked }, world.nowMs)
@@ -190,7 +201,7 @@ t('a preview shows the statements of a request without issuing them', () => {
   assert.match(refused.ok ? '' : refused.refusal.detail, /more than the 0.061 cr claimed/)
 })
 
-t('an operator can accept a claim above the reports in part or in full', () => {
+t('an operator can accept a claim above the reported usage in part or in full', () => {
   const [world, home, host, , sid] = overclaimed()
   refuses(world, host, { verb: 'accept', hold: sid }, /only site-a.example can accept/)
   refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /hold ffffffff not found/)
@@ -251,123 +262,138 @@ t('[CLAUSE-2] [CLAUSE-3] an unresponsive home pays the pre-agreed share when it 
   refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr is already accepted/)
 })
 
-t('[CLAUSE-2] a clause that arrives early is deferred, and never pays a disputed claim', () => {
-  for (const disputed of [false, true]) {
-    const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
-    if (disputed) {
-      does(
-        world,
-        home,
-        {
-          verb: 'dispute',
-          hold: sid,
-          contested: credits(61_000),
-          reason: 'nothing ran',
-          doc: '',
-        },
-        1,
-      )
+t(
+  '[CLAUSE-2] a non-response clause invoked early is deferred, and never pays a disputed claim',
+  () => {
+    for (const disputed of [false, true]) {
+      const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
+      if (disputed) {
+        does(
+          world,
+          home,
+          {
+            verb: 'dispute',
+            hold: sid,
+            contested: credits(61_000),
+            reason: 'nothing ran',
+            doc: '',
+          },
+          1,
+        )
+      }
+      // The host's state machine would not issue this statement yet.
+      const claim = holdAt(host, sid).claims[0]!.sid
+      state(world, host, home, {
+        kind: 'resolve',
+        side: 'clause',
+        to: home.name,
+        hold: sid,
+        usage: claim,
+        amount: credits(30_500),
+        proof: '',
+      })
+      pass(world, 1_800_000)
+      assert.equal(holdAt(home, sid).accepted, 0n)
+      pass(world, 1_900_000)
+      assert.equal(holdAt(home, sid).accepted, credits(disputed ? 0 : 30_500))
     }
-    // The host's state machine would not issue this statement yet.
-    const claim = holdAt(host, sid).claims[0]!.sid
-    state(world, host, home, {
-      kind: 'resolve',
-      side: 'clause',
-      to: home.name,
-      hold: sid,
-      usage: claim,
-      amount: credits(30_500),
-      proof: '',
-    })
-    pass(world, 1_800_000)
-    assert.equal(holdAt(home, sid).accepted, 0n)
-    pass(world, 1_900_000)
-    assert.equal(holdAt(home, sid).accepted, credits(disputed ? 0 : 30_500))
-  }
-})
+  },
+)
 
-t('an external payment needs both sites and a new reference; a gift needs no consent', () => {
-  const [world, home, host] = three()
-  submitJob(
-    world,
-    home,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      sites: [host.name],
-    }),
-  )
-  runAll(world, host, 5_000)
-  takeAll(world, home)
-  const owed = (): bigint => balanceOf(view(host), host.name, home.name)
-  assert.equal(owed(), 6_000n)
-  const pay: OperatorRequest = {
-    verb: 'settle',
-    site: host.name,
-    amount: credits(4_000),
-    payer: 'us',
-    reference: 'bank 17',
-  }
-  does(world, home, pay, 1)
-  does(world, home, pay, 0)
-  refuses(world, home, { ...pay, amount: credits(5_000) }, /'bank 17' is already used for 0.004 cr/)
-  assert.equal(owed(), 6_000n)
-  const [row] = openRows(host.tables, host.name, world.nowMs)
-  assert.equal([row!.kind, row!.detail], ['payment', 'site-a.example paid: bank 17'])
-  const said = { verb: 'settle_agree', settle: row!.sid.slice(0, 8) } as const
-  refuses(world, home, said, /no payment .* is awaiting/)
-  does(world, host, said, 1)
-  does(world, host, said, 0)
-  assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [2_000n, -2_000n])
-  const gift: OperatorRequest = {
-    verb: 'forgive_balance',
-    site: home.name,
-    amount: credits(2_000),
-    reference: 'a gift',
-  }
-  refuses(world, home, { ...gift, site: host.name }, /site-b.example owes 0.00 cr/)
-  refuses(world, host, { ...gift, amount: credits(2_001) }, /owes 0.002 cr/)
-  does(world, host, gift, 1)
-  does(world, host, gift, 0)
-  assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [0n, 0n])
-})
-
-t('[CLOSE-1] closing a disconnected site leaves both host and home in a defined state', () => {
-  for (const forgive of [false, true]) {
-    const [world, home, host, , sid] = overclaimed()
+t(
+  'an external payment needs both sites and a new reference, but forgiving a debt needs no consent',
+  () => {
+    const [world, home, host] = three()
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        sites: [host.name],
+      }),
+    )
+    runAll(world, host, 5_000)
+    takeAll(world, home)
+    const owed = (): bigint => balanceOf(view(host), host.name, home.name)
+    assert.equal(owed(), 6_000n)
+    const pay: OperatorRequest = {
+      verb: 'settle',
+      site: host.name,
+      amount: credits(4_000),
+      payer: 'us',
+      reference: 'bank 17',
+    }
+    does(world, home, pay, 1)
+    does(world, home, pay, 0)
     refuses(
       world,
-      host,
-      { verb: 'close', site: home.name, forgive },
-      /is connected; close is only for/,
+      home,
+      { ...pay, amount: credits(5_000) },
+      /'bank 17' is already used for 0.004 cr/,
     )
-    refuses(world, host, { verb: 'close', site: host.name, forgive }, /not another member/)
-    dispatch(world, host, { kind: 'peerWentDown', site: home.name })
-    dispatch(world, home, { kind: 'peerWentDown', site: host.name })
-    const answer = word(world, host, { verb: 'close', site: home.name, forgive })
-    if (answer.kind !== 'issued') throw new Error(JSON.stringify(answer))
-    assert.equal(view(host).get('ledgerCredits', `${host.name}>${home.name}`)!.limit, 0n)
-    assert.equal(holdAt(host, sid).state, forgive ? 'done' : 'held')
-    assert.equal(answer.left.length, forgive ? 0 : 1)
-    if (!forgive) assert.match(answer.left[0]!, /0.061 cr claimed but not accepted: use --forgive/)
-    const again = word(world, host, { verb: 'close', site: home.name, forgive })
-    assert.equal(
-      again.kind === 'issued' && again.sids.length,
-      0,
-      'repeating the command issues no statement',
-    )
+    assert.equal(owed(), 6_000n)
+    const [row] = openRows(host.tables, host.name, world.nowMs)
+    assert.equal([row!.kind, row!.detail], ['payment', 'site-a.example paid: bank 17'])
+    const said = { verb: 'settle_agree', settle: row!.sid.slice(0, 8) } as const
+    refuses(world, home, said, /no payment .* is awaiting/)
+    does(world, host, said, 1)
+    does(world, host, said, 0)
+    assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [2_000n, -2_000n])
+    const gift: OperatorRequest = {
+      verb: 'forgive_balance',
+      site: home.name,
+      amount: credits(2_000),
+      reference: 'a gift',
+    }
+    refuses(world, home, { ...gift, site: host.name }, /site-b.example owes 0.00 cr/)
+    refuses(world, host, { ...gift, amount: credits(2_001) }, /owes 0.002 cr/)
+    does(world, host, gift, 1)
+    does(world, host, gift, 0)
+    assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [0n, 0n])
+  },
+)
 
-    const mine = word(world, home, { verb: 'close', site: host.name, forgive })
-    if (mine.kind !== 'issued') throw new Error(JSON.stringify(mine))
-    assert.match(mine.left[0]!, /only site-b.example can release it/)
-    const job = [...view(home).entries('jobs')][0]![1]
-    assert.equal([job.reserved, job.spent], [0n, 0n])
-    assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'closed' })
-  }
-})
+t(
+  '[CLOSE-1] closing the account with a disconnected site cuts its credit and lists open claims',
+  () => {
+    for (const forgive of [false, true]) {
+      const [world, home, host, , sid] = overclaimed()
+      refuses(
+        world,
+        host,
+        { verb: 'close', site: home.name, forgive },
+        /is connected; close is only for/,
+      )
+      refuses(world, host, { verb: 'close', site: host.name, forgive }, /not another member/)
+      dispatch(world, host, { kind: 'peerWentDown', site: home.name })
+      dispatch(world, home, { kind: 'peerWentDown', site: host.name })
+      const answer = word(world, host, { verb: 'close', site: home.name, forgive })
+      if (answer.kind !== 'issued') throw new Error(JSON.stringify(answer))
+      assert.equal(view(host).get('ledgerCredits', `${host.name}>${home.name}`)!.limit, 0n)
+      assert.equal(holdAt(host, sid).state, forgive ? 'done' : 'held')
+      assert.equal(answer.left.length, forgive ? 0 : 1)
+      if (!forgive)
+        assert.match(answer.left[0]!, /0.061 cr claimed but not accepted: use --forgive/)
+      const again = word(world, host, { verb: 'close', site: home.name, forgive })
+      assert.equal(
+        again.kind === 'issued' && again.sids.length,
+        0,
+        'repeating the command issues no statement',
+      )
 
-t('[CLOSE-1] closing a site stops its tasks and waives the unclaimed usage', () => {
+      const mine = word(world, home, { verb: 'close', site: host.name, forgive })
+      if (mine.kind !== 'issued') throw new Error(JSON.stringify(mine))
+      assert.match(mine.left[0]!, /only site-b.example can release it/)
+      const job = [...view(home).entries('jobs')][0]![1]
+      assert.equal([job.reserved, job.spent], [0n, 0n])
+      assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'closed' })
+    }
+  },
+)
+
+t('[CLOSE-1] closing the account with a site stops its tasks and waives the unbilled usage', () => {
   const [world, home, host] = three()
   submitJob(
     world,

@@ -28,7 +28,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('relations')
+const t = suite('credit limits and blocking of sites')
 
 function operate(world: World, site: Site, asked: OperatorRequest): string {
   const effects = dispatch(world, site, { kind: 'operatorRequested', request: 'o', asked })
@@ -93,56 +93,66 @@ function prove(world: World, home: Site, host: Site): void {
   carry(world)
 }
 
-t('[GRANT-5] a host that gives the authority no credit refuses, until its config accepts', () => {
-  const [world, home, host, authority] = funded()
-  configure(world, host, { defaultLimit: microcredits(0n) })
-  submitTo(world, home, host, { allocation: 'sky' })
-  assert.match(refusals(host), new RegExp(`^credit: .* no allocations of ${authority.name}`))
-  assert.equal(homeTranches(home), [])
-  configure(world, host, { allocations: new Map([['*', microcredits(100_000_000n)]]) })
-  pass(world, 10_000)
-  assert.equal(homeTranches(home).length, 1)
-})
+t(
+  '[GRANT-5] a host refuses allocations of an authority without credit until its config allows them',
+  () => {
+    const [world, home, host, authority] = funded()
+    configure(world, host, { defaultLimit: microcredits(0n) })
+    submitTo(world, home, host, { allocation: 'sky' })
+    assert.match(refusals(host), new RegExp(`^credit: .* no allocations of ${authority.name}`))
+    assert.equal(homeTranches(home), [])
+    configure(world, host, { allocations: new Map([['*', microcredits(100_000_000n)]]) })
+    pass(world, 10_000)
+    assert.equal(homeTranches(home).length, 1)
+  },
+)
 
-t('[GRANT-5] a hold beyond the limit is declined', () => {
-  const [world, home, host, authority] = funded()
-  submitTo(world, home, host, { allocation: 'sky' })
-  configure(world, host, { allocations: new Map([[authority.name, microcredits(1n)]]) })
-  const { hold } = homeTranches(home)[0]!
-  prove(world, home, host)
-  assert.equal(view(home).get('ledgerHolds', hold)?.state, 'declined')
-})
+t(
+  "[GRANT-5] a credit hold beyond the host's limit for an authority's allocations is declined",
+  () => {
+    const [world, home, host, authority] = funded()
+    submitTo(world, home, host, { allocation: 'sky' })
+    configure(world, host, { allocations: new Map([[authority.name, microcredits(1n)]]) })
+    const { hold } = homeTranches(home)[0]!
+    prove(world, home, host)
+    assert.equal(view(home).get('ledgerHolds', hold)?.state, 'declined')
+  },
+)
 
-t('[GRANT-6] the authority owes the work, and its payment changes no balance', () => {
-  const [world, home, host, authority] = funded()
-  submitTo(world, home, host, { allocation: 'sky' })
-  prove(world, home, host)
-  runAll(world, host)
-  takeAll(world, home)
-  const owed = (): bigint => owedByAuthority({ view: view(host), self: host.self }, authority.name)
-  const pay = (amount: bigint, reference: string): string =>
-    operate(world, host, {
-      verb: 'settle_allocations',
-      site: authority.name,
-      amount: microcredits(amount),
-      reference,
-    })
-  const before = owed()
-  assert.ok(before > 100n)
-  const overdue = (days: number): bigint[] =>
-    overdueDebts(host.tables, host.self, world.nowMs + days * 86_400_000).map(
-      (debt) => debt.microcredits,
-    )
-  assert.equal([overdue(1), overdue(90)], [[], [before]])
-  assert.match(pay(before + 1n, 'too much'), /^refused/)
-  assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['issued', 'issued'])
-  assert.equal(owed(), before - 100n)
-  for (const site of [host, authority]) {
-    assert.equal(balanceOf(view(site), host.name, authority.name), 0n)
-  }
-})
+t(
+  '[GRANT-6] the authority owes for allocation-funded work, and paying it changes no site balance',
+  () => {
+    const [world, home, host, authority] = funded()
+    submitTo(world, home, host, { allocation: 'sky' })
+    prove(world, home, host)
+    runAll(world, host)
+    takeAll(world, home)
+    const owed = (): bigint =>
+      owedByAuthority({ view: view(host), self: host.self }, authority.name)
+    const pay = (amount: bigint, reference: string): string =>
+      operate(world, host, {
+        verb: 'settle_allocations',
+        site: authority.name,
+        amount: microcredits(amount),
+        reference,
+      })
+    const before = owed()
+    assert.ok(before > 100n)
+    const overdue = (days: number): bigint[] =>
+      overdueDebts(host.tables, host.self, world.nowMs + days * 86_400_000).map(
+        (debt) => debt.microcredits,
+      )
+    assert.equal([overdue(1), overdue(90)], [[], [before]])
+    assert.match(pay(before + 1n, 'too much'), /^refused/)
+    assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['issued', 'issued'])
+    assert.equal(owed(), before - 100n)
+    for (const site of [host, authority]) {
+      assert.equal(balanceOf(view(site), host.name, authority.name), 0n)
+    }
+  },
+)
 
-t('a reload changes every credit limit except those granted manually', () => {
+t('a config reload updates every credit limit except those granted manually', () => {
   const [world, host, plain, listed, byHand] = federation(4)
   const limits = (): bigint[] =>
     [plain!, listed!, byHand!].map(({ name }) => creditLimit(view(host!), host!.name, name))
@@ -157,7 +167,7 @@ t('a reload changes every credit limit except those granted manually', () => {
   assert.equal(limits(), [0n, 0n, 0n])
 })
 
-t('an upgrade preserves a credit limit that differs from the config', () => {
+t('a gridnode upgrade preserves a credit limit that differs from the config', () => {
   const [world, host, plain, other] = federation(3)
   const limit = microcredits(3n)
   dispatch(world, host!, { kind: 'creditRequested', request: 'r', site: other!.name, limit })
@@ -182,16 +192,22 @@ t('[BLOCK-1] a blocked site gets no bid until it is unblocked', () => {
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t("[BLOCK-1] a blocked guest's job is never staged, although the call names no user", () => {
-  const [world, home, host] = federation(2)
-  const staged = (): number => host!.effects.filter(({ kind }) => kind === 'stageTranche').length
-  operate(world, host!, { verb: 'block', site: home!.name, user: 'eve', reason: 'mining' })
-  submitTo(world, home!, host!, { user: 'eve' })
-  assert.equal(staged(), 0)
-  assert.match([...view(home!).entries('jobs')][0]![1].refusedBy?.[0]?.words ?? '', /eve@.*mining/)
-  submitTo(world, home!, host!, { user: 'ada' })
-  assert.equal(staged(), 1)
-})
+t(
+  "[BLOCK-1] a blocked remote user's job is never staged, although the auction names no user",
+  () => {
+    const [world, home, host] = federation(2)
+    const staged = (): number => host!.effects.filter(({ kind }) => kind === 'stageTranche').length
+    operate(world, host!, { verb: 'block', site: home!.name, user: 'eve', reason: 'mining' })
+    submitTo(world, home!, host!, { user: 'eve' })
+    assert.equal(staged(), 0)
+    assert.match(
+      [...view(home!).entries('jobs')][0]![1].refusedBy?.[0]?.words ?? '',
+      /eve@.*mining/,
+    )
+    submitTo(world, home!, host!, { user: 'ada' })
+    assert.equal(staged(), 1)
+  },
+)
 
 t('[CLOSE-2] a retired site gets no credit and no work when it reconnects', () => {
   const [world, site, gone] = federation(2)
@@ -208,26 +224,29 @@ t('[CLOSE-2] a retired site gets no credit and no work when it reconnects', () =
   assert.equal(creditLimit(view(site!), site!.name, gone!.name), 9n)
 })
 
-t('[SLICE-6] a stranded hold returns to the project only when the authority has closed', () => {
-  const [world, home, host, authority] = funded()
-  const given = (): bigint[] =>
-    slicesOf(view(authority), { authority: authority.name, project: 'sky' }).map(
-      ({ amount }) => amount,
+t(
+  '[SLICE-6] credit reserved at a lost host returns to the project once the authority closes that host',
+  () => {
+    const [world, home, host, authority] = funded()
+    const given = (): bigint[] =>
+      slicesOf(view(authority), { authority: authority.name, project: 'sky' }).map(
+        ({ amount }) => amount,
+      )
+    const { sid } = [...view(authority).entries('ledgerGrants')][0]![1]
+    const amount = microcredits(41n)
+    const stranded = [{ host: host.name, amount }]
+    const usage = { allocations: [{ sid, held: amount, spent: amount, stranded }], months: [] }
+    dispatch(world, authority, { kind: 'usageReported', home: host.name, usage })
+    assert.equal(
+      view(authority).get('allocationUsage', sid),
+      undefined,
+      'only the grantee can report usage of the allocation',
     )
-  const { sid } = [...view(authority).entries('ledgerGrants')][0]![1]
-  const amount = microcredits(41n)
-  const stranded = [{ host: host.name, amount }]
-  const usage = { allocations: [{ sid, held: amount, spent: amount, stranded }], months: [] }
-  dispatch(world, authority, { kind: 'usageReported', home: host.name, usage })
-  assert.equal(
-    view(authority).get('allocationUsage', sid),
-    undefined,
-    'only the grantee can report usage of the allocation',
-  )
-  dispatch(world, authority, { kind: 'usageReported', home: home.name, usage })
-  assert.equal(given(), [1_000_000_000n])
-  pass(world, 1_000)
-  restart(world, host)
-  operate(world, authority, { verb: 'close', site: host.name, forgive: false })
-  assert.equal(given(), [1_000_000_000n - 41n])
-})
+    dispatch(world, authority, { kind: 'usageReported', home: home.name, usage })
+    assert.equal(given(), [1_000_000_000n])
+    pass(world, 1_000)
+    restart(world, host)
+    operate(world, authority, { verb: 'close', site: host.name, forgive: false })
+    assert.equal(given(), [1_000_000_000n - 41n])
+  },
+)
