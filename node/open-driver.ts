@@ -2,6 +2,7 @@
 
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { assert } from '../protocol/base/assert.ts'
 import { hasOwnNodes, traitsOf } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { whyMisplaced } from './config/cluster.ts'
 import type { Config } from './config/config.ts'
@@ -17,7 +18,10 @@ import { readLastBackup } from './site/last-backup.ts'
 const backupsMax = 1_000
 
 export function openDriver(config: Config, site: Omit<DriverSite, 'backups'>): Driver {
-  return driverFor(config, { ...site, backups: () => knownBackups(site.directory) })
+  const driver = driverFor(config, { ...site, backups: () => knownBackups(site.directory) })
+  // Traits are looked up by either kind.
+  assert(driver.kind === config.scheduler.kind, 'a driver must have the configured kind')
+  return driver
 }
 
 /** Returns why an otherwise valid configuration cannot be used with this machine and scheduler. */

@@ -63,10 +63,10 @@ const alterHelp: Readonly<Record<AlterableName, AlterHelp>> = {
   require: {
     short: 'r',
     value: 'EXPR',
-    help: 'site requirements; empty: any site',
+    help: 'site requirements; none or empty: any site',
     acceptsEmpty: true,
   },
-  sites: { value: 'SITE,...', help: 'allowed sites; empty: any site', acceptsEmpty: true },
+  sites: { value: 'SITE,...', help: 'allowed sites; none or empty: any site', acceptsEmpty: true },
   queue: { value: 'NAME', help: 'move to another queue at the home site' },
 }
 

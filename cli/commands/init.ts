@@ -26,9 +26,7 @@ export const init: Command = {
     scheduler: {
       kind: 'value',
       value: 'KIND',
-      help:
-        'slurm, grid-engine, pbs, torque, lsf, htcondor, kubernetes, federation, embedded, or ' +
-        'none to only submit jobs (default: detect)',
+      help: `${schedulerKinds.join(', ')} (default: detect); with none, the site only submits jobs`,
     },
     listen: {
       kind: 'list',

@@ -74,9 +74,9 @@ async function findJobs(
   }
   const { kind, name } = lookup
   const newest = { state: 'all', owner: ownKey(context), name, limit: 1 } as const
-  const jobs = await (kind === 'all'
-    ? ownJobs(context, name)
-    : context.client().call('GET /v1/jobs', { query: newest }))
+  const jobs = await (kind === 'newest'
+    ? context.client().call('GET /v1/jobs', { query: newest })
+    : ownJobs(context, name, kind))
   return jobs
     .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || isPending(job))
     .map(({ job }) => job)

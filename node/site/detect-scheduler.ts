@@ -53,22 +53,60 @@ export interface Detected {
 type Environment = Readonly<Record<string, string | undefined>>
 
 interface Probe {
-  readonly kind: BatchKind
   /** The location of this program determines the scheduler's directory. */
   readonly argv: readonly string[]
   /** Matches the output; the first group is the version. */
   readonly pattern: RegExp
+  /** The commands' environment variables, by config key. A service may not have them. */
+  readonly variables: Readonly<Record<string, string>>
+  /** Whether the scheduler's config section states that there are GPUs. */
+  readonly hasGpusKey: boolean
 }
 
 /** In order of preference. Three of the schedulers have a qstat command. */
-const probes: readonly Probe[] = [
-  { kind: 'slurm', argv: ['sinfo', '--version'], pattern: /^slurm(?:-wlm)? (\d[\w.-]*)/m },
-  { kind: 'pbs', argv: ['qstat', '--version'], pattern: /pbs_version = (\S+)/ },
-  { kind: 'torque', argv: ['qstat', '--version'], pattern: /^Version: (\d[\w.-]*)/m },
-  { kind: 'grid-engine', argv: ['qstat', '-help'], pattern: /^(?:\w*GE|GCS|OCS) (\d\S*)/m },
-  { kind: 'lsf', argv: ['lsid'], pattern: /(?:LSF|OpenLava)[^\n]*?(\d+\.[\d.]+)/i },
-  { kind: 'htcondor', argv: ['condor_version'], pattern: /\$CondorVersion: (\d[\w.]*)/ },
-]
+const probes: Readonly<Record<BatchKind, Probe>> = {
+  slurm: {
+    argv: ['sinfo', '--version'],
+    pattern: /^slurm(?:-wlm)? (\d[\w.-]*)/m,
+    variables: { conf: 'SLURM_CONF' },
+    hasGpusKey: false,
+  },
+  pbs: {
+    argv: ['qstat', '--version'],
+    pattern: /pbs_version = (\S+)/,
+    variables: { server: 'PBS_SERVER' },
+    hasGpusKey: true,
+  },
+  torque: {
+    argv: ['qstat', '--version'],
+    pattern: /^Version: (\d[\w.-]*)/m,
+    variables: { server: 'PBS_DEFAULT' },
+    hasGpusKey: true,
+  },
+  'grid-engine': {
+    argv: ['qstat', '-help'],
+    pattern: /^(?:\w*GE|GCS|OCS) (\d\S*)/m,
+    variables: {
+      root: 'SGE_ROOT',
+      cell: 'SGE_CELL',
+      qmaster_port: 'SGE_QMASTER_PORT',
+      execd_port: 'SGE_EXECD_PORT',
+    },
+    hasGpusKey: false,
+  },
+  lsf: {
+    argv: ['lsid'],
+    pattern: /(?:LSF|OpenLava)[^\n]*?(\d+\.[\d.]+)/i,
+    variables: { conf: 'LSF_ENVDIR' },
+    hasGpusKey: true,
+  },
+  htcondor: {
+    argv: ['condor_version'],
+    pattern: /\$CondorVersion: (\d[\w.]*)/,
+    variables: { conf: 'CONDOR_CONFIG' },
+    hasGpusKey: true,
+  },
+}
 
 const timeoutMs = 30_000
 
@@ -77,8 +115,8 @@ export async function detectSchedulers(
   environment: Environment,
   only?: BatchKind,
 ): Promise<Detected> {
-  const selected = probes.filter(({ kind }) => only === undefined || kind === only)
-  const results = await Promise.all(selected.map((probe) => detectOne(probe, environment)))
+  const selected = only === undefined ? (Object.keys(probes) as BatchKind[]) : [only]
+  const results = await Promise.all(selected.map((kind) => detectOne(kind, environment)))
   const all = results.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
   const unidentified = new Map<string, UnidentifiedCommand>()
@@ -94,9 +132,10 @@ export async function detectSchedulers(
 }
 
 async function detectOne(
-  { kind, argv, pattern }: Probe,
+  kind: BatchKind,
   environment: Environment,
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
+  const { argv, pattern, variables, hasGpusKey } = probes[kind]
   const path = environment['PATH'] ?? ''
   const program = path
     .split(':')
@@ -118,7 +157,7 @@ async function detectOne(
   const isStandardPath = ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
   const locations = {
     ...(isStandardPath ? {} : { bin: directory }),
-    ...locationsOf(kind, environment),
+    ...locationsOf(variables, environment),
   }
   const shellOf = (dialect: SchedulerDialect): BatchShell =>
     batchShell(
@@ -140,7 +179,7 @@ async function detectOne(
     const signal = new AbortController().signal
     const capacity = await dialect.capacity(shellOf(dialect), signal)
     const more = kind === 'grid-engine' ? await gridEngineKeys(shellOf(dialect), signal) : {}
-    const gpus = countsGpus.includes(kind) && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
+    const gpus = hasGpusKey && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
     return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus } }
   } catch (error) {
     const why = error instanceof Error ? (error.message.split('\n')[0] ?? '') : String(error)
@@ -148,25 +187,12 @@ async function detectOne(
   }
 }
 
-/** Schedulers whose configuration states whether there are GPUs. */
-const countsGpus: readonly BatchKind[] = ['pbs', 'torque', 'lsf', 'htcondor']
-
-/**
- * Returns the settings that the commands read from this environment, which a service may not have.
- */
-function locationsOf(kind: BatchKind, environment: Environment): Record<string, string> {
-  const variables: Readonly<Record<string, string>> = {
-    slurm: 'conf=SLURM_CONF',
-    pbs: 'server=PBS_SERVER',
-    torque: 'server=PBS_DEFAULT',
-    lsf: 'conf=LSF_ENVDIR',
-    htcondor: 'conf=CONDOR_CONFIG',
-    'grid-engine':
-      'root=SGE_ROOT cell=SGE_CELL qmaster_port=SGE_QMASTER_PORT execd_port=SGE_EXECD_PORT',
-  }
+function locationsOf(
+  variables: Probe['variables'],
+  environment: Environment,
+): Record<string, string> {
   const found: Record<string, string> = {}
-  for (const pair of (variables[kind] ?? '').split(' ')) {
-    const [key = '', name = ''] = pair.split('=')
+  for (const [key, name] of Object.entries(variables)) {
     const value = environment[name]
     if (value !== undefined && value !== '') found[key] = value
   }

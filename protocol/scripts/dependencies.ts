@@ -10,11 +10,12 @@ import type { DependenciesOption } from './options/job-options.ts'
 
 /**
  * A lookup at the job's home. `id` may be a prefix. A name selects only the submitter's jobs, newest
- * first: `newest` needs one job with exactly this name, and `all` every job that matches * and ?.
+ * first: `newest` needs one job with exactly this name, `all` every job that matches * and ?, and
+ * `open` those that have not finished.
  */
 export type JobLookup =
   | { readonly kind: 'id'; readonly id: string }
-  | { readonly kind: 'newest' | 'all'; readonly name: string }
+  | { readonly kind: 'newest' | 'all' | 'open'; readonly name: string }
 
 /** Full job ids, or `ambiguous` if an id prefix matches several jobs. */
 export type FoundJobs = readonly string[] | 'ambiguous'
@@ -41,7 +42,11 @@ export function* resolveDependencies(
   for (const { kind, job: reference, delaySeconds } of dependencies?.list ?? []) {
     const jobs = kind === 'singleton' ? ok(['']) : yield* jobsOf(reference, isGridEngine)
     if (!jobs.ok) return jobs
-    for (const job of jobs.value) {
+    // Finished jobs satisfy `afterany`, so a long history of one name must not exceed the limit.
+    const skipsFinished =
+      kind === 'afterany' && !isGridEngine && jobs.value.length > dependenciesMax
+    const selected: FoundJobs = skipsFinished ? yield { kind: 'open', name: reference } : jobs.value
+    for (const job of selected === 'ambiguous' ? [] : selected) {
       found.set(`${kind} ${job}`, { kind, job, delay_seconds: delaySeconds })
     }
     if (found.size > dependenciesMax) {

@@ -20,7 +20,7 @@ export function directorySeen(
   if (withPwd(requested, own).startsWith('/')) return ok(path)
   return refuse(
     `working directory ${requested} is not supported: each task starts in its own directory; ` +
-      'send the files as inputs (--in), and change directory in the script',
+      'send the files as inputs, and change directory in the script',
   )
 }
 

@@ -60,6 +60,7 @@ async function findOwnJobs(tables: Tables, key: string, lookup: JobLookup): Prom
   }
   const { kind, name } = lookup
   // One job above the limit suffices to reject the dependency.
-  const page = kind === 'all' ? { like: name, limit: dependenciesMax + 1 } : { name, limit: 1 }
-  return (await firstJobs(tables, { state: 'all', ownedBy: key, ...page })).map(({ id }) => id)
+  const page = kind === 'newest' ? { name, limit: 1 } : { like: name, limit: dependenciesMax + 1 }
+  const state = kind === 'open' ? kind : 'all'
+  return (await firstJobs(tables, { state, ownedBy: key, ...page })).map(({ id }) => id)
 }

@@ -8,7 +8,13 @@ import type { Agent, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { callbackify } from 'node:util'
 import * as v from 'valibot'
-import type { JsonRoute, Provides, RouteRequest } from '../../../protocol/api/route-request.ts'
+import {
+  type BytesRoute,
+  type JsonRoute,
+  type LinesRoute,
+  type Provides,
+  type RouteRequest,
+} from '../../../protocol/api/route-request.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { decodeToken, tokenBytesMax } from '../../../protocol/rules/jobs/users/token.ts'
@@ -84,7 +90,7 @@ export class Client {
     schema: Schema & NoInfer<Provides<R, v.InferInput<Schema>>>,
     signal: AbortSignal,
   ): Promise<v.InferOutput<Schema>> {
-    const parsed = v.safeParse(schema, await readJson(this.bytes(call, signal)))
+    const parsed = v.safeParse(schema, await readJson(this.#send(call, signal)))
     if (parsed.success) return parsed.output
     throw new SchedulerFailure(
       'malformed',
@@ -93,7 +99,11 @@ export class Client {
   }
 
   /** @throws SchedulerFailure, Rejected */
-  async *bytes(call: RouteRequest, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  bytes(call: RouteRequest<BytesRoute | LinesRoute>, signal: AbortSignal): AsyncIterable<Buffer> {
+    return this.#send(call, signal)
+  }
+
+  async *#send(call: RouteRequest, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
     if (!this.#credential) await this.account()
     const credential = this.#credential!
     try {
