@@ -2,6 +2,7 @@
 // and codes are accepted, because the stable API may add them [API-2].
 
 import * as v from 'valibot'
+import type { LineOf } from '../../../protocol/api/route-request.ts'
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0))
 /** Small enough that the sum over all sites is exact, even in bytes. */
@@ -105,4 +106,9 @@ export const resultsSchema = v.array(
 )
 export type ResultFile = v.InferOutput<typeof resultsSchema>[number]
 
-export const logLineSchema = v.object({ tranche: v.string(), next: count, bytes: v.string() })
+type DataLine = Extract<LineOf<'GET /v1/jobs/:id/log/lines'>, { bytes: string }>
+export const logLineSchema = v.object({
+  tranche: v.string(),
+  next: count,
+  bytes: v.string(),
+}) satisfies v.GenericSchema<Pick<DataLine, 'tranche' | 'next' | 'bytes'>>
