@@ -11,7 +11,7 @@ const t = suite('test helper for readable checkouts')
 
 for (const mode of [0o755, 0o700]) {
   t(
-    `another user can run files of mode ${mode.toString(8)} below an inaccessible directory`,
+    `another user can run a file of mode ${mode.toString(8)} in a checkout below an inaccessible directory`,
     async (ctx) => {
       if (process.getuid?.() !== 0) ctx.skip('needs root, to change user')
       const closed = ctx.tmp()

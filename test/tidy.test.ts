@@ -326,7 +326,7 @@ plant('no tracked file contains a machine-specific path or a registry host', [
   ['package-lock.json', '{"name": "gridnode"}', undefined],
 ])
 
-rules('each import order of the layers lists a directory or file only once', () => {
+rules('the rules for the permitted import order list each directory or file only once', () => {
   for (const [folder, order] of Object.entries(orders)) {
     const names = order.split(/ → | \| /)
     assert.equal(new Set(names).size, names.length, folder)

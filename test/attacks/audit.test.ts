@@ -101,14 +101,17 @@ t('two honest logs pass verification', async (ctx) => {
   assert.equal([report.verdict, rules(report)], ['holds', []])
 })
 
-t("detects a truncated log from the entries in the peer's log", async (ctx) => {
-  const { home, host, accept } = two()
-  const cut = relogged(
-    home,
-    leavesOf(home).filter((leaf) => leaf !== accept),
-  )
-  broken(await verified(ctx, cut, host), 'home.example I3')
-})
+t(
+  "detects a statement that was cut from one site's log but remains in the peer's log",
+  async (ctx) => {
+    const { home, host, accept } = two()
+    const cut = relogged(
+      home,
+      leavesOf(home).filter((leaf) => leaf !== accept),
+    )
+    broken(await verified(ctx, cut, host), 'home.example I3')
+  },
+)
 
 t(
   "detects a received statement omitted from a log as a gap in the sender's sequence",
@@ -128,23 +131,26 @@ t(
   },
 )
 
-t('detects a rewritten entry, and its two signed versions prove misbehavior', async (ctx) => {
-  const { home, host, accept } = two()
-  const denied = another(home.signer.statement, accept, { amount: credits(1), final: 0 })
-  const liar = relogged(
-    home,
-    leavesOf(home).map((leaf) => (leaf === accept ? denied : leaf)),
-  )
-  const report = await verified(ctx, liar, host)
-  assert.equal(report.verdict, 'broken')
-  assert.ok(
-    rules(report).some((rule) => rule === 'home.example I2' || rule === 'home.example I3'),
-    rules(report).join(),
-  )
-  const document = encodeEvidence({ kind: 'double_number', first: denied, second: accept })
-  const lie = assert.accepted(checkEvidence(document, evidenceContext(view(host))))
-  assert.equal([lie.accused, lie.epoch], [home.name, 1])
-})
+t(
+  'detects a rewritten log entry, and the original and altered copies prove misbehavior',
+  async (ctx) => {
+    const { home, host, accept } = two()
+    const denied = another(home.signer.statement, accept, { amount: credits(1), final: 0 })
+    const liar = relogged(
+      home,
+      leavesOf(home).map((leaf) => (leaf === accept ? denied : leaf)),
+    )
+    const report = await verified(ctx, liar, host)
+    assert.equal(report.verdict, 'broken')
+    assert.ok(
+      rules(report).some((rule) => rule === 'home.example I2' || rule === 'home.example I3'),
+      rules(report).join(),
+    )
+    const document = encodeEvidence({ kind: 'double_number', first: denied, second: accept })
+    const lie = assert.accepted(checkEvidence(document, evidenceContext(view(host))))
+    assert.equal([lie.accused, lie.epoch], [home.name, 1])
+  },
+)
 
 t('detects a fork when two exports of one log contradict each other', async (ctx) => {
   const { home, usage } = two()
@@ -213,7 +219,7 @@ t(
 )
 
 t(
-  'detects a duplicate entry, and one with the wrong federation, sender or key epoch',
+  'detects a duplicate log entry, and an entry that names the wrong federation, sender or key',
   async (ctx) => {
     const { home, host, accept } = two()
     const leaves = leavesOf(host)
@@ -231,7 +237,7 @@ t(
   },
 )
 
-t('detects a statement signed with a stolen key after its revocation', async (ctx) => {
+t('detects a statement signed with a stolen key after that key was revoked', async (ctx) => {
   const { home, host, accept } = two()
   const [statement, witness] = ['statement 2', 'witness 2'].map((use) => keyFor(home.name, use))
   const last = [{ site: host.name, n: 3 }]

@@ -49,33 +49,36 @@ import {
 
 const t = suite('response to evidence of misbehavior')
 
-t('false evidence is rejected, is counted against its sender, and changes nothing', () => {
-  const all = sites()
-  const { world, home, liar, third } = all
-  const fork = twoLeaves(all) as Extract<Evidence, { kind: 'fork_leaf' }>
-  const first = credit(world, liar, home, 5n)
-  show(world, liar, home, first)
-  carry(world)
-  const before = { entries: entriesOf(home), tables: snapshot(home) }
-  const false_: Evidence[] = [
-    { ...fork, second: fork.first },
-    { kind: 'double_number', first, second: first },
-    { kind: 'malformed', note: first },
-    { kind: 'fork_head', first: 'x', second: 'y' },
-  ]
-  for (const evidence of false_) {
-    tell(world, third, home, { kind: 'evidence', document: encodeEvidence(evidence) })
-  }
-  tell(world, third, home, { kind: 'evidence', document: 'no document' })
-  assert.equal({ entries: entriesOf(home), tables: snapshot(home) }, before)
-  const counters = new Map(view(home).entries('counters'))
-  assert.equal(counters.get(`evidence_false_from_${third.name}`), 5)
-  assert.equal(
-    [counters.get('evidence_refused_proves_nothing'), counters.get('evidence_refused_malformed')],
-    [3, 2],
-  )
-  nobodyKnows(home, third)
-})
+t(
+  'false evidence is rejected without a ledger change, and increments a counter for its sender',
+  () => {
+    const all = sites()
+    const { world, home, liar, third } = all
+    const fork = twoLeaves(all) as Extract<Evidence, { kind: 'fork_leaf' }>
+    const first = credit(world, liar, home, 5n)
+    show(world, liar, home, first)
+    carry(world)
+    const before = { entries: entriesOf(home), tables: snapshot(home) }
+    const false_: Evidence[] = [
+      { ...fork, second: fork.first },
+      { kind: 'double_number', first, second: first },
+      { kind: 'malformed', note: first },
+      { kind: 'fork_head', first: 'x', second: 'y' },
+    ]
+    for (const evidence of false_) {
+      tell(world, third, home, { kind: 'evidence', document: encodeEvidence(evidence) })
+    }
+    tell(world, third, home, { kind: 'evidence', document: 'no document' })
+    assert.equal({ entries: entriesOf(home), tables: snapshot(home) }, before)
+    const counters = new Map(view(home).entries('counters'))
+    assert.equal(counters.get(`evidence_false_from_${third.name}`), 5)
+    assert.equal(
+      [counters.get('evidence_refused_proves_nothing'), counters.get('evidence_refused_malformed')],
+      [3, 2],
+    )
+    nobodyKnows(home, third)
+  },
+)
 
 /** Returns all stored state as a string. */
 function snapshot(at: Site): string {
@@ -229,22 +232,30 @@ t('evidence closes the contracts with the accused site in the same state transit
   )
 })
 
-t('a site that signs a conflicting statement to deny a payment still owes its debt', () => {
-  const all = sites()
-  const { world, home, liar } = all
-  // Here the dishonest site is the home: it accepted a claim, and now denies it.
-  submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
-  runAll(world, home)
-  takeAll(world, liar)
-  const owed = balanceOf(view(home), home.name, liar.name)
-  assert.ok(owed > 0n, 'work was done and accepted')
-  const accept = accepted(home)
-  const { signer } = liar.self
-  show(world, liar, home, another(signer.statement, accept, { amount: zeroMicrocredits, final: 0 }))
-  allKnow(all, 'double_number')
-  assert.equal(balanceOf(view(home), home.name, liar.name), owed)
-  assert.equal(account(view(home), home.name, liar.name).posted, owed)
-})
+t(
+  'a home that signs a conflicting statement to deny a payment still owes the host that amount',
+  () => {
+    const all = sites()
+    const { world, home, liar } = all
+    // Here the dishonest site is the home: it accepted a claim, and now denies it.
+    submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))
+    runAll(world, home)
+    takeAll(world, liar)
+    const owed = balanceOf(view(home), home.name, liar.name)
+    assert.ok(owed > 0n, 'work was done and accepted')
+    const accept = accepted(home)
+    const { signer } = liar.self
+    show(
+      world,
+      liar,
+      home,
+      another(signer.statement, accept, { amount: zeroMicrocredits, final: 0 }),
+    )
+    allKnow(all, 'double_number')
+    assert.equal(balanceOf(view(home), home.name, liar.name), owed)
+    assert.equal(account(view(home), home.name, liar.name).posted, owed)
+  },
+)
 
 /** Returns the newest acceptance in a log. */
 function accepted(at: Site): string {
@@ -278,19 +289,22 @@ t('frozen credit survives a restart, and only an operator can restore it', () =>
   assert.equal([...view(home).entries('openBids')].length, 1)
 })
 
-t('an operator can restore credit before the site has logged the evidence', () => {
-  const all = sites()
-  const { world, home, liar } = all
-  prove(all)
-  const limit = microcredits(7n)
-  dispatch(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
-  assert.equal(accusations(home).length, 1)
-  assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
-  carry(world)
-  pass(world, 130_000)
-  assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
-  assert.equal(accusations(home).length, 1)
-})
+t(
+  "an operator can restore an accused site's credit even before the evidence is in the ledger",
+  () => {
+    const all = sites()
+    const { world, home, liar } = all
+    prove(all)
+    const limit = microcredits(7n)
+    dispatch(world, home, { kind: 'creditRequested', request: 'r', site: liar.name, limit })
+    assert.equal(accusations(home).length, 1)
+    assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
+    carry(world)
+    pass(world, 130_000)
+    assert.equal(view(home).get('ledgerFrozen', liar.name), undefined)
+    assert.equal(accusations(home).length, 1)
+  },
+)
 
 t('statements after a sequence gap are not logged, and the missing ones are requested', () => {
   const { world, home, liar, third } = sites()
@@ -310,7 +324,7 @@ t('statements after a sequence gap are not logged, and the missing ones are requ
 })
 
 t(
-  'a statement replayed from another federation or site pair is neither logged nor evidence',
+  'a statement replayed from another federation or site pair is not logged and yields no evidence',
   () => {
     const { world, home, liar, third } = sites()
     const honest = credit(world, liar, home, 5n)
@@ -350,7 +364,7 @@ t('a host declines credit holds that would take a home above its credit limit', 
 })
 
 t(
-  'if the home never accepts a payment claim, the host settles the tranche without accusing it',
+  'if the home never accepts a payment claim, the host ends the tranche and accuses no site',
   () => {
     const { world, home, liar, third } = sites()
     submitJob(world, liar, jobWith({ ...remote.document, sites: [home.name] }))

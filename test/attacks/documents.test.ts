@@ -262,41 +262,44 @@ t('a repeated sequence number proves misbehavior within a key epoch, but not acr
   )
 })
 
-t('two genesis statements for one key epoch prove misbehavior, except in the first epoch', () => {
-  const { home, host, third } = three()
-  const genesis = (after?: { epoch: number; genesis: string }, at = start): string =>
-    must(
-      sealGenesis(rootSigner(host.name, host.root), {
-        fed: openHead(view(home)).federation,
-        site: host.name,
-        keys: host.keys,
-        at,
-        ...(after && ({ after: { ...after, closes: [] } } as object)),
-      }),
-    ).note
-  provesNothing(
-    third,
-    {
-      kind: 'double_number',
-      first: host.genesis,
-      second: genesis(undefined, start + 1),
-    },
-    'proves_nothing',
-    /admitted/,
-  )
-  secondEpoch(host, third)
-  const previous = must(parseStatement(host.genesis)).sid
-  proves(
-    third,
-    {
-      kind: 'double_number',
-      first: genesis({ epoch: 1, genesis: previous }),
-      second: genesis({ epoch: 1, genesis: previous }, start + 1),
-    },
-    host,
-    2,
-  )
-})
+t(
+  'two different genesis statements for one ledger epoch prove misbehavior, except in epoch 1',
+  () => {
+    const { home, host, third } = three()
+    const genesis = (after?: { epoch: number; genesis: string }, at = start): string =>
+      must(
+        sealGenesis(rootSigner(host.name, host.root), {
+          fed: openHead(view(home)).federation,
+          site: host.name,
+          keys: host.keys,
+          at,
+          ...(after && ({ after: { ...after, closes: [] } } as object)),
+        }),
+      ).note
+    provesNothing(
+      third,
+      {
+        kind: 'double_number',
+        first: host.genesis,
+        second: genesis(undefined, start + 1),
+      },
+      'proves_nothing',
+      /admitted/,
+    )
+    secondEpoch(host, third)
+    const previous = must(parseStatement(host.genesis)).sid
+    proves(
+      third,
+      {
+        kind: 'double_number',
+        first: genesis({ epoch: 1, genesis: previous }),
+        second: genesis({ epoch: 1, genesis: previous }, start + 1),
+      },
+      host,
+      2,
+    )
+  },
+)
 
 t('a malformed statement signed with the valid key proves misbehavior', () => {
   const { home, host, third } = three()
@@ -318,43 +321,46 @@ t('a malformed statement signed with the valid key proves misbehavior', () => {
   assert.match(what, /signed a malformed credit statement: limit/)
 })
 
-t('signed non-statements, wrong keys and unsigned additions prove no malformed statement', () => {
-  const { home, host, third } = three()
-  const { statement } = host.signer
-  const bad = (note: string): Evidence => ({ kind: 'malformed', note })
-  const credited = credit(host, home, 1_000)
-  provesNothing(third, bad(credited), 'proves_nothing', /well formed/)
-  const another = credited.replace(/\n(— .*)\n$/, '\n$1\n$1\n')
-  provesNothing(third, bad(another), 'proves_nothing', /well formed/)
-  provesNothing(
-    third,
-    bad(signedText(statement, 'offer', '{}')),
-    'proves_nothing',
-    /no required format/,
-  )
-  provesNothing(
-    third,
-    bad(signedText(statement, 'future', '{}')),
-    'proves_nothing',
-    /no required format/,
-  )
-  provesNothing(
-    third,
-    bad(signedText(statement, 'genesis', '{}')),
-    'proves_nothing',
-    /no required format/,
-  )
-  provesNothing(
-    third,
-    bad(signNote('credit\n{}\n', statement)),
-    'proves_nothing',
-    /no required format/,
-  )
-  const thief = { ...statement, key: home.signer.statement.key }
-  provesNothing(third, bad(signedText(thief, 'credit', '{}')), 'bad_signature', /accused/)
-  const later = { ...statement, name: `${host.name}/gridnode/s2` }
-  provesNothing(third, bad(signedText(later, 'credit', '{}')), 'unknown_site', /epoch 2/)
-})
+t(
+  'text that is not a ledger statement, or that the accused did not sign, proves no misbehavior',
+  () => {
+    const { home, host, third } = three()
+    const { statement } = host.signer
+    const bad = (note: string): Evidence => ({ kind: 'malformed', note })
+    const credited = credit(host, home, 1_000)
+    provesNothing(third, bad(credited), 'proves_nothing', /well formed/)
+    const another = credited.replace(/\n(— .*)\n$/, '\n$1\n$1\n')
+    provesNothing(third, bad(another), 'proves_nothing', /well formed/)
+    provesNothing(
+      third,
+      bad(signedText(statement, 'offer', '{}')),
+      'proves_nothing',
+      /no required format/,
+    )
+    provesNothing(
+      third,
+      bad(signedText(statement, 'future', '{}')),
+      'proves_nothing',
+      /no required format/,
+    )
+    provesNothing(
+      third,
+      bad(signedText(statement, 'genesis', '{}')),
+      'proves_nothing',
+      /no required format/,
+    )
+    provesNothing(
+      third,
+      bad(signNote('credit\n{}\n', statement)),
+      'proves_nothing',
+      /no required format/,
+    )
+    const thief = { ...statement, key: home.signer.statement.key }
+    provesNothing(third, bad(signedText(thief, 'credit', '{}')), 'bad_signature', /accused/)
+    const later = { ...statement, name: `${host.name}/gridnode/s2` }
+    provesNothing(third, bad(signedText(later, 'credit', '{}')), 'unknown_site', /epoch 2/)
+  },
+)
 
 interface Claimed {
   readonly deal: Deal
@@ -493,7 +499,7 @@ function rekey(
   return { note, at: { ...at, signer } }
 }
 
-t('a statement signed with a stolen key after its revocation proves nothing', () => {
+t('a statement signed with a stolen key after that key was revoked proves no misbehavior', () => {
   const { home, host, third } = three()
   const thief = host.signer.statement
   const first = credit(host, home, 1_000)
@@ -521,39 +527,42 @@ t('a statement signed with a stolen key after its revocation proves nothing', ()
   proves(third, { kind: 'double_number', first, second: before }, host)
 })
 
-t('a stolen key that reuses the sequence number of its revocation cannot frame its owner', () => {
-  const { home, host, third } = three()
-  const thief = host.signer.statement
-  const { note } = rekey(host, [])
-  const { statement } = must(parseStatement(note))
-  assert.ok(statement.kind === 'key')
-  const tariff = say(home, {
-    kind: 'tariff',
-    to: '*',
-    at: start,
-    task: credits(0),
-    core_hour: credits(0),
-    gib_hour: credits(0),
-    speed_permille: 1_000,
-    factor_permille_max: 1_000,
-    rounding: 'down',
-  }).note
-  const { n, prev } = statement
-  const stolen = another(thief, tariff, { from: host.name, n, prev })
-  for (const [first, second] of [
-    [note, stolen],
-    [stolen, note],
-  ] as const) {
-    provesNothing(third, { kind: 'double_number', first, second }, 'bad_signature', /host/)
-  }
-  must(step(third, (v) => logPublic(v, third.name, note)))
-  provesNothing(
-    third,
-    { kind: 'double_number', first: note, second: stolen },
-    'bad_signature',
-    /host/,
-  )
-})
+t(
+  "a thief cannot frame a site by reusing the sequence number of the stolen key's revocation",
+  () => {
+    const { home, host, third } = three()
+    const thief = host.signer.statement
+    const { note } = rekey(host, [])
+    const { statement } = must(parseStatement(note))
+    assert.ok(statement.kind === 'key')
+    const tariff = say(home, {
+      kind: 'tariff',
+      to: '*',
+      at: start,
+      task: credits(0),
+      core_hour: credits(0),
+      gib_hour: credits(0),
+      speed_permille: 1_000,
+      factor_permille_max: 1_000,
+      rounding: 'down',
+    }).note
+    const { n, prev } = statement
+    const stolen = another(thief, tariff, { from: host.name, n, prev })
+    for (const [first, second] of [
+      [note, stolen],
+      [stolen, note],
+    ] as const) {
+      provesNothing(third, { kind: 'double_number', first, second }, 'bad_signature', /host/)
+    }
+    must(step(third, (v) => logPublic(v, third.name, note)))
+    provesNothing(
+      third,
+      { kind: 'double_number', first: note, second: stolen },
+      'bad_signature',
+      /host/,
+    )
+  },
+)
 
 t('rejects oversized or noncanonically encoded evidence', () => {
   const { home, third } = three()

@@ -43,7 +43,7 @@ import {
 
 const t = suite('misbehavior detected by daemons')
 
-t('detects a second statement with the latest sequence number, and notifies all sites', () => {
+t('a conflicting statement that reuses the latest sequence number is reported to all sites', () => {
   const all = sites()
   const { world, home, liar } = all
   const first = credit(world, liar, home, 5n)
@@ -54,16 +54,19 @@ t('detects a second statement with the latest sequence number, and notifies all 
   allKnow(all, 'double_number')
 })
 
-t('detects a rewritten old entry by looking it up in the log', () => {
-  const all = sites()
-  const { world, home, liar } = all
-  const notes = [5n, 6n, 7n, 8n].map((limit) => credit(world, liar, home, limit))
-  show(world, liar, home, ...notes)
-  const { signer } = liar.self
-  show(world, liar, home, another(signer.statement, notes[1]!, { limit: microcredits(60n) }))
-  assert.equal(creditLimit(view(home), liar.name, home.name), 8n)
-  allKnow(all, 'double_number')
-})
+t(
+  'a statement that conflicts with an older ledger entry is detected and reported to all sites',
+  () => {
+    const all = sites()
+    const { world, home, liar } = all
+    const notes = [5n, 6n, 7n, 8n].map((limit) => credit(world, liar, home, limit))
+    show(world, liar, home, ...notes)
+    const { signer } = liar.self
+    show(world, liar, home, another(signer.statement, notes[1]!, { limit: microcredits(60n) }))
+    assert.equal(creditLimit(view(home), liar.name, home.name), 8n)
+    allKnow(all, 'double_number')
+  },
+)
 
 t('duplicate statements in any order yield no evidence', () => {
   const { world, home, liar, third } = sites()
@@ -177,7 +180,7 @@ t('detects a fork when two sites receive different log heads of the same size', 
   allKnow(all, 'fork_head')
 })
 
-t('a stale log head, or a longer one without a consistency proof, yields no evidence', () => {
+t('a signed log head that is stale, or longer but without a consistency proof, is ignored', () => {
   const { world, home, liar, third } = sites()
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
   const head = { from: 0, proof: [], also: 0, also_proof: [] }
@@ -239,38 +242,41 @@ t('detects inclusion proofs that place two statements at the same log index', ()
   allKnow(all, 'fork_leaf')
 })
 
-t('two key rotations with one sequence number are evidence, but use of the old key is not', () => {
-  const all = sites()
-  const { world, home, liar } = all
-  const { site, root } = liar.identity
-  const fresh = (use: string): string => toHex(keyFor(site, use).publicKey)
-  const rekeyed = (turn: number): string =>
-    must(
-      sealKeys(view(liar), rootSigner(site, root), {
-        statement: fresh(`statement ${turn}`),
-        witness: fresh(`witness ${turn}`),
-        last: [],
-        at: world.nowMs,
-      }),
-    ).note
-  const [first, second] = [rekeyed(2), rekeyed(3)]
-  const { genesis, policy } = view(home).get('members', site)!
-  const told = (note: string): void =>
-    void tell(world, liar, home, {
-      kind: 'members',
-      members: [{ genesis, policy, addresses: [], renewals: [note] }],
-    })
-  const [, tariff] = [...view(liar).entries('tariffNotes')][0]!
-  const { n, prev } = must(parseStatement(first)).statement as { n: number; prev: string }
-  const stolen = another(liar.self.signer.statement, tariff, { n, prev })
-  told(first)
-  const trial = view(home)
-  assert.refused(logPublic(trial, home.name, stolen), 'bad_signature')
-  nobodyKnows(home)
-  told(second)
-  carry(world)
-  assert.equal(
-    evidenceOf(home).map(({ proof }) => proof),
-    ['double_number'],
-  )
-})
+t(
+  'two key rotations with one sequence number prove misbehavior; reuse by the old key does not',
+  () => {
+    const all = sites()
+    const { world, home, liar } = all
+    const { site, root } = liar.identity
+    const fresh = (use: string): string => toHex(keyFor(site, use).publicKey)
+    const rekeyed = (turn: number): string =>
+      must(
+        sealKeys(view(liar), rootSigner(site, root), {
+          statement: fresh(`statement ${turn}`),
+          witness: fresh(`witness ${turn}`),
+          last: [],
+          at: world.nowMs,
+        }),
+      ).note
+    const [first, second] = [rekeyed(2), rekeyed(3)]
+    const { genesis, policy } = view(home).get('members', site)!
+    const told = (note: string): void =>
+      void tell(world, liar, home, {
+        kind: 'members',
+        members: [{ genesis, policy, addresses: [], renewals: [note] }],
+      })
+    const [, tariff] = [...view(liar).entries('tariffNotes')][0]!
+    const { n, prev } = must(parseStatement(first)).statement as { n: number; prev: string }
+    const stolen = another(liar.self.signer.statement, tariff, { n, prev })
+    told(first)
+    const trial = view(home)
+    assert.refused(logPublic(trial, home.name, stolen), 'bad_signature')
+    nobodyKnows(home)
+    told(second)
+    carry(world)
+    assert.equal(
+      evidenceOf(home).map(({ proof }) => proof),
+      ['double_number'],
+    )
+  },
+)

@@ -11,7 +11,7 @@ import { openCampus } from './campus.ts'
 const t = suite('campus: billing')
 
 t(
-  "a guest job is charged to its home's Slurm account, invoiced, recorded and refunded",
+  'a guest job runs under the Slurm account for its home site, and is invoiced and refunded',
   async (ctx) => {
     const campus = await openCampus(ctx, {
       sites: {

@@ -112,7 +112,7 @@ t(
 )
 
 t(
-  '[LAW-8] a Slurm job outlasts outages of its host, its home and the link, and is paid once',
+  '[LAW-8] a Slurm job survives outages of the host, the home and the network, and is paid once',
   async () => {
     const [home, host] = [campus.site('embedded'), campus.site('slurm')]
     const [ada, root] = [home.user('ada'), host.user('root')]

@@ -27,7 +27,7 @@ t.before(async (ctx) => {
 })
 
 t(
-  "a C client gets the same results from gridnode's DRMAA library as from Grid Engine's",
+  "a C client gets the same results from gridnode's DRMAA library as from Grid Engine's library",
   async () => {
     const ada = campus.site('sge').user('ada')
     await ada.run('cc -o client drmaa-client.c -ldrmaa')

@@ -187,7 +187,7 @@ t(
 )
 
 t(
-  '[PLATFORM-6] a job that selects specific nodes runs at home, whose scheduler gets the selection',
+  '[PLATFORM-6] a job that selects nodes runs at its home site, whose scheduler applies the selection',
   async () => {
     const run = async (id: 'slurm' | 'sge', name: string, lines: string, command: string) => {
       const ada = campus.site(id).user('ada')

@@ -56,7 +56,7 @@ exit 3
   )
 })
 
-t('a job that does not create a declared output is FAILED, and sacct lists it last', async () => {
+t('sacct shows a job that did not create a declared output file as FAILED', async () => {
   for (const file of ['memory.csv', 'walltimes.txt']) {
     const ran = await ada().attempt(`gridnode submit --wait -t 1m -J lacks --out ${file} -- true`)
     assert.equal(ran.code, 1)

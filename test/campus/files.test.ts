@@ -30,19 +30,22 @@ function project(name: string, host: 'embedded' | 'sge' = 'embedded') {
   }
 }
 
-t('make rebuilds after an edit, and results keep the order of their timestamps', async () => {
-  const work = project('times', 'sge')
-  work.write('Makefile', 'result: params\n\tcp params result\n')
-  await work.run('echo old >result; touch -d "1 hour ago" result stamp; echo new >params')
-  await work.run(`sbatch -W -t 1 -o out --wrap 'make -s; cat result; touch stamp
+t(
+  'file mtimes keep their order to and from the host, so make rebuilds only outdated targets',
+  async () => {
+    const work = project('times', 'sge')
+    work.write('Makefile', 'result: params\n\tcp params result\n')
+    await work.run('echo old >result; touch -d "1 hour ago" result stamp; echo new >params')
+    await work.run(`sbatch -W -t 1 -o out --wrap 'make -s; cat result; touch stamp
     for name in c a b; do echo $name >$name.ckpt; sleep 0.05; done'`)
-  assert.equal(work.read('out'), 'new\n')
-  assert.equal(
-    await work.run('ls -t *.ckpt; make -q && echo current'),
-    'b.ckpt\na.ckpt\nc.ckpt\ncurrent\n',
-  )
-  assert.ok(statSync(work.path('stamp')).mtimeMs > statSync(work.path('params')).mtimeMs)
-})
+    assert.equal(work.read('out'), 'new\n')
+    assert.equal(
+      await work.run('ls -t *.ckpt; make -q && echo current'),
+      'b.ckpt\na.ckpt\nc.ckpt\ncurrent\n',
+    )
+    assert.ok(statSync(work.path('stamp')).mtimeMs > statSync(work.path('params')).mtimeMs)
+  },
+)
 
 t('submit --in and fetch preserve modification times, including future ones', async () => {
   const work = project('submit-times')
@@ -79,20 +82,23 @@ t(
   },
 )
 
-t('a venv works, and links inside the directory stay links in both directions', async () => {
-  const work = project('links')
-  await work.run('python3 -m venv --without-pip .venv; mkdir run1; ln -s run1 current')
-  const { code, err } = await work.attempt(`sbatch -W -t 1 -o out --wrap '. .venv/bin/activate
+t(
+  'a venv in the job directory works at the host, and internal symlinks are preserved both ways',
+  async () => {
+    const work = project('links')
+    await work.run('python3 -m venv --without-pip .venv; mkdir run1; ln -s run1 current')
+    const { code, err } = await work.attempt(`sbatch -W -t 1 -o out --wrap '. .venv/bin/activate
     python -c "import sys; print(sys.prefix)"; echo 1 >current/a; cat run1/a
     ln -s "$PWD/run1/a" latest'`)
-  assert.equal(code, 0, err)
-  assert.match(err, /^gridnode: sending .*: .*virtual environment \.venv \(.*\)\n$/)
-  assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
-  assert.equal([work.read('run1/a'), readlinkSync(work.path('latest'))], ['1\n', 'run1/a'])
-  assert.ok(lstatSync(work.path('current')).isSymbolicLink())
-})
+    assert.equal(code, 0, err)
+    assert.match(err, /^gridnode: sending .*: .*virtual environment \.venv \(.*\)\n$/)
+    assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
+    assert.equal([work.read('run1/a'), readlinkSync(work.path('latest'))], ['1\n', 'run1/a'])
+    assert.ok(lstatSync(work.path('current')).isSymbolicLink())
+  },
+)
 
-t('results written through a link to scratch are copied back to scratch', async () => {
+t('results written through a symlink to $SCRATCH are copied back to $SCRATCH', async () => {
   const work = project('linked')
   await work.run('mkdir -p $SCRATCH/r; ln -s $SCRATCH/r results')
   const { code, err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
@@ -137,24 +143,27 @@ t('a script with directives returns its new and changed files by default', async
 })
 
 for (const host of ['embedded', 'sge'] as const) {
-  t(`oversized results fail without a retry and report size, limit and logs: ${host}`, async () => {
-    const work = project(`large-${host}`)
-    assert.match(await work.run(`gridnode offers ${host}.example`), /results +at most 100 MiB/)
-    const { code, out, err } = await work.attempt(`gridnode submit --sites ${host}.example -q \\
+  t(
+    `oversized results fail the task without a retry; the error gives size and limit: ${host}`,
+    async () => {
+      const work = project(`large-${host}`)
+      assert.match(await work.run(`gridnode offers ${host}.example`), /results +at most 100 MiB/)
+      const { code, out, err } = await work.attempt(`gridnode submit --sites ${host}.example -q \\
       --out '*.dat' --fetch got -- sh -c 'echo hello; echo 1 >small.dat; truncate -s 11G big.dat'`)
-    assert.equal(code, 1)
-    const told = err.replaceAll(/\s+/g, ' ')
-    assert.match(told, "results of 11 GiB exceed the host's limit of 100 MiB")
-    assert.equal([work.read('got/stdout'), work.read('got/small.dat')], ['hello\n', '1\n'])
-    const job = JSON.parse(await work.run(`gridnode status --json ${out.trim()}`))
-    assert.equal(
-      [job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
-      ['results_too_large', 1, 1],
-    )
-  })
+      assert.equal(code, 1)
+      const told = err.replaceAll(/\s+/g, ' ')
+      assert.match(told, "results of 11 GiB exceed the host's limit of 100 MiB")
+      assert.equal([work.read('got/stdout'), work.read('got/small.dat')], ['hello\n', '1\n'])
+      const job = JSON.parse(await work.run(`gridnode status --json ${out.trim()}`))
+      assert.equal(
+        [job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
+        ['results_too_large', 1, 1],
+      )
+    },
+  )
 }
 
-t('results appear in the order in which they were written', async () => {
+t('result files are copied back in the order in which the task wrote them', async () => {
   const work = project('order', 'sge')
   await work.run('touch -d 2020-01-01 old')
   const appeared: string[] = []
@@ -265,7 +274,7 @@ t(
 )
 
 t(
-  "[VAR-9] a task has the submitter's umask and ulimits, and a held job's files as of its release",
+  "[VAR-9] a task inherits the submitter's umask and ulimits; a held job's files are sent on release",
   async () => {
     for (const host of ['sge', 'embedded'] as const) {
       const work = project(`process-${host}`, host)

@@ -20,7 +20,7 @@ for (const [host, home] of [
   ['embedded', 'slurm'],
 ] as const) {
   t(
-    `[GUEST-3] an array uses only the guest cores that a long task leaves free on ${host}`,
+    `[GUEST-3] an array and a long-running task together stay within the guest core limit on ${host}`,
     async () => {
       const ada = campus.site(home).user('ada')
       const submit = `gridnode submit --sites ${campus.site(host).name} -m 64MiB`

@@ -131,7 +131,7 @@ for (const [host, home, stray, list] of [
   ['sge', 'slurm', '/usr/bin/qsub -terse -o /dev/null -j y -wd / -b y sleep 500', "qstat -u '*'"],
 ] as const) {
   t(
-    `[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a scheduler job that a guest submitted, and names the guest`,
+    `[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a job that a guest submits directly to the scheduler, and reports who`,
     async () => {
       const site = campus.site(host)
       const [admin, root] = [site.user('gridnode'), site.user('root')]
@@ -187,62 +187,67 @@ t(
   },
 )
 
-t('[ACCOUNT-5] nothing of the previous user is left under a reassigned account', async () => {
-  const site = campus.site('slurm')
-  const [admin, root] = [site.user('gridnode'), site.user('root')]
-  await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob4"]/')
-  // The stray job of a local user continues until the account is reassigned. The script hides the
-  // path of the scratch directory, so that no copy of it is sent with the job.
-  const [, out] = await runJob(
-    site.user('ada'),
-    'slurm',
-    `/usr/bin/sbatch --parsable -H -o /dev/null -D / --wrap true
+t(
+  "[ACCOUNT-5] the previous user's files, processes and jobs are removed when an account is reassigned",
+  async () => {
+    const site = campus.site('slurm')
+    const [admin, root] = [site.user('gridnode'), site.user('root')]
+    await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob4"]/')
+    // The stray job of a local user continues until the account is reassigned. The script hides the
+    // path of the scratch directory, so that no copy of it is sent with the job.
+    const [, out] = await runJob(
+      site.user('ada'),
+      'slurm',
+      `/usr/bin/sbatch --parsable -H -o /dev/null -D / --wrap true
     scratch=$(echo _scratch_gridjob4 | tr _ /)
     for place in /tmp /dev/shm "$scratch"; do
       mkdir -p "$place/left/closed" && echo secret >"$place/left/closed/file"
       chmod 0 "$place/left/closed"
     done
     chmod 777 "$scratch"`,
-  )
-  const id = out.trim()
-  const scratch = 'stat -c %a /scratch/gridjob4; ls /scratch/gridjob4'
-  assert.equal(await root.run(scratch), '777\nleft\n')
-  await root.run(`for name in gridjob4 gridjob3 bob; do
+    )
+    const id = out.trim()
+    const scratch = 'stat -c %a /scratch/gridjob4; ls /scratch/gridjob4'
+    assert.equal(await root.run(scratch), '777\nleft\n')
+    await root.run(`for name in gridjob4 gridjob3 bob; do
     setpriv --reuid=$name --regid=$name --clear-groups sh -c \\
       "touch /tmp/of-$name; setsid sleep 600 </dev/null >/dev/null 2>&1 &"
   done`)
-  await eventually(async () =>
-    new RegExp(`^${id} .* active$`, 'm').test(await admin.run('gridnode guests')),
-  )
-  // A node removes only files that are a few seconds old.
-  await eventually(async () => (await root.run('find /local/*/left -prune -cmin +0.12')) !== '')
-  const before = new Date().toISOString()
+    await eventually(async () =>
+      new RegExp(`^${id} .* active$`, 'm').test(await admin.run('gridnode guests')),
+    )
+    // A node removes only files that are a few seconds old.
+    await eventually(async () => (await root.run('find /local/*/left -prune -cmin +0.12')) !== '')
+    const before = new Date().toISOString()
 
-  const [, seen] = await runJob(
-    campus.site('sge').user('bob'),
-    'slurm',
-    `id -un; ls -d /tmp/left /dev/shm/left 2>/dev/null
+    const [, seen] = await runJob(
+      campus.site('sge').user('bob'),
+      'slurm',
+      `id -un; ls -d /tmp/left /dev/shm/left 2>/dev/null
     /usr/bin/squeue -h -o %i | grep -vx "$SLURM_JOB_ID"; pgrep -u gridjob4 -fx 'sleep 600'; :`,
-  )
-  assert.equal(seen, 'gridjob4\n')
-  assert.equal(await root.run(scratch), '700\n')
-  assert.equal(await root.run('ls /tmp/of-*'), '/tmp/of-bob\n/tmp/of-gridjob3\n')
-  const sleepers = "ps -o user= -p $(pgrep -d, -fx 'sleep 600') | sort"
-  assert.equal(await root.run(sleepers), 'bob\ngridjob3\n')
+    )
+    assert.equal(seen, 'gridjob4\n')
+    assert.equal(await root.run(scratch), '700\n')
+    assert.equal(await root.run('ls /tmp/of-*'), '/tmp/of-bob\n/tmp/of-gridjob3\n')
+    const sleepers = "ps -o user= -p $(pgrep -d, -fx 'sleep 600') | sort"
+    assert.equal(await root.run(sleepers), 'bob\ngridjob3\n')
 
-  await site.restart()
-  const who = async (options: string): Promise<string[]> => {
-    const text = await admin.run(`gridnode guests who gridjob4 --json ${options}`)
-    return (JSON.parse(text) as AccountHistory).assignments.map((one) => `${one.user}@${one.home}`)
-  }
-  assert.equal(await who(`--at ${before}`), ['ada@slurm.example'])
-  assert.equal((await who('')).slice(-2), ['ada@slurm.example', 'bob@sge.example'])
-  assert.match(site.log(), /released a pool account.*gridjob4.*ada/)
-  assert.match(site.log(), /assigned a pool account.*gridjob4.*sge\.example.*bob/)
-})
+    await site.restart()
+    const who = async (options: string): Promise<string[]> => {
+      const text = await admin.run(`gridnode guests who gridjob4 --json ${options}`)
+      return (JSON.parse(text) as AccountHistory).assignments.map(
+        (one) => `${one.user}@${one.home}`,
+      )
+    }
+    assert.equal(await who(`--at ${before}`), ['ada@slurm.example'])
+    assert.equal((await who('')).slice(-2), ['ada@slurm.example', 'bob@sge.example'])
+    assert.match(site.log(), /released a pool account.*gridjob4.*ada/)
+    assert.match(site.log(), /assigned a pool account.*gridjob4.*sge\.example.*bob/)
+  },
+)
 
 t(
-  '[ACCOUNT-5] a pool account with a home directory is left alone, and health reports it',
+  '[ACCOUNT-5] a pool account with a home directory is not cleaned up between users, and health warns',
   async () => {
     const site = campus.site('slurm')
     const root = site.user('root')
@@ -260,27 +265,30 @@ t(
   },
 )
 
-t("with sudo, a job runs under the user's own account only if it has a private group", async () => {
-  const site = campus.site('slurm')
-  await site.user('root').run(`usermod -g users bob && usermod -aG users,ada gridnode
+t(
+  "with sudo, a job runs under the user's own account only if that account has a private group",
+  async () => {
+    const site = campus.site('slurm')
+    await site.user('root').run(`usermod -g users bob && usermod -aG users,ada gridnode
     sed -i 's/GRIDNODE_JOBS = /&ada, bob, /' /etc/sudoers.d/gridnode`)
-  await reconfigure('slurm', 's/^map = .*/map = ["* * * = {user}"]/')
-  await site.restart()
-  const home = campus.site('sge')
-  assert.equal((await runJob(home.user('ada'), 'slurm', 'id -un'))[1], 'ada\n')
-  const bob = home.user('bob')
-  const job = (await bob.run(`${submit('slurm')} --quiet -- true`)).trim()
-  await eventually(async () =>
-    /job files of bob through its primary group users/.test(
-      (await bob.attempt(`gridnode why ${job}; gridnode status ${job}`)).out,
-    ),
-  )
-  await bob.attempt(`gridnode cancel ${job}`)
-  await reconfigure('slurm', 's/^map = .*/map = ["* * * = pool"]/')
-})
+    await reconfigure('slurm', 's/^map = .*/map = ["* * * = {user}"]/')
+    await site.restart()
+    const home = campus.site('sge')
+    assert.equal((await runJob(home.user('ada'), 'slurm', 'id -un'))[1], 'ada\n')
+    const bob = home.user('bob')
+    const job = (await bob.run(`${submit('slurm')} --quiet -- true`)).trim()
+    await eventually(async () =>
+      /job files of bob through its primary group users/.test(
+        (await bob.attempt(`gridnode why ${job}; gridnode status ${job}`)).out,
+      ),
+    )
+    await bob.attempt(`gridnode cancel ${job}`)
+    await reconfigure('slurm', 's/^map = .*/map = ["* * * = pool"]/')
+  },
+)
 
 t(
-  'without sandbox_view in the config, the sandbox shows other file systems but hides backups',
+  "without sandbox_view in the config, a task can list files in /backup, but not the site's backups",
   async () => {
     const site = campus.site('embedded')
     const admin = site.user('gridnode')
@@ -308,20 +316,23 @@ t('reports a task whose directory is missing on the compute node as lost', async
   await ada.attempt(`gridnode cancel ${job}`)
 })
 
-t('without the sudo rule, health and the job status report the cause', async () => {
-  const site = campus.site('slurm')
-  await site.user('root').run('rm /etc/sudoers.d/gridnode')
-  await site.restart()
-  const admin = site.user('gridnode')
-  const health = await eventually(async () =>
-    /.*cannot switch to gridjob1.*/.exec((await admin.attempt('gridnode health')).out),
-  )
-  assert.match(health[0], /sudo/)
-  const ada = site.user('ada')
-  const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
-  await eventually(async () =>
-    /cannot create its task directories|cannot switch to gridjob/.test(
-      (await ada.attempt(`gridnode why ${job}`)).out,
-    ),
-  )
-})
+t(
+  'if the sudoers rule for job accounts is missing, gridnode health and why report the cause',
+  async () => {
+    const site = campus.site('slurm')
+    await site.user('root').run('rm /etc/sudoers.d/gridnode')
+    await site.restart()
+    const admin = site.user('gridnode')
+    const health = await eventually(async () =>
+      /.*cannot switch to gridjob1.*/.exec((await admin.attempt('gridnode health')).out),
+    )
+    assert.match(health[0], /sudo/)
+    const ada = site.user('ada')
+    const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
+    await eventually(async () =>
+      /cannot create its task directories|cannot switch to gridjob/.test(
+        (await ada.attempt(`gridnode why ${job}`)).out,
+      ),
+    )
+  },
+)

@@ -113,11 +113,12 @@ t(
   },
 )
 
-t('keys, sockets, backups and files of other users are inaccessible', () =>
-  upgradeAndProbe(b, member),
+t(
+  "in a site set up as documented, users cannot access its keys, sockets, backups or others' files",
+  () => upgradeAndProbe(b, member),
 )
 
-t('all other commands and config examples work', async () => {
+t('every command and config example that the preceding tests do not cover works', async () => {
   await followTheRest(b)
   assert.equal(untypedSteps(), [])
 })

@@ -120,27 +120,30 @@ t('gridnode submit returns the files of all runs of a requeued script', async ()
   assert.equal(await work.run('ls got'), 'first\nlog\nsecond\n')
 })
 
-t('a task can cancel itself, but cannot submit jobs or control other jobs', async () => {
-  const work = project('refused', 'slurm')
-  work.write(
-    'job.sh',
-    '#!/bin/bash -l',
-    '#SBATCH -t 1 -o out --no-requeue',
-    'sbatch --wrap true; scancel 1; scontrol requeue $SLURM_JOB_ID; scancel $SLURM_JOB_ID',
-    'sleep 600',
-  )
-  const { out, err } = await work.attempt('sbatch -W --parsable job.sh')
-  assert.match(out, /^\d+\n$/, err)
-  const id = out.trim()
-  const shown = await work.run(`ls -A; scontrol show job ${id}`)
-  assert.match(shown, /^out$/m, `${err}${shown}`)
-  assert.match(work.read('out'), /^sbatch: error: a gridnode job cannot submit jobs.*singleton/m)
-  assert.match(work.read('out'), /^scancel: error: job 1 is not this job/m)
-  assert.match(work.read('out'), /^scontrol: error: this job was submitted as not rerunnable/m)
-  assert.match(await work.run(`sacct -n -X -j ${id} -o state`), /CANCEL/)
-  const plain = await work.attempt(
-    'gridnode submit --sites slurm.example --fetch got -- env sbatch --wrap true',
-  )
-  assert.equal(plain.code, 1)
-  assert.match(work.read('got/stderr'), /cannot submit jobs/)
-})
+t(
+  'a task can cancel its own job, but by default cannot submit jobs or control other jobs',
+  async () => {
+    const work = project('refused', 'slurm')
+    work.write(
+      'job.sh',
+      '#!/bin/bash -l',
+      '#SBATCH -t 1 -o out --no-requeue',
+      'sbatch --wrap true; scancel 1; scontrol requeue $SLURM_JOB_ID; scancel $SLURM_JOB_ID',
+      'sleep 600',
+    )
+    const { out, err } = await work.attempt('sbatch -W --parsable job.sh')
+    assert.match(out, /^\d+\n$/, err)
+    const id = out.trim()
+    const shown = await work.run(`ls -A; scontrol show job ${id}`)
+    assert.match(shown, /^out$/m, `${err}${shown}`)
+    assert.match(work.read('out'), /^sbatch: error: a gridnode job cannot submit jobs.*singleton/m)
+    assert.match(work.read('out'), /^scancel: error: job 1 is not this job/m)
+    assert.match(work.read('out'), /^scontrol: error: this job was submitted as not rerunnable/m)
+    assert.match(await work.run(`sacct -n -X -j ${id} -o state`), /CANCEL/)
+    const plain = await work.attempt(
+      'gridnode submit --sites slurm.example --fetch got -- env sbatch --wrap true',
+    )
+    assert.equal(plain.code, 1)
+    assert.match(work.read('got/stderr'), /cannot submit jobs/)
+  },
+)

@@ -152,39 +152,42 @@ function untilPending(job: string, reason: RegExp): Promise<JobDetail> {
 }
 
 // The three cases share one test, because two of them wait two minutes until tasks are overdue.
-t('[RECALL-1] tasks blocked by a reservation, MaxJobs or a long job run elsewhere', async () => {
-  await setIdleSite('drain')
-  await asRoot(`scontrol create reservation reservationname=maintenance users=root \\
+t(
+  '[RECALL-1] tasks left pending by a Slurm reservation, MaxJobs or a long job move to another site',
+  async () => {
+    await setIdleSite('drain')
+    await asRoot(`scontrol create reservation reservationname=maintenance users=root \\
     starttime=now+60minutes duration=60 nodes=ALL flags=maint,ignore_jobs`)
-  const reserved = await submit('bob', '-t 2h task.sh reserved open')
-  await untilPending(reserved, /Reserv|ReqNodeNotAvail/)
+    const reserved = await submit('bob', '-t 2h task.sh reserved open')
+    await untilPending(reserved, /Reserv|ReqNodeNotAvail/)
 
-  await asRoot('sacctmgr -i modify user where account=grid set MaxJobs=1')
-  const limited = await submit('ada', '-t 20m --array 1-4 task.sh limited limited')
-  await untilPending(limited, /AssocMaxJobsLimit/)
-  await finishesOnce(await submit('bob', '-t 5m task.sh unlimited open'), 'unlimited')
+    await asRoot('sacctmgr -i modify user where account=grid set MaxJobs=1')
+    const limited = await submit('ada', '-t 20m --array 1-4 task.sh limited limited')
+    await untilPending(limited, /AssocMaxJobsLimit/)
+    await finishesOnce(await submit('bob', '-t 5m task.sh unlimited open'), 'unlimited')
 
-  // Only n2 has five cores. A local job takes it when the first task ends.
-  const tail = await submit('bob', '-c 5 -t 5m --array 1-2 task.sh tail tail')
-  await untilJob(tail, ({ tasks }) => tasks.running === 1 && tasks.queued === 1)
-  const local = campus.site('slurm').user('bob')
-  const long = await local.run('sbatch --parsable -c 7 -t 30 -o /dev/null --wrap "sleep 1800"')
-  await asRoot('touch /shared/trace/tail')
-  await untilJob(tail, ({ tasks }) => tasks.done === 1)
+    // Only n2 has five cores. A local job takes it when the first task ends.
+    const tail = await submit('bob', '-c 5 -t 5m --array 1-2 task.sh tail tail')
+    await untilJob(tail, ({ tasks }) => tasks.running === 1 && tasks.queued === 1)
+    const local = campus.site('slurm').user('bob')
+    const long = await local.run('sbatch --parsable -c 7 -t 30 -o /dev/null --wrap "sleep 1800"')
+    await asRoot('touch /shared/trace/tail')
+    await untilJob(tail, ({ tasks }) => tasks.done === 1)
 
-  await asRoot('touch /shared/trace/tail /shared/trace/limited', 'sge')
-  await setIdleSite('undrain')
-  await Promise.all([
-    finishesOnce(tail, 'tail'),
-    finishesOnce(reserved, 'reserved'),
-    untilJob(limited, ({ tasks }) => tasks.done === 3),
-  ])
-  await asRoot('touch /shared/trace/limited')
-  await finishesOnce(limited, 'limited')
-  assert.equal(
-    ['reserved', 'limited', 'unlimited', 'tail'].map((name) => startsAt('slurm', name).length),
-    [0, 1, 1, 1],
-  )
-  await local.run(`scancel ${long}`)
-  await nothingIsLeft()
-})
+    await asRoot('touch /shared/trace/tail /shared/trace/limited', 'sge')
+    await setIdleSite('undrain')
+    await Promise.all([
+      finishesOnce(tail, 'tail'),
+      finishesOnce(reserved, 'reserved'),
+      untilJob(limited, ({ tasks }) => tasks.done === 3),
+    ])
+    await asRoot('touch /shared/trace/limited')
+    await finishesOnce(limited, 'limited')
+    assert.equal(
+      ['reserved', 'limited', 'unlimited', 'tail'].map((name) => startsAt('slurm', name).length),
+      [0, 1, 1, 1],
+    )
+    await local.run(`scancel ${long}`)
+    await nothingIsLeft()
+  },
+)

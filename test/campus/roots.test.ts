@@ -169,13 +169,16 @@ t(
   },
 )
 
-t('[INHERIT-7] tasks lose no line that a helper script appends to a new file', async () => {
-  const work = project('appended', 'embedded')
-  work.write('count', '#!/bin/sh\ntable=counts.txt\necho "task $1" >>"$table"\n')
-  await work.submit('./count $SLURM_ARRAY_TASK_ID', '-a 1-3 -o /dev/null')
-  assert.equal(await work.run('sort counts*'), 'task 1\ntask 2\ntask 3\n')
-  assert.equal(await work.run('ls counts*'), 'counts.txt\n')
-})
+t(
+  '[INHERIT-7] all lines that array tasks append to a new file through a helper script are copied back',
+  async () => {
+    const work = project('appended', 'embedded')
+    work.write('count', '#!/bin/sh\ntable=counts.txt\necho "task $1" >>"$table"\n')
+    await work.submit('./count $SLURM_ARRAY_TASK_ID', '-a 1-3 -o /dev/null')
+    assert.equal(await work.run('sort counts*'), 'task 1\ntask 2\ntask 3\n')
+    assert.equal(await work.run('ls counts*'), 'counts.txt\n')
+  },
+)
 
 t('--share sends files that the script scan misses or is not allowed to send', async () => {
   const work = project('listed', 'embedded')

@@ -31,13 +31,15 @@ async function runJob(
 
 const asRank = 'echo "$(hostname) $PWD $(cat input)"'
 
-t("[VAR-5] every form of srun gets the job's directory, files and id", async () => {
-  const read = await runJob('srun', {
-    input: 'data\n',
-    'sub/input': 'below\n',
-    'tool.sh': `#!/bin/sh\n${asRank}\n`,
-    programs: '# ranks\n0 cat input\n1 cat sub/input\n',
-    'job.sh': `#!/bin/bash -e
+t(
+  "[VAR-5] steps started with various srun options see the job's directory, files and job id",
+  async () => {
+    const read = await runJob('srun', {
+      input: 'data\n',
+      'sub/input': 'below\n',
+      'tool.sh': `#!/bin/sh\n${asRank}\n`,
+      programs: '# ranks\n0 cat input\n1 cat sub/input\n',
+      'job.sh': `#!/bin/bash -e
 #SBATCH -t 2 -N 2 -n 2 --array=7
 srun tool.sh >plain
 srun -N 1 -n1 --exclusive -D sub --time 1 ../tool.sh >chdir
@@ -49,19 +51,20 @@ greet() { echo "$SLURM_JOB_ID $SLURM_ARRAY_TASK_ID"; }; export -f greet
 srun -N1 -n1 srun --overlap -N1 -n1 cat input >nested
 srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
 `,
-  })
-  assert.equal(read('plain'), ['n1 /home/ada/srun data', 'n2 /home/ada/srun data'])
-  assert.match(read('chdir')[0]!, /^n[12] \/home\/ada\/srun\/sub below$/)
-  assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read), [
-    ['0: data'],
-    ['data'],
-    ['data'],
-    ['below', 'data'],
-    ['data'],
-    ['9'],
-    [''],
-  ])
-})
+    })
+    assert.equal(read('plain'), ['n1 /home/ada/srun data', 'n2 /home/ada/srun data'])
+    assert.match(read('chdir')[0]!, /^n[12] \/home\/ada\/srun\/sub below$/)
+    assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read), [
+      ['0: data'],
+      ['data'],
+      ['data'],
+      ['below', 'data'],
+      ['data'],
+      ['9'],
+      [''],
+    ])
+  },
+)
 
 t(
   '[VAR-5] [VAR-6] mpirun spans two nodes, and the ranks on a node share a user namespace',

@@ -73,72 +73,84 @@ t('only an exact group name authorizes submissions and quotes for a project', as
   await ada.run('gridnode quote --project physics -- true')
 })
 
-t('a login name with a domain maps to the name without it, unless that is ambiguous', async () => {
-  const as = (uid: number, command: string) =>
-    root.attempt(
-      `cd /home/${uid} && HOME=$PWD ` +
-        `setpriv --reuid ${uid} --regid gridnode --clear-groups ${command}`,
-    )
-  assert.match((await as(45_101, 'gridnode account')).out, /^cy at embedded[^]*\nlab /)
-  assert.match((await as(45_102, 'gridnode account')).err, 'set GRIDNODE_USER=cy.other.example')
-  assert.match(
-    (await as(45_102, 'env GRIDNODE_USER=cy.other.example gridnode account')).out,
-    /^cy\.other\.example at /,
-  )
-  assert.match((await as(45_103, 'gridnode account')).err, 'ada belongs to another account')
-})
-
-t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async () => {
-  await bob.run('gridnode submit -w --project lab -t 1m -- sh -c "sleep 1; echo bob-output"')
-  const job = idOf(
-    await bob.run('gridnode submit --project lab -t 10m --array 1-12%1 -- sleep 600'),
-  )
-  await eventually(async () => (await detailOf(job)).tasks.running === 1)
-  await root.run('sed -i s/:bob,cy@/:cy@/ /etc/group')
-  await bob.run('head -c 1M /dev/zero >/srv/gridnode/people/large')
-  await admin.run('gridnode reload')
-  assert.equal((await detailOf(job)).heldTasks, '1-12')
-  await eventually(() => !root.exists('/srv/gridnode/people/large'))
-  for (const command of ['submit --project lab -- true', `release ${job}`]) {
+t(
+  'a Unix login user@domain maps to the gridnode name user, unless another account has that name',
+  async () => {
+    const as = (uid: number, command: string) =>
+      root.attempt(
+        `cd /home/${uid} && HOME=$PWD ` +
+          `setpriv --reuid ${uid} --regid gridnode --clear-groups ${command}`,
+      )
+    assert.match((await as(45_101, 'gridnode account')).out, /^cy at embedded[^]*\nlab /)
+    assert.match((await as(45_102, 'gridnode account')).err, 'set GRIDNODE_USER=cy.other.example')
     assert.match(
-      (await bob.attempt(`gridnode ${command}`)).err,
-      'bob is not a member of project lab',
+      (await as(45_102, 'env GRIDNODE_USER=cy.other.example gridnode account')).out,
+      /^cy\.other\.example at /,
     )
-  }
-  assert.match(
-    await admin.run('gridnode people forget bob'),
-    new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`),
-  )
-  assert.match((await admin.attempt('gridnode people erase bob')).err, `job ${job} is still active`)
-  assert.match(await admin.run('gridnode people forget --cancel bob'), 'cancelled 1 unfinished job')
-  await eventually(
-    async () =>
-      (await detailOf(job)).contracts.every(({ state }) => state === 'settled') &&
-      (await detailOf(job)).state === 'cancelled',
-  )
-  const report = () => admin.run('gridnode report --by user,project,job --json')
-  const totalOf = (text: string) => (JSON.parse(text) as { total: { amount: string } }).total
-  const before = await report()
-  assert.match(before, '"bob"')
-  assert.ok(totalOf(before).amount !== '0')
-  assert.match(await admin.run('gridnode people erase bob'), /erased-[0-9a-f]{8}/)
-  const after = await report()
-  assert.equal(totalOf(after), totalOf(before))
-  const shown =
-    after + (await admin.run('gridnode status -A; gridnode people; gridnode project lab'))
-  assert.ok(!/bob|list\.sh/.test(shown), shown)
-  const hashes = [sha256Hex('bob-output\n')]
-  const missing = async () =>
-    (await site.client.post<MissingChunks>('/v1/chunks/missing', { hashes })).missing
-  assert.equal(await missing(), [])
-  // The spool keeps files for some minutes, so the daemon continues an hour later.
-  await root.run(`echo 'const { now } = Date; Date.now = () => now() + 3_600_000' >/etc/later.mjs
+    assert.match((await as(45_103, 'gridnode account')).err, 'ada belongs to another account')
+  },
+)
+
+t(
+  "[NAME-8] a user's jobs are held on leaving a project, and an administrator can cancel and erase them",
+  async () => {
+    await bob.run('gridnode submit -w --project lab -t 1m -- sh -c "sleep 1; echo bob-output"')
+    const job = idOf(
+      await bob.run('gridnode submit --project lab -t 10m --array 1-12%1 -- sleep 600'),
+    )
+    await eventually(async () => (await detailOf(job)).tasks.running === 1)
+    await root.run('sed -i s/:bob,cy@/:cy@/ /etc/group')
+    await bob.run('head -c 1M /dev/zero >/srv/gridnode/people/large')
+    await admin.run('gridnode reload')
+    assert.equal((await detailOf(job)).heldTasks, '1-12')
+    await eventually(() => !root.exists('/srv/gridnode/people/large'))
+    for (const command of ['submit --project lab -- true', `release ${job}`]) {
+      assert.match(
+        (await bob.attempt(`gridnode ${command}`)).err,
+        'bob is not a member of project lab',
+      )
+    }
+    assert.match(
+      await admin.run('gridnode people forget bob'),
+      new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`),
+    )
+    assert.match(
+      (await admin.attempt('gridnode people erase bob')).err,
+      `job ${job} is still active`,
+    )
+    assert.match(
+      await admin.run('gridnode people forget --cancel bob'),
+      'cancelled 1 unfinished job',
+    )
+    await eventually(
+      async () =>
+        (await detailOf(job)).contracts.every(({ state }) => state === 'settled') &&
+        (await detailOf(job)).state === 'cancelled',
+    )
+    const report = () => admin.run('gridnode report --by user,project,job --json')
+    const totalOf = (text: string) => (JSON.parse(text) as { total: { amount: string } }).total
+    const before = await report()
+    assert.match(before, '"bob"')
+    assert.ok(totalOf(before).amount !== '0')
+    assert.match(await admin.run('gridnode people erase bob'), /erased-[0-9a-f]{8}/)
+    const after = await report()
+    assert.equal(totalOf(after), totalOf(before))
+    const shown =
+      after + (await admin.run('gridnode status -A; gridnode people; gridnode project lab'))
+    assert.ok(!/bob|list\.sh/.test(shown), shown)
+    const hashes = [sha256Hex('bob-output\n')]
+    const missing = async () =>
+      (await site.client.post<MissingChunks>('/v1/chunks/missing', { hashes })).missing
+    assert.equal(await missing(), [])
+    // The spool keeps files for some minutes, so the daemon continues an hour later.
+    await root.run(`echo 'const { now } = Date; Date.now = () => now() + 3_600_000' >/etc/later.mjs
     chmod 644 /etc/later.mjs`)
-  await site.stop()
-  await site.start({ NODE_OPTIONS: '--import=/etc/later.mjs' })
-  await eventually(() => !root.exists('/srv/gridnode/erasure-pending'))
-  assert.equal(await missing(), hashes)
-})
+    await site.stop()
+    await site.start({ NODE_OPTIONS: '--import=/etc/later.mjs' })
+    await eventually(() => !root.exists('/srv/gridnode/erasure-pending'))
+    assert.equal(await missing(), hashes)
+  },
+)
 
 t('account keys add rejects a huge file without reading it', async () => {
   const { err } = await ada.attempt('truncate -s 3G big; gridnode account keys add big')

@@ -138,17 +138,20 @@ setup('runs npm only once when several setup scripts start at the same time', as
   assert.equal(at.calls().length, 1)
 })
 
-setup('reports what failed and how to continue, and installs on the next call', (ctx) => {
-  const at = checkout(ctx)
-  const network = sh(at, 'sh "$ROOT/cli/setup"', { NPM_FAILS: 'code ENOTFOUND' })
-  assert.equal([network.code, network.out], [1, ''])
-  assert.match(network.err, 'npm error code ENOTFOUND')
-  assert.match(network.err, 'could not reach its package registry')
-  const other = sh(at, 'sh "$ROOT/cli/setup"', { NPM_FAILS: 'code EUSAGE' })
-  assert.equal(other.code, 1)
-  assert.match(other.err, /code EUSAGE[^]*npm ci failed/)
-  assert.equal(sh(at, 'sh "$ROOT/cli/setup"').code, 0)
-})
+setup(
+  'reports an npm failure with its cause, and the next run completes the installation',
+  (ctx) => {
+    const at = checkout(ctx)
+    const network = sh(at, 'sh "$ROOT/cli/setup"', { NPM_FAILS: 'code ENOTFOUND' })
+    assert.equal([network.code, network.out], [1, ''])
+    assert.match(network.err, 'npm error code ENOTFOUND')
+    assert.match(network.err, 'could not reach its package registry')
+    const other = sh(at, 'sh "$ROOT/cli/setup"', { NPM_FAILS: 'code EUSAGE' })
+    assert.equal(other.code, 1)
+    assert.match(other.err, /code EUSAGE[^]*npm ci failed/)
+    assert.equal(sh(at, 'sh "$ROOT/cli/setup"').code, 0)
+  },
+)
 
 setup('reports a missing npm, or an installed Node.js that is unusable', (ctx) => {
   const at = checkout(ctx)

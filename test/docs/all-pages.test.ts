@@ -48,7 +48,7 @@ t('the first screen of the README explains how to install, run and test', () => 
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
 })
 
-t('DECISIONS has at most 18 KB', () => {
+t('docs/DECISIONS.md is at most 18 KB in size', () => {
   const bytes = Buffer.byteLength(read('docs/DECISIONS.md'))
   assert.ok(
     bytes <= 18_000,

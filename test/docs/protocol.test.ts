@@ -63,7 +63,7 @@ const bounds: Readonly<Record<string, readonly number[]>> = {
   'LEDGER-7': [openClaimsMax],
 }
 
-t('the limits in the rules match the code', () => {
+t("the numeric limits stated in the specification's rules match the code", () => {
   const rules = pages.map(read).join('\n').split(/(?=\*\*\[[A-Z]+-\d+\]\*\*)/)
   for (const [id, numbers] of Object.entries(bounds)) {
     const text = rules.find((rule) => rule.startsWith(`**[${id}]**`)) ?? ''

@@ -90,53 +90,59 @@ async function nothingHeld(): Promise<void> {
   })
 }
 
-t('a job on an allocation runs where its home has no credit, and the ledgers verify', async () => {
-  const options = { allocation: 'physics', place: 'remote' } as const
-  const id = await submit(home(), { ...job, tasks: '1-4', options })
-  const detail = await ended(home(), id)
-  assert.equal(detail.state, 'done', JSON.stringify(detail.note))
-  assert.match(await logOf(home(), id, { task: 1 }), /^ran at [acd]\.example\n$/)
-  await nothingHeld()
-  const [grant] = (await view(home())).grants
-  assert.equal(grant?.spent, (await jobOf(home(), id)).spent)
-  assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation is charged')
-  const report = await verifyLedgers(federation)
-  assert.equal(
-    report.pairs.filter(({ agreed }) => agreed > 0n),
-    [],
-    'no site has a debt',
-  )
-})
+t(
+  'a job charged to an allocation runs at another site without putting its home in debt',
+  async () => {
+    const options = { allocation: 'physics', place: 'remote' } as const
+    const id = await submit(home(), { ...job, tasks: '1-4', options })
+    const detail = await ended(home(), id)
+    assert.equal(detail.state, 'done', JSON.stringify(detail.note))
+    assert.match(await logOf(home(), id, { task: 1 }), /^ran at [acd]\.example\n$/)
+    await nothingHeld()
+    const [grant] = (await view(home())).grants
+    assert.equal(grant?.spent, (await jobOf(home(), id)).spent)
+    assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation is charged')
+    const report = await verifyLedgers(federation)
+    assert.equal(
+      report.pairs.filter(({ agreed }) => agreed > 0n),
+      [],
+      'no site has a debt',
+    )
+  },
+)
 
 t('a job that names an unknown allocation is rejected at submission', async () => {
   const options = { allocation: 'chemistry' }
   await assert.rejects(submit(home(), { ...job, options }), /no active allocation chemistry/)
 })
 
-t('spending continues with one of four witnesses down, and stops with two down', async () => {
-  const options = { allocation: 'physics', place: 'remote' } as const
-  const [first, second] = ['c.example', 'd.example'].map((name) => federation.site(name))
-  await first!.kill()
-  assert.equal((await ended(home(), await submit(home(), { ...job, options }))).state, 'done')
-  await nothingHeld()
-  const before = (await view(home())).grants[0]?.spent
-  await second!.kill()
-  const id = await submit(home(), { ...job, options })
-  await eventually(
-    async () => {
-      const { rounds } = await whyOf(home(), id)
-      return JSON.stringify(rounds).includes('grant')
-    },
-    { what: 'a host declines for want of a proof' },
-  )
-  const wanted = 'waiting for witnesses: 1 of 2 have signed; unreachable: c.example, d.example'
-  await untilJob(home(), id, ({ note }) => note === wanted)
-  assert.equal((await view(home())).grants[0]?.spent, before, 'nothing is spent')
-  assert.equal((await jobOf(home(), id)).tasks.done, 0)
-  await second!.start()
-  assert.equal((await ended(home(), id)).state, 'done')
-  await first!.start()
-})
+t(
+  'an allocation can be spent with one of four witness sites down, but not with two down',
+  async () => {
+    const options = { allocation: 'physics', place: 'remote' } as const
+    const [first, second] = ['c.example', 'd.example'].map((name) => federation.site(name))
+    await first!.kill()
+    assert.equal((await ended(home(), await submit(home(), { ...job, options }))).state, 'done')
+    await nothingHeld()
+    const before = (await view(home())).grants[0]?.spent
+    await second!.kill()
+    const id = await submit(home(), { ...job, options })
+    await eventually(
+      async () => {
+        const { rounds } = await whyOf(home(), id)
+        return JSON.stringify(rounds).includes('grant')
+      },
+      { what: 'a host declines for want of a proof' },
+    )
+    const wanted = 'waiting for witnesses: 1 of 2 have signed; unreachable: c.example, d.example'
+    await untilJob(home(), id, ({ note }) => note === wanted)
+    assert.equal((await view(home())).grants[0]?.spent, before, 'nothing is spent')
+    assert.equal((await jobOf(home(), id)).tasks.done, 0)
+    await second!.start()
+    assert.equal((await ended(home(), id)).state, 'done')
+    await first!.start()
+  },
+)
 
 t(
   "users of two homes charge jobs to a third site's project, even while that site is down",

@@ -88,7 +88,7 @@ async function rowsOf(job: string, round = 1): Promise<Map<string, WhyRow>> {
 }
 
 t(
-  'concurrent submissions of one signed job create one job, and a different one creates another',
+  'concurrent submissions of the same signed job create one job, and a distinct job is not merged',
   async () => {
     const same = await prepare({ script: trivial })
     const other = await prepare({ script: trivial })
@@ -123,7 +123,7 @@ async function shortWindow(ctx: Context): Promise<void> {
 }
 
 t(
-  'a peer that misses an auction is reported as silent, then late, and the job runs elsewhere',
+  "a peer that misses an auction's deadline is shown as silent, then late, and another site runs the job",
   async (ctx) => {
     await shortWindow(ctx)
     const goOn = silence(ctx, site('c'))
@@ -181,7 +181,7 @@ t.slow('if the winner refuses, the next best bid of the same auction gets the jo
 })
 
 t(
-  'a missing declared output fails the task and is named, and other files are returned',
+  'a missing declared output fails the job with an error that names it; other outputs are returned',
   async () => {
     const job = await submit(home(), {
       script: '#!/bin/sh\nmkdir out; echo x >out/one\n',
@@ -218,7 +218,7 @@ t(
   },
 )
 
-t.slow('a host that finds its spool full during staging returns the task', async (ctx) => {
+t.slow("two jobs whose inputs together exceed one host's spool both complete", async (ctx) => {
   // Each job fits, but not both. The second is refused after its award, and then runs elsewhere.
   site('c').configure(ctx, { 'staging.spool_max': '"6MiB"' })
   await site('c').bringUp()
@@ -232,29 +232,32 @@ t.slow('a host that finds its spool full during staging returns the task', async
   for (const job of jobs) assert.equal((await ended(home(), job)).state, 'done')
 })
 
-t.slow('a host with a full job directory does not bid, and jobs wait for it', async (ctx) => {
-  const jobs = join(site('b').directory, 'spool')
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', jobs]).status !== 0) {
-    ctx.skip('needs root to mount a file system')
-  }
-  const unmount = (): void => void spawnSync('umount', ['--lazy', jobs])
-  ctx.after(unmount)
-  await eventually(async () => {
-    const { state, findings } = await site('b').client.get<HealthResponse>('/v1/health')
-    return state === 'critical' && findings.some(({ text }) => text.includes('(staging.jobs)'))
-  })
-  await eventually(async () => {
-    const offers = await home().client.get<OfferRow[]>('/v1/offers')
-    return offers.find((offer) => offer.site === 'b.example')?.coresFree === 0
-  })
-  const job = await submit(home(), { script: trivial, ...on('b') })
-  await eventually(async () => {
-    const { rounds } = await whyOf(home(), job)
-    return rounds.some(({ rows }) => rows.some(({ reason }) => reason === 'spool'))
-  })
-  unmount()
-  assert.equal((await ended(home(), job)).state, 'done')
-})
+t.slow(
+  'a host whose file system for jobs is full does not bid, and a job for it runs once space is free',
+  async (ctx) => {
+    const jobs = join(site('b').directory, 'spool')
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', jobs]).status !== 0) {
+      ctx.skip('needs root to mount a file system')
+    }
+    const unmount = (): void => void spawnSync('umount', ['--lazy', jobs])
+    ctx.after(unmount)
+    await eventually(async () => {
+      const { state, findings } = await site('b').client.get<HealthResponse>('/v1/health')
+      return state === 'critical' && findings.some(({ text }) => text.includes('(staging.jobs)'))
+    })
+    await eventually(async () => {
+      const offers = await home().client.get<OfferRow[]>('/v1/offers')
+      return offers.find((offer) => offer.site === 'b.example')?.coresFree === 0
+    })
+    const job = await submit(home(), { script: trivial, ...on('b') })
+    await eventually(async () => {
+      const { rounds } = await whyOf(home(), job)
+      return rounds.some(({ rows }) => rows.some(({ reason }) => reason === 'spool'))
+    })
+    unmount()
+    assert.equal((await ended(home(), job)).state, 'done')
+  },
+)
 
 t('a home whose spool is full rejects a job and stores none of its data', async () => {
   const { note, upload } = await prepare({ script: trivial, inputs: [inputOf(30)] })
@@ -297,7 +300,7 @@ async function leaseOf(job: string): Promise<number> {
 }
 
 t.slow(
-  'tasks of a dead host run elsewhere after the lease, and that host is not paid',
+  "a dead host's tasks run elsewhere after its lease expires, and the dead host is not paid",
   async (ctx) => {
     await shortLeases(ctx)
     // Both tasks are placed there only if no earlier test still occupies a core.
@@ -347,28 +350,31 @@ echo "$GRIDNODE_SITE" >site
   },
 )
 
-t.slow('a home that was down for longer than the lease recovers its tasks', async (ctx) => {
-  await shortLeases(ctx)
-  const side = join(folder, 'once')
-  const gate = join(folder, 'gate-once')
-  const job = await submit(home(), {
-    tasks: '1-3',
-    script: `#!/bin/sh
+t.slow(
+  'running tasks complete without a rerun although their home was down for longer than the lease',
+  async (ctx) => {
+    await shortLeases(ctx)
+    const side = join(folder, 'once')
+    const gate = join(folder, 'gate-once')
+    const job = await submit(home(), {
+      tasks: '1-3',
+      script: `#!/bin/sh
 echo "$GRIDNODE_TASK_ID" >>${side}; until [ -e ${gate} ]; do sleep 0.1; done\n`,
-    ...on('a', 'b'),
-  })
-  await untilJob(home(), job, ({ tasks }) => tasks.running === 3)
-  const lease = await leaseOf(job)
-  await home().kill()
-  // A report in transit may have renewed the lease once more.
-  await eventually(() => Date.now() > lease + 5_000)
-  await home().start()
-  await waitForLinks(federation)
-  writeFileSync(gate, '')
-  const detail = await ended(home(), job)
-  assert.equal([detail.state, detail.tasks.done], ['done', 3])
-  assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
-})
+      ...on('a', 'b'),
+    })
+    await untilJob(home(), job, ({ tasks }) => tasks.running === 3)
+    const lease = await leaseOf(job)
+    await home().kill()
+    // A report in transit may have renewed the lease once more.
+    await eventually(() => Date.now() > lease + 5_000)
+    await home().start()
+    await waitForLinks(federation)
+    writeFileSync(gate, '')
+    const detail = await ended(home(), job)
+    assert.equal([detail.state, detail.tasks.done], ['done', 3])
+    assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['1', '2', '3'])
+  },
+)
 
 t('a second daemon on the same data directory exits, and the first keeps running', async () => {
   const second = home().launch()

@@ -72,18 +72,21 @@ t('[LINK-2] a job runs at a site to which its home had no link', async () => {
   await eventually(() => linksMade(site('a'), 'e') > before, { what: 'a link was made for it' })
 })
 
-t("an owner finds a job from a site that has no link to the job's home", async (ctx) => {
-  const as = { user: 'ada', folder: ctx.tmp() }
-  const words = ['submit', '--json', '--budget', '9000', '--walltime', '10m', '--sites']
-  const handed = await gridnodeAs(site('d'), [...words, 'd.example', '--', 'echo', 'found'], as)
-  assert.equal([handed.code, handed.err], [0, ''])
-  const { job } = JSON.parse(handed.out) as { job: string }
-  assert.equal((await ended(site('d'), job)).state, 'done')
-  await areSeen('h', 'd', 'idle')
-  const seen = await gridnodeAs(site('h'), ['status', job], as)
-  assert.equal([seen.code, seen.err], [0, ''])
-  assert.match(seen.out, 'done')
-})
+t(
+  "a job's owner gets its status at a site that has no connection to the job's home",
+  async (ctx) => {
+    const as = { user: 'ada', folder: ctx.tmp() }
+    const words = ['submit', '--json', '--budget', '9000', '--walltime', '10m', '--sites']
+    const handed = await gridnodeAs(site('d'), [...words, 'd.example', '--', 'echo', 'found'], as)
+    assert.equal([handed.code, handed.err], [0, ''])
+    const { job } = JSON.parse(handed.out) as { job: string }
+    assert.equal((await ended(site('d'), job)).state, 'done')
+    await areSeen('h', 'd', 'idle')
+    const seen = await gridnodeAs(site('h'), ['status', job], as)
+    assert.equal([seen.code, seen.err], [0, ''])
+    assert.match(seen.out, 'done')
+  },
+)
 
 t('[LINK-3] an unreachable site is detected, and the job runs elsewhere', async () => {
   await site('f').kill()

@@ -115,42 +115,45 @@ t('a cancelled job is removed from Grid Engine', async () => {
   await eventually(async () => (await cluster.command(['qstat', '-u', '*'])).trim() === '')
 })
 
-t('exec and shell run next to a Grid Engine task, and leave no process behind', async (ctx) => {
-  const script = join(folder, 'wait.sh')
-  writeFileSync(script, serverScript)
-  const port = String(await freePort())
-  const ada = { user: 'ada', folder }
-  const terms = ['--budget', '9000', '--walltime', '30m', '--sites', 'g.example']
-  const handed = await gridnodeAs(home(), ['submit', '--quiet', ...terms, script, port], ada)
-  assert.equal([handed.code, handed.err], [0, ''])
-  const job = handed.out.trim()
-  await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
-  const inside = await gridnodeAs(
-    home(),
-    ['exec', job, '--', 'sh', '-c', 'echo "$JOB_NAME $GRIDNODE_JOB_ID"; exit 7'],
-    ada,
-  )
-  assert.equal([inside.code, inside.err], [7, ''])
-  assert.match(inside.out, new RegExp(`^gn-[0-9a-f]{16} ${job}`))
-  const shell = await gridnodeAs(home(), ['shell', job], { ...ada, input: 'tty; exit 3\n' })
-  assert.match(shell.out, '/dev/pts/')
-  assert.equal(shell.code, 3)
-  const env = {
-    GRIDNODE_DIR: home().directory,
-    GRIDNODE_USER: 'ada',
-    GRIDNODE_USER_KEY: join(folder, 'ada'),
-  }
-  await checkHalfClose(await startForward(ctx, home().program, [job, port], env).port())
-  await checkCopies(ctx, job, env)
-  // The value is unique to this test run.
-  const nap = `sleep 4${process.pid}`
-  const stays = gridnodeAs(home(), ['exec', job, '--', 'setsid', '-w', ...nap.split(' ')], ada)
-  const isThere = (): boolean => spawnSync('pgrep', ['-fx', nap]).status === 0
-  await eventually(isThere)
-  assert.equal((await gridnodeAs(home(), ['cancel', job], ada)).code, 0)
-  assert.notEqual((await stays).code, 0)
-  await eventually(() => !isThere())
-})
+t(
+  'exec and shell run inside a Grid Engine job, and their processes end when the job is cancelled',
+  async (ctx) => {
+    const script = join(folder, 'wait.sh')
+    writeFileSync(script, serverScript)
+    const port = String(await freePort())
+    const ada = { user: 'ada', folder }
+    const terms = ['--budget', '9000', '--walltime', '30m', '--sites', 'g.example']
+    const handed = await gridnodeAs(home(), ['submit', '--quiet', ...terms, script, port], ada)
+    assert.equal([handed.code, handed.err], [0, ''])
+    const job = handed.out.trim()
+    await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
+    const inside = await gridnodeAs(
+      home(),
+      ['exec', job, '--', 'sh', '-c', 'echo "$JOB_NAME $GRIDNODE_JOB_ID"; exit 7'],
+      ada,
+    )
+    assert.equal([inside.code, inside.err], [7, ''])
+    assert.match(inside.out, new RegExp(`^gn-[0-9a-f]{16} ${job}`))
+    const shell = await gridnodeAs(home(), ['shell', job], { ...ada, input: 'tty; exit 3\n' })
+    assert.match(shell.out, '/dev/pts/')
+    assert.equal(shell.code, 3)
+    const env = {
+      GRIDNODE_DIR: home().directory,
+      GRIDNODE_USER: 'ada',
+      GRIDNODE_USER_KEY: join(folder, 'ada'),
+    }
+    await checkHalfClose(await startForward(ctx, home().program, [job, port], env).port())
+    await checkCopies(ctx, job, env)
+    // The value is unique to this test run.
+    const nap = `sleep 4${process.pid}`
+    const stays = gridnodeAs(home(), ['exec', job, '--', 'setsid', '-w', ...nap.split(' ')], ada)
+    const isThere = (): boolean => spawnSync('pgrep', ['-fx', nap]).status === 0
+    await eventually(isThere)
+    assert.equal((await gridnodeAs(home(), ['cancel', job], ada)).code, 0)
+    assert.notEqual((await stays).code, 0)
+    await eventually(() => !isThere())
+  },
+)
 
 t('Grid Engine tasks continue while the daemon is down, and run once', async () => {
   const [side, over, gate] = ['side', 'over', 'gate'].map((name) => join(folder, name)) as [

@@ -139,52 +139,55 @@ function nonsense(tranche: string, contract: string, note: string): string[] {
   ]
 }
 
-t('malformed and unauthorized frames are counted, and change no ledger or job', async (ctx) => {
-  const gate = join(ctx.tmp(), 'gate')
-  const job = await submit(home(), {
-    script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done; echo ok\n`,
-    options: { sites: ['b.example' as SiteName] },
-  })
-  const running = await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
-  await member().stop()
-  const entries = await entriesOf(home())
-  const hold = entries.findLast(({ kind }) => kind === 'hold')!
-  const { contract } = running.contracts[0]!
-  const tranche = hold.sid.slice(0, contract.length)
-  for (const target of [home(), host()]) {
-    const info = await target.client.get<DaemonInfo>('/v1/info')
-    const books = async (): Promise<unknown> => [
-      (await ledgerOf(target)).pairs,
-      await askedEntriesOf(target),
-    ]
-    const before = await books()
-    const hostile = await impersonate(ctx, target)
-    const name = parseSiteName(target.name)!
-    const foreign = await noteOf(home(), hold.index)
-    assert.match(foreign, /^gridnode\/v1\/hold\n/)
-    const frames = nonsense(tranche, contract, foreign)
-    for (const frame of frames) hostile.send(name, frame)
-    hostile.publish('offers', 'no offer')
-    hostile.publish('offers', foreign)
-    await refusedToAsk(hostile, name, { tranche, contract, signal: ctx.signal })
-    const malformed = (info: DaemonInfo): number => info.counters['message_malformed'] ?? 0
-    await eventually(
-      async () => {
-        const now = await target.client.get<DaemonInfo>('/v1/info')
-        return malformed(now) >= malformed(info) + 10
-      },
-      { what: 'the malformed frames are counted' },
-    )
-    assert.equal(await books(), before, 'no statement was logged')
-    await hostile.stop()
-  }
-  assert.equal((await jobOf(home(), job)).tasks.running, 1)
-  writeFileSync(gate, '')
-  assert.equal((await ended(home(), job)).state, 'done')
-  await member().start()
-  await waitForLinks(federation)
-  await verifyLedgers(federation)
-})
+t(
+  'malformed and unauthorized messages increment error counters, and change no ledger or job',
+  async (ctx) => {
+    const gate = join(ctx.tmp(), 'gate')
+    const job = await submit(home(), {
+      script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done; echo ok\n`,
+      options: { sites: ['b.example' as SiteName] },
+    })
+    const running = await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
+    await member().stop()
+    const entries = await entriesOf(home())
+    const hold = entries.findLast(({ kind }) => kind === 'hold')!
+    const { contract } = running.contracts[0]!
+    const tranche = hold.sid.slice(0, contract.length)
+    for (const target of [home(), host()]) {
+      const info = await target.client.get<DaemonInfo>('/v1/info')
+      const books = async (): Promise<unknown> => [
+        (await ledgerOf(target)).pairs,
+        await askedEntriesOf(target),
+      ]
+      const before = await books()
+      const hostile = await impersonate(ctx, target)
+      const name = parseSiteName(target.name)!
+      const foreign = await noteOf(home(), hold.index)
+      assert.match(foreign, /^gridnode\/v1\/hold\n/)
+      const frames = nonsense(tranche, contract, foreign)
+      for (const frame of frames) hostile.send(name, frame)
+      hostile.publish('offers', 'no offer')
+      hostile.publish('offers', foreign)
+      await refusedToAsk(hostile, name, { tranche, contract, signal: ctx.signal })
+      const malformed = (info: DaemonInfo): number => info.counters['message_malformed'] ?? 0
+      await eventually(
+        async () => {
+          const now = await target.client.get<DaemonInfo>('/v1/info')
+          return malformed(now) >= malformed(info) + 10
+        },
+        { what: 'the malformed frames are counted' },
+      )
+      assert.equal(await books(), before, 'no statement was logged')
+      await hostile.stop()
+    }
+    assert.equal((await jobOf(home(), job)).tasks.running, 1)
+    writeFileSync(gate, '')
+    assert.equal((await ended(home(), job)).state, 'done')
+    await member().start()
+    await waitForLinks(federation)
+    await verifyLedgers(federation)
+  },
+)
 
 /** It can neither inspect the tasks of other sites nor fetch any of their chunks. */
 async function refusedToAsk(

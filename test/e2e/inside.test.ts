@@ -97,7 +97,7 @@ for (const host of ['b.example', 'c.example']) {
   })
 }
 
-t('only the owner can enter a task, and other users get job not found', async () => {
+t("only the job's owner can use peek, exec and shell; other users get job not found", async () => {
   const job = await running('b.example')
   for (const words of [
     ['peek', job],

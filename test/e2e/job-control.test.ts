@@ -153,7 +153,7 @@ async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
 }
 
 t.slow(
-  '[LATE-2] a job that cannot meet its deadline is rejected, or expires once the bids show that',
+  '[LATE-2] a job that cannot meet its deadline is rejected, or expires early if all bids are too late',
   async () => {
     const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
     await untilJob(home(), others, ({ tasks }) => tasks.running === 2)
@@ -180,7 +180,7 @@ t.slow(
 )
 
 t.slow(
-  'an operator of the home controls a job from another site, and this is recorded',
+  'an operator of the home controls a job from another site, and status names that operator',
   async () => {
     const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
     const asked = ['release', '--operator', `${job}@a.example`]
@@ -210,50 +210,57 @@ t.slow(
   },
 )
 
-t('a job receives a signal and a concurrent suspend, and is then resumed', async () => {
-  const mark = join(folder, 'trapped')
-  const script = `trap 'echo trapped >>${mark}' USR1
+t(
+  'a signal and a suspend sent concurrently both take effect, and the job can then be resumed',
+  async () => {
+    const mark = join(folder, 'trapped')
+    const script = `trap 'echo trapped >>${mark}' USR1
     echo up >>${mark}
     while [ ! -e ${mark}.go ]; do sleep 0.25; done; exit 3`
-  const job = await submit(script, '--sites', 'b.example')
-  await untilJob(home(), job, (detail) => states(detail).includes('running'))
-  await eventually(() => existsSync(mark))
-  await Promise.all([done(site('c'), 'signal', 'SIGUSR1', job), done(home(), 'suspend', job)])
-  await untilJob(home(), job, (detail) => states(detail).includes('suspended'))
-  await done(site('c'), 'resume', job)
-  writeFileSync(`${mark}.go`, '')
-  const last = await ended(home(), job)
-  assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 3])
-  assert.equal(readFileSync(mark, 'utf8'), 'up\ntrapped\n')
-  const asked = last.asked?.map(({ verb, sites }) => [verb, sites.map(({ state }) => state)]) ?? []
-  assert.equal(new Set(asked.map(([verb]) => verb)), new Set(['resume', 'signal', 'suspend']))
-  assert.ok(
-    asked.every(([, sites]) => sites?.[0] === 'done'),
-    JSON.stringify(asked),
-  )
-})
+    const job = await submit(script, '--sites', 'b.example')
+    await untilJob(home(), job, (detail) => states(detail).includes('running'))
+    await eventually(() => existsSync(mark))
+    await Promise.all([done(site('c'), 'signal', 'SIGUSR1', job), done(home(), 'suspend', job)])
+    await untilJob(home(), job, (detail) => states(detail).includes('suspended'))
+    await done(site('c'), 'resume', job)
+    writeFileSync(`${mark}.go`, '')
+    const last = await ended(home(), job)
+    assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 3])
+    assert.equal(readFileSync(mark, 'utf8'), 'up\ntrapped\n')
+    const asked =
+      last.asked?.map(({ verb, sites }) => [verb, sites.map(({ state }) => state)]) ?? []
+    assert.equal(new Set(asked.map(([verb]) => verb)), new Set(['resume', 'signal', 'suspend']))
+    assert.ok(
+      asked.every(([, sites]) => sites?.[0] === 'done'),
+      JSON.stringify(asked),
+    )
+  },
+)
 
-t.slow('array tasks queued at a host are held there, and other tasks are cancelled', async () => {
-  const gate = join(folder, 'gate')
-  const script = `until [ -e ${gate} ]; do sleep 0.1; done`
-  const job = await submit(script, '--array', '0-5', '--sites', 'b.example')
-  await untilJob(
-    home(),
-    job,
-    (detail) =>
-      states(detail).filter((state) => state === 'running').length === 2 &&
-      states(detail).length > 3,
-  )
-  await done(site('c'), 'hold', job)
-  const held = await untilJob(home(), job, (detail) => states(detail).includes('held'))
-  const [first] = held.taskRows.filter(({ state }) => state === 'held')
-  await done(site('c'), 'cancel', `${job}[${first!.task}]`)
-  writeFileSync(gate, '')
-  await untilJob(home(), job, ({ tasks }) => tasks.running === 0 && tasks.done === 2)
-  await done(home(), 'release', job)
-  const last = await ended(home(), job)
-  assert.equal([last.tasks.done, last.tasks.cancelled], [5, 1])
-})
+t.slow(
+  'hold applies to array tasks queued at a host, and one held task can be cancelled on its own',
+  async () => {
+    const gate = join(folder, 'gate')
+    const script = `until [ -e ${gate} ]; do sleep 0.1; done`
+    const job = await submit(script, '--array', '0-5', '--sites', 'b.example')
+    await untilJob(
+      home(),
+      job,
+      (detail) =>
+        states(detail).filter((state) => state === 'running').length === 2 &&
+        states(detail).length > 3,
+    )
+    await done(site('c'), 'hold', job)
+    const held = await untilJob(home(), job, (detail) => states(detail).includes('held'))
+    const [first] = held.taskRows.filter(({ state }) => state === 'held')
+    await done(site('c'), 'cancel', `${job}[${first!.task}]`)
+    writeFileSync(gate, '')
+    await untilJob(home(), job, ({ tasks }) => tasks.running === 0 && tasks.done === 2)
+    await done(home(), 'release', job)
+    const last = await ended(home(), job)
+    assert.equal([last.tasks.done, last.tasks.cancelled], [5, 1])
+  },
+)
 
 t('a requeued task restarts, a moved task restarts elsewhere, and each run is paid', async () => {
   const mark = join(folder, 'begun')
@@ -275,7 +282,7 @@ t('a requeued task restarts, a moved task restarts elsewhere, and each run is pa
 })
 
 t.slow(
-  'if the host is killed during a suspend, the command is applied or voided, and the job continues',
+  'a suspend during a host crash either takes effect or is reported as void, and the job survives',
   async () => {
     const go = join(folder, 'go')
     const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`

@@ -12,7 +12,7 @@ import { program } from './site.ts'
 const t = suite("gridnode as another site's scheduler")
 
 t(
-  "a site that uses another site's batch commands offers its cores and runs an array",
+  "a site whose scheduler is another site's emulated Slurm offers that site's cores and runs an array",
   async (ctx) => {
     const inner = await openFederation(ctx, { sites: [{ name: 'inner.example', cores: 3 }] })
     const folder = ctx.tmp()

@@ -86,7 +86,7 @@ t('explain, quote and submit show the same default budget for 24 cores for 15 ho
   assert.equal((await home.client.get<JobDetail>(`/v1/jobs/${job}`)).sites, ['b.example'])
 })
 
-t('sbatch runs 36 cores for 48 hours at the other site, and reports the budget', async () => {
+t('a 36-core, 48-hour sbatch job runs at a peer, and sbatch reports its maximum cost', async () => {
   const ran = await follow(user, [
     'sbatch',
     '-W',

@@ -338,14 +338,17 @@ t(
   },
 )
 
-t("a user at another site cannot read a job's log, and is advised to claim the account", (ctx) => {
-  const env = { ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(ctx.tmp(), 'key') }
-  const errorOf = (verb: string, word: string): string =>
-    spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })
-      .stderr
-  assert.match(errorOf('logs', `${job}@${home}`), 'not found, or not accessible to you')
-  assert.match(errorOf('account', `@${home}`), 'gridnode account claim @a.example --ssh FILE')
-})
+t(
+  'logs denies access to a user at another site, and gridnode account suggests account claim',
+  (ctx) => {
+    const env = { ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(ctx.tmp(), 'key') }
+    const errorOf = (verb: string, word: string): string =>
+      spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })
+        .stderr
+    assert.match(errorOf('logs', `${job}@${home}`), 'not found, or not accessible to you')
+    assert.match(errorOf('account', `@${home}`), 'gridnode account claim @a.example --ssh FILE')
+  },
+)
 
 t('console.others = "none" hides the job, and "all" shows its contents', async (ctx) => {
   site.configure(ctx, { 'console.others': '"none"' })

@@ -55,7 +55,7 @@ t.before(async (ctx) => {
 })
 
 t(
-  "a host refuses a project's job until it grants the project's site credit, then invoices that site",
+  "a host runs a project's job only after granting credit to the project's site, and invoices that site",
   async () => {
     const id = await submitWork()
     await eventually(async () =>
@@ -112,7 +112,7 @@ t('a blocked guest user is listed until unblocked', async () => {
 })
 
 t(
-  '[GRANT-3] a home restored from backup can spend project credit although a member has left',
+  '[GRANT-3] after ledger recover, a home can charge jobs to a project although one member site is down',
   async () => {
     await site('d').stop()
     await site('b').stop()

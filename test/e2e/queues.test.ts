@@ -51,35 +51,43 @@ tasks_per_job = 2
 jobs_per_user = 1
 `
 
-t('queues that are added while the daemon runs apply to its users immediately', async (ctx) => {
-  const path = configPath(home())
-  const before = readFileSync(path, 'utf8')
-  const bare = before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n')
-  writeFileSync(path, bare + queues)
-  const { live, restart } = await reload(home())
-  assert.ok(live.includes('queue.normal') && live.includes('queues.default'), live.join())
-  assert.equal(restart, [])
-  await assert.rejects(
-    submit(home(), { script: nap, options: { queue: 'lost' } as never }),
-    /queue lost does not exist at this site; available queues: normal, small/,
-  )
-  await assert.rejects(
-    submit(home(), { script: nap, options: { queue: 'small' } as never }),
-    /tester has no access to queue small/,
-  )
-  const ada = newUser('ada')
-  await assert.rejects(
-    submit(home(), { script: nap, tasks: '1-3', user: ada, options: { queue: 'small' } as never }),
-    /limits a job to 2 tasks/,
-  )
-  const gate = join(ctx.tmp(), 'gate')
-  const script = `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done\n`
-  const small = { script, user: ada, options: { queue: 'small' } as never }
-  const first = await submit(home(), small)
-  await assert.rejects(submit(home(), small), /ada has 1 open jobs in queue small/)
-  writeFileSync(gate, '')
-  assert.equal((await ended(home(), first)).state, 'done')
-})
+t(
+  'queues added by a config reload enforce their access rules and limits without a restart',
+  async (ctx) => {
+    const path = configPath(home())
+    const before = readFileSync(path, 'utf8')
+    const bare = before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n')
+    writeFileSync(path, bare + queues)
+    const { live, restart } = await reload(home())
+    assert.ok(live.includes('queue.normal') && live.includes('queues.default'), live.join())
+    assert.equal(restart, [])
+    await assert.rejects(
+      submit(home(), { script: nap, options: { queue: 'lost' } as never }),
+      /queue lost does not exist at this site; available queues: normal, small/,
+    )
+    await assert.rejects(
+      submit(home(), { script: nap, options: { queue: 'small' } as never }),
+      /tester has no access to queue small/,
+    )
+    const ada = newUser('ada')
+    await assert.rejects(
+      submit(home(), {
+        script: nap,
+        tasks: '1-3',
+        user: ada,
+        options: { queue: 'small' } as never,
+      }),
+      /limits a job to 2 tasks/,
+    )
+    const gate = join(ctx.tmp(), 'gate')
+    const script = `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done\n`
+    const small = { script, user: ada, options: { queue: 'small' } as never }
+    const first = await submit(home(), small)
+    await assert.rejects(submit(home(), small), /ada has 1 open jobs in queue small/)
+    writeFileSync(gate, '')
+    assert.equal((await ended(home(), first)).state, 'done')
+  },
+)
 
 t("a user's active tasks stay within the queue's limit, and all of them finish", async () => {
   const job = await submit(home(), { script: nap, tasks: '1-4' })
@@ -104,28 +112,31 @@ t('an invalid config is rejected with the line number, and nothing changes', asy
   assert.equal(await reload(home()), { live: [], restart: [] })
 })
 
-t('a config reload updates the settings that the daemon publishes', async () => {
-  const path = configPath(home())
-  const good = readFileSync(path, 'utf8')
-  const tellsOwners = async (): Promise<boolean> =>
-    (await home().client.get<DaemonInfo>('/v1/info')).tellsOwners === true
-  assert.equal(await tellsOwners(), false)
-  writeFileSync(
-    path,
-    good
-      .replace(/^#?run = .*$/m, 'run = "/bin/true"')
-      .replace(/^#?core_hour = .*$/m, 'core_hour = "7 cr"'),
-  )
-  assert.equal((await reload(home())).live, ['notify.run', 'tariff.core_hour'])
-  assert.equal(await tellsOwners(), true)
-  await eventually(async () => {
-    const parts: Uint8Array[] = []
-    for await (const part of home().client.bytes('/v1/metrics')) parts.push(part)
-    return Buffer.concat(parts).includes('gridnode_price_credits{per="core_hour"} 7')
-  })
-  writeFileSync(path, good)
-  await reload(home())
-})
+t(
+  'a config reload updates the notification flag in /v1/info and the price in /v1/metrics',
+  async () => {
+    const path = configPath(home())
+    const good = readFileSync(path, 'utf8')
+    const tellsOwners = async (): Promise<boolean> =>
+      (await home().client.get<DaemonInfo>('/v1/info')).tellsOwners === true
+    assert.equal(await tellsOwners(), false)
+    writeFileSync(
+      path,
+      good
+        .replace(/^#?run = .*$/m, 'run = "/bin/true"')
+        .replace(/^#?core_hour = .*$/m, 'core_hour = "7 cr"'),
+    )
+    assert.equal((await reload(home())).live, ['notify.run', 'tariff.core_hour'])
+    assert.equal(await tellsOwners(), true)
+    await eventually(async () => {
+      const parts: Uint8Array[] = []
+      for await (const part of home().client.bytes('/v1/metrics')) parts.push(part)
+      return Buffer.concat(parts).includes('gridnode_price_credits{per="core_hour"} 7')
+    })
+    writeFileSync(path, good)
+    await reload(home())
+  },
+)
 
 const bidder = `#!/bin/sh
 while read -r line; do
@@ -135,34 +146,37 @@ while read -r line; do
 done
 `
 
-t("[BIDDER-2] a pricing program sets a site's bids, and its failure is tolerated", async (ctx) => {
-  const site = federation.site('b.example')
-  const [path, program] = [configPath(site), join(ctx.tmp(), 'bid')]
-  const before = readFileSync(path, 'utf8')
-  writeFileSync(program, bidder, { mode: 0o755 })
-  ctx.after(() => writeFileSync(path, before))
-  writeFileSync(path, before.replace(/^#?bidder = .*$/m, `bidder = "${program}"`))
-  assert.equal((await reload(site)).programs, [program])
-  const there = { sites: ['b.example' as never] }
-  const first = await submit(home(), { script: nap, options: there })
-  assert.equal((await ended(home(), first)).state, 'done')
-  const second = await submit(home(), { script: nap, tasks: '1-2', options: there })
-  await eventually(async () => {
-    const { calls } = await site.client.get<BidsResponse>('/v1/bids', { home: 'a.example' })
-    const refused = calls.some(({ by, outcome }) => by === 'nobody' && outcome === 'refused')
-    return (
-      refused &&
-      calls.some(
-        ({ by, factorPermille, outcome }) =>
-          by === 'program' && factorPermille === 500 && outcome === 'won',
+t(
+  "[BIDDER-2] a pricing program sets a site's bid price; if the program fails, the site does not bid",
+  async (ctx) => {
+    const site = federation.site('b.example')
+    const [path, program] = [configPath(site), join(ctx.tmp(), 'bid')]
+    const before = readFileSync(path, 'utf8')
+    writeFileSync(program, bidder, { mode: 0o755 })
+    ctx.after(() => writeFileSync(path, before))
+    writeFileSync(path, before.replace(/^#?bidder = .*$/m, `bidder = "${program}"`))
+    assert.equal((await reload(site)).programs, [program])
+    const there = { sites: ['b.example' as never] }
+    const first = await submit(home(), { script: nap, options: there })
+    assert.equal((await ended(home(), first)).state, 'done')
+    const second = await submit(home(), { script: nap, tasks: '1-2', options: there })
+    await eventually(async () => {
+      const { calls } = await site.client.get<BidsResponse>('/v1/bids', { home: 'a.example' })
+      const refused = calls.some(({ by, outcome }) => by === 'nobody' && outcome === 'refused')
+      return (
+        refused &&
+        calls.some(
+          ({ by, factorPermille, outcome }) =>
+            by === 'program' && factorPermille === 500 && outcome === 'won',
+        )
       )
-    )
-  })
-  // Without the program, the load determines the price again.
-  writeFileSync(path, before)
-  await reload(site)
-  assert.equal((await ended(home(), second)).state, 'done')
-})
+    })
+    // Without the program, the load determines the price again.
+    writeFileSync(path, before)
+    await reload(site)
+    assert.equal((await ended(home(), second)).state, 'done')
+  },
+)
 
 t('a drained site accepts no work, even after a restart, until it is resumed', async () => {
   const site = federation.site('b.example')

@@ -129,7 +129,7 @@ t('owners are notified when their jobs end, and usage records are exported', asy
 })
 
 t(
-  'a database from a backup is rejected until ledger recover runs, and the site is then paid again',
+  'a daemon with a restored database starts only after ledger recover, and its balance is preserved',
   async () => {
     await host().stop()
     const backup = join(folder, 'backup')

@@ -43,7 +43,7 @@ t.before(async (ctx) => {
   })
 })
 
-t('an array of 12 tasks completes with a limit of 4 queued jobs', async () => {
+t("an array of 12 tasks completes although Slurm's MaxSubmitJobs allows only 4 jobs", async () => {
   const site = federation.site('s.example')
   const job = await submit(site, { tasks: '1-12', script: '#!/bin/sh\nsleep 1\n' })
   const detail = await ended(site, job)

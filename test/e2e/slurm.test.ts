@@ -152,26 +152,31 @@ echo >>${over}
   assert.equal(ran, ['0', '1', '2', '3', '4', '5', '6', '7'])
 })
 
-t('a daemon that is killed during a submission finds the job after its restart', async () => {
-  const side = join(folder, 'submits')
-  for (const moment of ['contracts', 'queue'] as const) {
-    writeFileSync(side, '')
-    const job = await submit(home(), {
-      tasks: '0-2',
-      script: `#!/bin/sh\necho "$GRIDNODE_TASK_ID" >>${side}\n`,
-      ...there,
-    })
-    if (moment === 'contracts') await untilJob(home(), job, ({ contracts }) => contracts.length > 0)
-    else await eventually(async () => (await spooled()).length > 0 || readFileSync(side).length > 0)
-    await host().kill()
-    await host().start()
-    await waitForLinks(federation)
-    assert.equal((await ended(home(), job)).state, 'done')
-    assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['0', '1', '2'])
-  }
-})
+t(
+  'a host daemon killed while submitting to Slurm recovers, and each task runs exactly once',
+  async () => {
+    const side = join(folder, 'submits')
+    for (const moment of ['contracts', 'queue'] as const) {
+      writeFileSync(side, '')
+      const job = await submit(home(), {
+        tasks: '0-2',
+        script: `#!/bin/sh\necho "$GRIDNODE_TASK_ID" >>${side}\n`,
+        ...there,
+      })
+      if (moment === 'contracts')
+        await untilJob(home(), job, ({ contracts }) => contracts.length > 0)
+      else
+        await eventually(async () => (await spooled()).length > 0 || readFileSync(side).length > 0)
+      await host().kill()
+      await host().start()
+      await waitForLinks(federation)
+      assert.equal((await ended(home(), job)).state, 'done')
+      assert.equal(readFileSync(side, 'utf8').trim().split('\n').toSorted(), ['0', '1', '2'])
+    }
+  },
+)
 
-t('while the controller is down, running jobs survive and no new job is accepted', async () => {
+t('while slurmctld is down, running jobs survive and the site accepts no new job', async () => {
   const gate = join(folder, 'gate')
   const job = await submit(home(), {
     script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.2; done\necho through\n`,
@@ -202,31 +207,34 @@ t('while the controller is down, running jobs survive and no new job is accepted
   assert.equal((await ended(home(), other)).state, 'done')
 })
 
-t('[CHILD-2] an sbatch job submits jobs to its home instead of to Slurm', async (ctx) => {
-  const [cwd, own] = [ctx.tmp(), ctx.tmp()]
-  const small = '#GRID --budget 200\n#SBATCH -t 2 --mem 400M'
-  writeFileSync(join(cwd, 'child.sh'), `#!/bin/sh\n${small}\necho "$GRIDNODE_HOME" >made\n`)
-  const flow = [
-    '#!/bin/sh -e',
-    '#GRID --sites s.example --may-submit 1000',
-    `${small} -o out`,
-    'gridnode submit --wait -q --place home -t 1m --mem 64M -- true >/dev/null',
-    'sbatch --wait child.sh >/dev/null',
-    'sacct -n -P -o jobname,state',
-  ]
-  writeFileSync(join(cwd, 'flow.sh'), `${flow.join('\n')}\n`)
-  const env = {
-    HOME: own,
-    XDG_STATE_HOME: own,
-    XDG_CONFIG_HOME: own,
-    GRIDNODE_DIR: home().directory,
-  }
-  const sbatch = ['compat', '--as', 'slurm/sbatch', '--', '--wait', 'flow.sh']
-  const { code, err } = await run(program, sbatch, { cwd, env })
-  const read = (name: string): string => readFileSync(join(cwd, name), 'utf8')
-  assert.equal([code, err, read('out')], [0, '', 'true|COMPLETED\nchild.sh|COMPLETED\n'])
-  assert.equal(read('made'), 'a.example\n')
-})
+t(
+  "[CHILD-2] sbatch inside a job submits child jobs to the job's home site, not to the host's Slurm",
+  async (ctx) => {
+    const [cwd, own] = [ctx.tmp(), ctx.tmp()]
+    const small = '#GRID --budget 200\n#SBATCH -t 2 --mem 400M'
+    writeFileSync(join(cwd, 'child.sh'), `#!/bin/sh\n${small}\necho "$GRIDNODE_HOME" >made\n`)
+    const flow = [
+      '#!/bin/sh -e',
+      '#GRID --sites s.example --may-submit 1000',
+      `${small} -o out`,
+      'gridnode submit --wait -q --place home -t 1m --mem 64M -- true >/dev/null',
+      'sbatch --wait child.sh >/dev/null',
+      'sacct -n -P -o jobname,state',
+    ]
+    writeFileSync(join(cwd, 'flow.sh'), `${flow.join('\n')}\n`)
+    const env = {
+      HOME: own,
+      XDG_STATE_HOME: own,
+      XDG_CONFIG_HOME: own,
+      GRIDNODE_DIR: home().directory,
+    }
+    const sbatch = ['compat', '--as', 'slurm/sbatch', '--', '--wait', 'flow.sh']
+    const { code, err } = await run(program, sbatch, { cwd, env })
+    const read = (name: string): string => readFileSync(join(cwd, name), 'utf8')
+    assert.equal([code, err, read('out')], [0, '', 'true|COMPLETED\nchild.sh|COMPLETED\n'])
+    assert.equal(read('made'), 'a.example\n')
+  },
+)
 
 t(
   '[PORT-1] forward and shell pass arbitrary bytes through srun, without line buffering',

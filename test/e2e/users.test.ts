@@ -125,7 +125,7 @@ function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
 const script = '#!/bin/sh\necho mine\n'
 
 t(
-  "a user's first command registers a key for the Unix account, and cannot claim another user's name",
+  "a user's first command registers a key for the Unix account; another user's name is refused",
   () => {
     const [own, other] = accounts as [Account, Account]
     for (const { home } of accounts) writeFileSync(join(home, 'job.sh'), script)
@@ -177,17 +177,23 @@ function readKeyOf(path: string, key: string): boolean {
   return new RegExp(`^${key.slice(0, 8)} .*current key`, 'm').test(own)
 }
 
-t('a user sees the remaining allowance, and only members can use a project', () => {
-  const [, other] = accounts as [Account, Account]
-  const own = { ...accounts[0]!, env: { GRIDNODE_USER_KEY: join(accounts[0]!.home, 'second.key') } }
-  const shown = as(own, ['account'], own.env)
-  assert.match(shown.out, /personal +100\.00\/month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
-  assert.match(shown.out, /physics +5000\.00\/quarter .* low priority\n/)
-  const job = as(own, ['submit', '--project', 'physics', 'job.sh'], own.env)
-  assert.match(job.out, /physics has 5500\.00 left until/)
-  const refused = as(other, ['submit', '--project', 'physics', 'job.sh'])
-  assert.match(refused.err, `${eve} is not a member of project physics`)
-})
+t(
+  'gridnode account shows the remaining spending allowance; non-members cannot submit to a project',
+  () => {
+    const [, other] = accounts as [Account, Account]
+    const own = {
+      ...accounts[0]!,
+      env: { GRIDNODE_USER_KEY: join(accounts[0]!.home, 'second.key') },
+    }
+    const shown = as(own, ['account'], own.env)
+    assert.match(shown.out, /personal +100\.00\/month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
+    assert.match(shown.out, /physics +5000\.00\/quarter .* low priority\n/)
+    const job = as(own, ['submit', '--project', 'physics', 'job.sh'], own.env)
+    assert.match(job.out, /physics has 5500\.00 left until/)
+    const refused = as(other, ['submit', '--project', 'physics', 'job.sh'])
+    assert.match(refused.err, `${eve} is not a member of project physics`)
+  },
+)
 
 t(
   'a file that another account could have written is not accepted as proof of identity',

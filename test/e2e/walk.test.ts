@@ -146,7 +146,7 @@ t(
   },
 )
 
-t('a job that no site can run reports why, waits, and can be cancelled', async () => {
+t('a job that no site can run stays pending with a reason, and can be cancelled', async () => {
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
   const waiting = await untilJob(a(), job, ({ note }) => note.includes('no eligible site'))
   assert.equal(waiting.state, 'waiting')
@@ -193,7 +193,7 @@ echo first; until [ -e ${gate} ]; do sleep 0.1; done; echo second; exit 3\n`,
 })
 
 t(
-  'only the owner can cancel a job; the time used is paid, and the remaining credit is released',
+  'only the owner can cancel a job; the time used is charged, and unused reserved credit is released',
   async (ctx) => {
     const beats = join(ctx.tmp(), 'beats')
     const job = await submit(a(), {

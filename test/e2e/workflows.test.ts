@@ -82,19 +82,21 @@ async function sitesOf(what: string, directory: string): Promise<Set<string>> {
   return new Set(rows.flatMap((row) => row.taskRows.map(({ site }) => site)))
 }
 
-t("the directory is sent with the job, and the tasks' changes are copied back", async (ctx) => {
-  need(ctx, 'bwrap')
-  const here = place('plain', 'slurm')
-  const { directory } = here
-  mkdirSync(join(directory, 'in'))
-  writeFileSync(join(directory, 'in', 'text'), 'one\n')
-  writeFileSync(join(directory, 'gone'), 'x')
-  writeFileSync(join(directory, 'both'), 'before')
-  writeFileSync(join(directory, '.gridnodeignore'), '*.big\n')
-  writeFileSync(join(directory, 'a.big'), 'stays')
-  writeFileSync(
-    join(directory, 'job.sh'),
-    `#!/bin/sh
+t(
+  "the submit directory is sent with the job, and the tasks' changes to it are copied back",
+  async (ctx) => {
+    need(ctx, 'bwrap')
+    const here = place('plain', 'slurm')
+    const { directory } = here
+    mkdirSync(join(directory, 'in'))
+    writeFileSync(join(directory, 'in', 'text'), 'one\n')
+    writeFileSync(join(directory, 'gone'), 'x')
+    writeFileSync(join(directory, 'both'), 'before')
+    writeFileSync(join(directory, '.gridnodeignore'), '*.big\n')
+    writeFileSync(join(directory, 'a.big'), 'stays')
+    writeFileSync(
+      join(directory, 'job.sh'),
+      `#!/bin/sh
 #SBATCH --array=1-3 -o out/%A_%a.log
 test "$(pwd)" = "${directory}" || exit 9
 test ! -e a.big || exit 8
@@ -107,49 +109,53 @@ echo more >>${directory}/in/text
 rm -f gone
 echo "$1" >both
 `,
-  )
-  // Without the helper, the job starts immediately, and files written later are not sent.
-  const alone = { ...here, env: { ...here.env, GRIDNODE_BATCH_HELPER: 'off' } }
-  const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
-  assert.equal(
-    [said.code, said.err],
-    [
-      0,
-      `gridnode: warning: line 4: ${directory}/a.big is excluded by .gridnodeignore, so it is not sent\n`,
-    ],
-  )
-  assert.match(said.out, /^Submitted batch job \d+\n$/)
-  const id = said.out.trim().split(' ').at(-1)!
-  writeFileSync(join(directory, 'both'), 'changed here')
-  let state = ''
-  await eventually(() => {
-    state = run(here, ['sacct', '-n', '-P', '-j', id, '-o', 'JobID,State,ExitCode'])
-    return !/PENDING|RUNNING|COMPLETING/.test(state)
-  })
-  assert.equal(state, [1, 2, 3].map((n) => `${id}_${n}|COMPLETED|0:0\n`).join(''))
-  const text = (name: string): string => readFileSync(join(directory, name), 'utf8')
-  for (const n of [1, 2, 3]) {
-    assert.equal([text(`result.${n}`), text(`out/${id}_${n}.log`)], [`task ${n}\n`, 'one\n'])
-  }
-  assert.equal(text('ids.2'), `${id}\n`)
-  // No task ran in the original directory.
-  const { dev, ino } = statSync(directory)
-  assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
-  assert.equal(
-    [text('in/text'), existsSync(join(directory, 'gone'))],
-    [`one\n${'more\n'.repeat(3)}`, false],
-  )
-  assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
-  assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
-})
+    )
+    // Without the helper, the job starts immediately, and files written later are not sent.
+    const alone = { ...here, env: { ...here.env, GRIDNODE_BATCH_HELPER: 'off' } }
+    const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
+    assert.equal(
+      [said.code, said.err],
+      [
+        0,
+        `gridnode: warning: line 4: ${directory}/a.big is excluded by .gridnodeignore, so it is not sent\n`,
+      ],
+    )
+    assert.match(said.out, /^Submitted batch job \d+\n$/)
+    const id = said.out.trim().split(' ').at(-1)!
+    writeFileSync(join(directory, 'both'), 'changed here')
+    let state = ''
+    await eventually(() => {
+      state = run(here, ['sacct', '-n', '-P', '-j', id, '-o', 'JobID,State,ExitCode'])
+      return !/PENDING|RUNNING|COMPLETING/.test(state)
+    })
+    assert.equal(state, [1, 2, 3].map((n) => `${id}_${n}|COMPLETED|0:0\n`).join(''))
+    const text = (name: string): string => readFileSync(join(directory, name), 'utf8')
+    for (const n of [1, 2, 3]) {
+      assert.equal([text(`result.${n}`), text(`out/${id}_${n}.log`)], [`task ${n}\n`, 'one\n'])
+    }
+    assert.equal(text('ids.2'), `${id}\n`)
+    // No task ran in the original directory.
+    const { dev, ino } = statSync(directory)
+    assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
+    assert.equal(
+      [text('in/text'), existsSync(join(directory, 'gone'))],
+      [`one\n${'more\n'.repeat(3)}`, false],
+    )
+    assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
+    assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
+  },
+)
 
-t("a job's files are copied back even if no command queries the job", async (ctx) => {
-  need(ctx, 'bwrap')
-  const here = place('unasked', 'slurm')
-  run(here, ['sbatch', '--wrap', 'echo made >made'])
-  const made = join(here.directory, 'made')
-  await eventually(() => existsSync(made) && readFileSync(made, 'utf8') === 'made\n')
-})
+t(
+  "a job's output files are copied to the submit directory even if no command polls the job",
+  async (ctx) => {
+    need(ctx, 'bwrap')
+    const here = place('unasked', 'slurm')
+    run(here, ['sbatch', '--wrap', 'echo made >made'])
+    const made = join(here.directory, 'made')
+    await eventually(() => existsSync(made) && readFileSync(made, 'utf8') === 'made\n')
+  },
+)
 
 t('the POSIX batch commands hold, alter and signal a job', async (ctx) => {
   need(ctx, 'bwrap')
@@ -357,7 +363,7 @@ if __name__ == "__main__":
 
 // The workflows run concurrently, because each mostly waits.
 t(
-  'Snakemake 7, and Toil on four batch systems, finish workflows at several sites',
+  'Snakemake 7 and Toil (in Slurm, Grid Engine, Torque and LSF mode) finish workflows across sites',
   async (ctx) => {
     need(ctx, 'snakemake', 'toil')
     const ran = await Promise.allSettled([
@@ -373,7 +379,7 @@ t(
   { timeoutSeconds: 1_500 },
 )
 
-t('all ledgers verify at the end', async () => {
+t('all ledgers pass verification after the workflows have run', async () => {
   await verifyLedgers(federation)
   rmSync(join(folder, 'home'), { recursive: true, force: true })
   assert.ok(readdirSync(folder).length > 0)

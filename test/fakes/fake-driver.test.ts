@@ -41,7 +41,7 @@ driverSuite(
   { outages: true },
 )
 
-const t = suite('fake driver: faults')
+const t = suite('fault injection in the fake scheduler driver')
 
 const submission: Submission = {
   tag: '00000000000000aa',
@@ -55,7 +55,7 @@ const submission: Submission = {
   resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
 }
 
-t('performs a request exactly once even if its response is lost', async () => {
+t('a submission that is retried after a lost response starts each task only once', async () => {
   const cluster = makeCluster({ now: () => 5_000 })
   const driver = new FakeDriver(cluster)
   await driver.start()
@@ -67,27 +67,30 @@ t('performs a request exactly once even if its response is lost', async () => {
   assert.equal(cluster.starts, ['00000000000000aa.0', '00000000000000aa.1'])
 })
 
-t('reports a lost task, and the others finish on schedule', async () => {
-  let now = 1_000
-  const cluster = makeCluster({ now: () => now })
-  assert.accepted(cluster.submit(submission))
-  now = 3_000
-  cluster.loseTask(submission.tag, 0)
-  assert.equal(cluster.wakeAt(), 11_000)
-  now = 50_000
-  const ended = { kind: 'ended', startedEpochMs: 1_000 }
-  assert.equal(
-    cluster.query().map((seen) => seen.status),
-    [
-      { ...ended, how: 'lost', exitCode: -1, endedEpochMs: 3_000 },
-      {
-        ...ended,
-        how: 'exited',
-        exitCode: 0,
-        endedEpochMs: 11_000,
-        cpuMs: 1,
-        memoryBytesPeak: 2 ** 20,
-      },
-    ],
-  )
-})
+t(
+  'a task is reported as lost after an injected loss, and the other task finishes on schedule',
+  async () => {
+    let now = 1_000
+    const cluster = makeCluster({ now: () => now })
+    assert.accepted(cluster.submit(submission))
+    now = 3_000
+    cluster.loseTask(submission.tag, 0)
+    assert.equal(cluster.wakeAt(), 11_000)
+    now = 50_000
+    const ended = { kind: 'ended', startedEpochMs: 1_000 }
+    assert.equal(
+      cluster.query().map((seen) => seen.status),
+      [
+        { ...ended, how: 'lost', exitCode: -1, endedEpochMs: 3_000 },
+        {
+          ...ended,
+          how: 'exited',
+          exitCode: 0,
+          endedEpochMs: 11_000,
+          cpuMs: 1,
+          memoryBytesPeak: 2 ** 20,
+        },
+      ],
+    )
+  },
+)

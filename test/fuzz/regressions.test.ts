@@ -43,31 +43,34 @@ t('rejects a token with a byte order mark or invalid UTF-8', () => {
   assert.refused(parseJoinToken(said(bytes)), 'malformed')
 })
 
-t('parses a script of the maximum size, whatever its directives', () => {
-  const scripts = [
-    `#GRID${' a'.repeat(500_000)}`,
-    `#SBATCH -${'H'.repeat(1_000_000)}`,
-    `#GRID${' --in=a'.repeat(140_000)}`,
-    `#SBATCH --export=${'a,'.repeat(400_000)}a`,
-  ]
-  // Parsing is also linear with continued lines, unclosed quotes and nested lists.
-  const others = [
-    '#PBS -N x\\\n'.repeat(90_000),
-    `#PBS ${'"a '.repeat(300_000)}`,
-    '#BSUB \\\n'.repeat(100_000),
-    `#BSUB${' -a"'.repeat(250_000)}`,
-    `#BSUB -w ${'('.repeat(900_000)}`,
-    `#BSUB -R ${'a'.repeat(900_000)}`,
-    `#$ -l "${' '.repeat(900_000)}a`,
-    '#$ -cwd\n'.repeat(90_000),
-  ]
-  for (const script of others) assert.ok(readDirectives(script).ok !== undefined)
-  for (const script of scripts) {
-    const read = readDirectives(`#!/bin/sh\n${script}\n`)
-    if (read.ok) assert.ok(Object.keys(read.value.options).length > 0)
-    else assert.equal(read.refusal.reason, 'bad_script')
-  }
-})
+t(
+  'job scripts of up to 1 MB with pathological directives are parsed or rejected without a crash',
+  () => {
+    const scripts = [
+      `#GRID${' a'.repeat(500_000)}`,
+      `#SBATCH -${'H'.repeat(1_000_000)}`,
+      `#GRID${' --in=a'.repeat(140_000)}`,
+      `#SBATCH --export=${'a,'.repeat(400_000)}a`,
+    ]
+    // Parsing is also linear with continued lines, unclosed quotes and nested lists.
+    const others = [
+      '#PBS -N x\\\n'.repeat(90_000),
+      `#PBS ${'"a '.repeat(300_000)}`,
+      '#BSUB \\\n'.repeat(100_000),
+      `#BSUB${' -a"'.repeat(250_000)}`,
+      `#BSUB -w ${'('.repeat(900_000)}`,
+      `#BSUB -R ${'a'.repeat(900_000)}`,
+      `#$ -l "${' '.repeat(900_000)}a`,
+      '#$ -cwd\n'.repeat(90_000),
+    ]
+    for (const script of others) assert.ok(readDirectives(script).ok !== undefined)
+    for (const script of scripts) {
+      const read = readDirectives(`#!/bin/sh\n${script}\n`)
+      if (read.ok) assert.ok(Object.keys(read.value.options).length > 0)
+      else assert.equal(read.refusal.reason, 'bad_script')
+    }
+  },
+)
 
 t('parses long option lists in linear time', () => {
   const numbers = Array.from({ length: 100_000 }, (_, at) => 2 * at).join(',')
@@ -79,7 +82,7 @@ t('parses long option lists in linear time', () => {
   assert.ok(treatSbatchOption('export', names.join(',')).ok)
 })
 
-t("never derives an invalid count from Slurm's output", () => {
+t('parsers of Slurm output never return out-of-range counts, time limits or exit codes', () => {
   assert.equal(parseIndexes(Array.from({ length: 1_000 }, () => '0-999999').join(',')), null)
   assert.equal(parseIndexes('0-999999:1')?.length, 1_000_000)
   assert.equal(parseNodes('n|p|idle|1/1/1/3|N/A|x|1:00|\n'), undefined)
@@ -88,7 +91,7 @@ t("never derives an invalid count from Slurm's output", () => {
   assert.ok(parseExit('3:11111111111111111') <= 255)
 })
 
-t("out-of-range exit codes and times in a task supervisor's record never reach a report", () => {
+t("out-of-range exit codes and times in a task's end record are never passed on", () => {
   assert.equal(parseEnd('end exited 256 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd('end exited -7 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd(`end exited 0 ${'9'.repeat(15)}\n\n\ndone\n`, 7), undefined)

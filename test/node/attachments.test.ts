@@ -67,7 +67,7 @@ async function openPair(ctx: Context, { accepts = true, spoolBytes = 2 ** 30 } =
 }
 
 t(
-  '[ATTACH-2] the results of many tasks are sent once, in one attachment before their report',
+  '[ATTACH-2] the results of several tasks are sent once, in one attachment ahead of the task report',
   async (ctx) => {
     const { to, frames, treeOf, report, take } = await openPair(ctx)
     const trees = await Promise.all(['a', 'b', 'a', 'c'].map(treeOf))
@@ -81,7 +81,7 @@ t(
 )
 
 t(
-  '[ATTACH-2] large inputs are not attached to an award: only their manifest is sent after the job',
+  '[ATTACH-2] an award of a job with large inputs attaches only their manifest, not the files',
   async (ctx) => {
     const { outbox, frames, document, treeOf, take } = await openPair(ctx)
     const tree = (document.inputs = await treeOf(randomBytes(64 * 1024)))
@@ -99,7 +99,7 @@ t(
 )
 
 t(
-  '[ATTACH-2] results beyond the limit on unacknowledged attachments are fetched instead',
+  '[ATTACH-2] results are not attached while too many attached bytes are unacknowledged',
   async (ctx) => {
     const { counters, hostTranche, treeOf, report, take } = await openPair(ctx)
     const trees = await Promise.all([1, 2, 3, 4].map(() => treeOf(randomBytes(50_000))))

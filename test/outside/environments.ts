@@ -72,13 +72,16 @@ t('a job uses the active conda environment', async () => {
   assert.equal(await compare(campus, work, `conda activate science; ${submit}`), fitted)
 })
 
-t('a job imports an editable package, including after a change', async () => {
-  const work = job('editable', `${activate}\npython -c 'import tool; print(tool.value)' >result`)
-  for (const value of [2, 3]) {
-    campus.site('slurm').user('ada').write('src/tool/tool/__init__.py', `value = ${value}\n`)
-    assert.equal(await compare(campus, work, submit), `${value}\n`)
-  }
-})
+t(
+  'a job imports the current source of an editable Python package, even after the source is edited',
+  async () => {
+    const work = job('editable', `${activate}\npython -c 'import tool; print(tool.value)' >result`)
+    for (const value of [2, 3]) {
+      campus.site('slurm').user('ada').write('src/tool/tool/__init__.py', `value = ${value}\n`)
+      assert.equal(await compare(campus, work, submit), `${value}\n`)
+    }
+  },
+)
 
 t('a job uses a venv that was created with the Python of a module', async () => {
   const print = `python -c 'import pip, ssl, sys; print(pip.__file__, sys.version)' >result`
@@ -110,7 +113,7 @@ for (const host of hosts) {
   )
 
   t(
-    `qsub without -V at ${host} gets conda from the start-up files, and no active environment`,
+    `qsub without -V at ${host} initializes conda, but does not inherit the active environment`,
     async () => {
       const script =
         'echo $CONDA_DEFAULT_ENV >result\nconda activate science\npython fit.py >>result'

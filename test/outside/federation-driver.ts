@@ -86,5 +86,5 @@ async function openRig(ctx: Context): Promise<DriverRig> {
 
 // These tests need signals, or the files of a task while it runs.
 const except =
-  /directory inaccessible|only to the addressed array task|save its data when the task is cancelled/
+  /directory inaccessible|only to the specified array task|save its data when the task is cancelled/
 driverSuite('federation driver', openRig, { outages: true, except })

@@ -71,20 +71,27 @@ t(
   },
 )
 
-t('an evicted task is lost and does not run again', async (ctx) => {
-  const [rig, driver] = await open(ctx)
-  const submission = make(rig, 'echo once; sleep 8000')
-  assert.accepted(await driver.submit(submission, never))
-  await eventually(() => rig.output(submission, 0).stdout !== '')
-  const name = await cluster.kubectl(['get', 'pods', '--output=jsonpath={.items[0].metadata.name}'])
-  const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } }
-  const url = `/api/v1/namespaces/${namespace}/pods/${name}/eviction`
-  await cluster.kubectl(['create', `--raw=${url}`, '--filename=-'], JSON.stringify(eviction))
-  const [ended] = await allEnded(rig, driver, submission)
-  assert.equal(ended?.how, 'lost')
-  await cluster.kubectl(['wait', 'jobs', '--all', '--for=condition=Failed', '--timeout=600s'])
-  assert.equal(rig.output(submission, 0).stdout, 'once\n')
-})
+t(
+  'a task whose pod is evicted is reported as lost, and Kubernetes does not rerun it',
+  async (ctx) => {
+    const [rig, driver] = await open(ctx)
+    const submission = make(rig, 'echo once; sleep 8000')
+    assert.accepted(await driver.submit(submission, never))
+    await eventually(() => rig.output(submission, 0).stdout !== '')
+    const name = await cluster.kubectl([
+      'get',
+      'pods',
+      '--output=jsonpath={.items[0].metadata.name}',
+    ])
+    const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } }
+    const url = `/api/v1/namespaces/${namespace}/pods/${name}/eviction`
+    await cluster.kubectl(['create', `--raw=${url}`, '--filename=-'], JSON.stringify(eviction))
+    const [ended] = await allEnded(rig, driver, submission)
+    assert.equal(ended?.how, 'lost')
+    await cluster.kubectl(['wait', 'jobs', '--all', '--for=condition=Failed', '--timeout=600s'])
+    assert.equal(rig.output(submission, 0).stdout, 'once\n')
+  },
+)
 
 t('a task that exceeds its memory is distinguished from one that is killed', async (ctx) => {
   const [rig, driver] = await open(ctx)

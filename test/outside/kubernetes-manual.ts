@@ -96,19 +96,28 @@ async function findingsWith(key: string, value: string | undefined): Promise<str
   return findings.join('\n')
 }
 
-t('the site is healthy, and runs a job in a pod that cannot see the keys', async () => {
-  assert.equal(await clusterFindings(), [])
-  const script = 'id -u; ls /srv/gridnode /shared/gridnode 2>&1 | grep -c "No such file"'
-  const submit = `gridnode submit --quiet --sites b.example -- sh -c '${script}'`
-  const output = await site.run('gridnode', `gridnode logs --follow "$(${submit})"`)
-  assert.equal(output, `${await site.quietly('gridnode', 'id -u')}2\n`)
-})
+t(
+  "the documented setup passes the health check, and runs a job in a pod that cannot see the site's keys",
+  async () => {
+    assert.equal(await clusterFindings(), [])
+    const script = 'id -u; ls /srv/gridnode /shared/gridnode 2>&1 | grep -c "No such file"'
+    const submit = `gridnode submit --quiet --sites b.example -- sh -c '${script}'`
+    const output = await site.run('gridnode', `gridnode logs --follow "$(${submit})"`)
+    assert.equal(output, `${await site.quietly('gridnode', 'id -u')}2\n`)
+  },
+)
 
-t('the health check reports a missing volume claim, default image or permission', async () => {
-  assert.match(await findingsWith('volume', '"other"'), /^the volume claim other does not exist$/)
-  assert.match(await findingsWith('image', undefined), /^the site has no default image/)
-  assert.match(await findingsWith('namespace', '"default"'), /lacks these permissions.*create jobs/)
-})
+t(
+  'the health check reports a missing PersistentVolumeClaim, default image or permission',
+  async () => {
+    assert.match(await findingsWith('volume', '"other"'), /^the volume claim other does not exist$/)
+    assert.match(await findingsWith('image', undefined), /^the site has no default image/)
+    assert.match(
+      await findingsWith('namespace', '"default"'),
+      /lacks these permissions.*create jobs/,
+    )
+  },
+)
 
 t(
   'the health check reports a job directory that pods cannot see, and an unusable image',

@@ -152,14 +152,17 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
   assert.match(out, /all holds: 3 ledgers/)
 })
 
-t("the site's offer describes the pods and not the daemon's machine", async () => {
-  const offers = await home().client.get<OfferRow[]>('/v1/offers')
-  const { scheduler } = offers.find(({ site }) => site === podSite)!
-  assert.equal(scheduler, 'kubernetes')
-  const shown = await gridnode('offers', podSite)
-  assert.match(shown, /sandbox +pod[^]*genomes|genomes[^]*sandbox +pod/)
-  assert.notMatch(shown, /kernel|cpu_model|software|elsewhere|no_guests/)
-})
+t(
+  "the site's offer describes the pods' environment, and omits the daemon machine's kernel and CPU model",
+  async () => {
+    const offers = await home().client.get<OfferRow[]>('/v1/offers')
+    const { scheduler } = offers.find(({ site }) => site === podSite)!
+    assert.equal(scheduler, 'kubernetes')
+    const shown = await gridnode('offers', podSite)
+    assert.match(shown, /sandbox +pod[^]*genomes|genomes[^]*sandbox +pod/)
+    assert.notMatch(shown, /kernel|cpu_model|software|elsewhere|no_guests/)
+  },
+)
 
 t('an unmodified #SBATCH script runs from sbatch, in its directory, and is billed', async () => {
   const at = place(folder, 'batch', { node: home().directory, flavour: 'slurm' })
@@ -190,7 +193,7 @@ wc -w <input.txt >words.txt
 })
 
 t(
-  '[IMAGE-6] the node pulls an image by digest, and port forwarding works without bash',
+  '[IMAGE-6] a job runs the image digest resolved at submission, and port forwarding works without bash',
   async (ctx) => {
     const root = busyboxRoot(ctx, { 'www/index.html': 'first\n' })
     const image = registry.push(root, 'lab/web:1', { FLAVOR: 'mint' })

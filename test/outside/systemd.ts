@@ -62,37 +62,39 @@ systemctl stop gridnode && [ "$(systemctl show --value -p Result gridnode)" = su
 end
 `
 
-t('a site starts, is supervised, and keeps its tasks across restarts', async (ctx) => {
-  if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
-  const folder = ctx.tmp()
-  chmodSync(folder, 0o755)
-  await bundleProgram(root, folder)
-  mkdirSync(join(folder, 'node_modules'))
-  mkdirSync(join(folder, 'units/gridnode.service.d'), { recursive: true })
-  const files = {
-    trial,
-    'batch.conf': read('docs/deploy/systemd/batch.conf'),
-    'setuid.conf': read('docs/deploy/systemd/setuid.conf'),
-    // No unit of this machine is started in the virtual machine.
-    'units/sysinit.target': '[Unit]\n',
-    'units/basic.target': '[Unit]\n',
-    'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
-    'units/gridnode.service': read('docs/deploy/systemd/gridnode.service').replaceAll(
-      '/usr/local/bin/gridnode',
-      '/srv/top/cli/gridnode',
-    ),
-    'units/gridnode.service.d/here.conf': [
-      '[Service]',
-      'User=nobody',
-      'WatchdogSec=30',
-      'RestartSec=1',
-      'LimitCORE=0',
-      'StandardOutput=append:/srv/log',
-      '[Unit]',
-      'StartLimitBurst=20',
-      '',
-    ].join('\n'),
-    init: `#!/bin/sh
+t(
+  'systemd starts and supervises the daemon, and tasks survive restarts of the service',
+  async (ctx) => {
+    if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
+    const folder = ctx.tmp()
+    chmodSync(folder, 0o755)
+    await bundleProgram(root, folder)
+    mkdirSync(join(folder, 'node_modules'))
+    mkdirSync(join(folder, 'units/gridnode.service.d'), { recursive: true })
+    const files = {
+      trial,
+      'batch.conf': read('docs/deploy/systemd/batch.conf'),
+      'setuid.conf': read('docs/deploy/systemd/setuid.conf'),
+      // No unit of this machine is started in the virtual machine.
+      'units/sysinit.target': '[Unit]\n',
+      'units/basic.target': '[Unit]\n',
+      'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
+      'units/gridnode.service': read('docs/deploy/systemd/gridnode.service').replaceAll(
+        '/usr/local/bin/gridnode',
+        '/srv/top/cli/gridnode',
+      ),
+      'units/gridnode.service.d/here.conf': [
+        '[Service]',
+        'User=nobody',
+        'WatchdogSec=30',
+        'RestartSec=1',
+        'LimitCORE=0',
+        'StandardOutput=append:/srv/log',
+        '[Unit]',
+        'StartLimitBurst=20',
+        '',
+      ].join('\n'),
+      init: `#!/bin/sh
 mount -t proc none /proc; mount -t tmpfs none /run; mount -t tmpfs none /srv
 mkdir /srv/top; mount --bind '${folder}' /srv/top
 mount --bind '${root}/node_modules' /srv/top/node_modules
@@ -101,34 +103,35 @@ cp -r /srv/top/units /run/units
 export SYSTEMD_UNIT_PATH=/run/units SYSTEMD_GENERATOR_PATH=/run/none
 exec /lib/systemd/systemd --unit=trial.service
 `,
-  }
-  for (const [name, text] of Object.entries(files)) {
-    writeFileSync(join(folder, name), text, { mode: name.includes('.') ? 0o644 : 0o755 })
-  }
-  const { stdout } = spawnSync(
-    'linux.uml',
-    [
-      'mem=2G',
-      'rootfstype=hostfs',
-      'hostfs=/',
-      'ro',
-      `init=${folder}/init`,
-      'con=null',
-      'con0=null,fd:1',
-      'quiet',
-      `uml_dir=${ctx.tmp()}/`,
-    ],
-    { encoding: 'utf8', timeout: 900_000, env: { PATH: process.env['PATH'], HOME: folder } },
-  )
-  const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) => [
-    ...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name))),
-  ])
-  assert.equal(
-    [...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what),
-    wanted,
-    stdout.slice(-6_000),
-  )
-})
+    }
+    for (const [name, text] of Object.entries(files)) {
+      writeFileSync(join(folder, name), text, { mode: name.includes('.') ? 0o644 : 0o755 })
+    }
+    const { stdout } = spawnSync(
+      'linux.uml',
+      [
+        'mem=2G',
+        'rootfstype=hostfs',
+        'hostfs=/',
+        'ro',
+        `init=${folder}/init`,
+        'con=null',
+        'con0=null,fd:1',
+        'quiet',
+        `uml_dir=${ctx.tmp()}/`,
+      ],
+      { encoding: 'utf8', timeout: 900_000, env: { PATH: process.env['PATH'], HOME: folder } },
+    )
+    const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) => [
+      ...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name))),
+    ])
+    assert.equal(
+      [...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what),
+      wanted,
+      stdout.slice(-6_000),
+    )
+  },
+)
 
 const manual = suite('OPERATING.md procedures under systemd')
 let site: Terminal

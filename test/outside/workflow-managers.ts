@@ -65,7 +65,7 @@ t('Snakemake works with links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun
 })
 
 t(
-  'Snakemake: a step receives only its input, not the 20 GiB of other results beside it',
+  'Snakemake: a step receives only its input file, not the other 20 GiB in the same directory',
   async (ctx) => {
     programPath(ctx, 'snakemake')
     const Snakefile = `

@@ -361,15 +361,18 @@ t('terminates a task that exceeds its requested memory, and reports the reason',
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['memory', 137])
 })
 
-t('requests memory as the load value mem_free, and refuses an impossible amount', async (ctx) => {
-  const rig = await prepare(ctx, own)
-  const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
-  const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
-    ...submissionOf(rig, tag, 'exit 0'),
-    resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
-  })
-  assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
-  assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
-  const ended = await until(driver, 'ended')
-  assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
-})
+t(
+  'requests memory through the mem_free complex, and refuses an amount that no node has',
+  async (ctx) => {
+    const rig = await prepare(ctx, own)
+    const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
+    const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
+      ...submissionOf(rig, tag, 'exit 0'),
+      resources: { coresPerTask: 2, memoryBytesPerTask, walltimeSeconds: 60 },
+    })
+    assert.refused(await driver.submit(asking('00000000000008aa', 2 ** 50), never), 'tooLarge')
+    assert.accepted(await driver.submit(asking('00000000000008ab', 2 ** 20), never))
+    const ended = await until(driver, 'ended')
+    assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
+  },
+)

@@ -9,7 +9,7 @@ import { readOutput } from './batch-rig.ts'
 import { allEnded, never, started } from './drills.ts'
 import { openCluster, prepare } from './htcondor-rig.ts'
 
-const t = suite('htcondor started by root')
+const t = suite('HTCondor driver running as root')
 const account: LocalAccount = { name: 'games', uid: 5, gid: 60, groups: [60], home: '/usr/games' }
 
 t('runs, suspends, signals and cancels tasks under another account', async (ctx) => {

@@ -217,7 +217,7 @@ t('several partitions can be configured, and an unknown one is reported', async 
 })
 
 t(
-  'a partition in the price list is monitored separately, and runs tasks that name it',
+  'a partition named in the price list has its own capacity report, and runs the tasks submitted to it',
   async (ctx) => {
     const rig = await rigOf(ctx)
     const driver = await open(ctx, rig)
@@ -239,24 +239,27 @@ t(
   },
 )
 
-t('nodes that are planned for a larger job count toward the capacity', async (ctx) => {
-  const rig = await rigOf(ctx)
-  const driver = await open(ctx, rig)
-  assert.accepted(await driver.submit(submissionOf(rig, '00000000000016aa', 'sleep 8000'), never))
-  await until(driver, 'running')
-  await cluster?.command([
-    'sbatch',
-    '--nodes=2',
-    '--exclusive',
-    '--output=/dev/null',
-    '--chdir=/',
-    '--wrap=true',
-  ])
-  const states = async (): Promise<string> =>
-    (await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-O', 'StateLong'])) ?? ''
-  await eventually(async () => /planned|mixed-/.test(await states()))
-  assert.equal((await driver.capacity(never)).coresTotal, 4)
-})
+t(
+  'nodes that Slurm marks as planned for a pending job still count toward the total cores',
+  async (ctx) => {
+    const rig = await rigOf(ctx)
+    const driver = await open(ctx, rig)
+    assert.accepted(await driver.submit(submissionOf(rig, '00000000000016aa', 'sleep 8000'), never))
+    await until(driver, 'running')
+    await cluster?.command([
+      'sbatch',
+      '--nodes=2',
+      '--exclusive',
+      '--output=/dev/null',
+      '--chdir=/',
+      '--wrap=true',
+    ])
+    const states = async (): Promise<string> =>
+      (await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-O', 'StateLong'])) ?? ''
+    await eventually(async () => /planned|mixed-/.test(await states()))
+    assert.equal((await driver.capacity(never)).coresTotal, 4)
+  },
+)
 
 t('a task that its site suspends still gets its full walltime', async (ctx) => {
   const rig = await rigOf(ctx)

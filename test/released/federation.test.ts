@@ -168,7 +168,7 @@ mkdir out; sleep 1
   })
 
   t(
-    '[PLACE-1] later and dependent jobs run at the released-version host that has their data',
+    '[PLACE-1] jobs are placed at a host of the released version if it already has their input data',
     async () => {
       const size = 17 * 2 ** 20
       writeFileSync(join(folder, 'reference'), randomBytes(size))
@@ -191,7 +191,7 @@ mkdir out; sleep 1
 
   if (predates(version, '3')) {
     t(
-      '[STREAM-1] with a released-version daemon, exec polls, and forward fails and names the site',
+      '[STREAM-1] with a daemon too old for streams, exec falls back to polling and port forwarding fails',
       async () => {
         const job = await submit(
           today(),
@@ -231,7 +231,7 @@ mkdir out; sleep 1
     )
   } else {
     t(
-      '[STREAM-1] exec and forward work with the released version as client, home or host',
+      '[STREAM-1] exec and port forwarding work with the released version as client, home or host',
       async (ctx) => {
         const env = { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada') }
         for (const [home, host] of [
@@ -326,7 +326,7 @@ load_factor_max = 1
   }
 
   t(
-    'an array from a released-version home pays the old, then the new price after a price change',
+    'if a host changes its price during an array, a home of the released version pays both prices in turn',
     async () => {
       await charge(1_800)
       // Short tasks would all be committed before the change, and would keep their price.
@@ -353,7 +353,7 @@ load_factor_max = 1
   )
 
   t(
-    'an allocation is spent at a host of the other version, with witnesses of both versions',
+    'each version spends an allocation at a host of the other version, and all ledgers verify',
     async () => {
       const witnesses = sites.flatMap(({ name }) => ['--witness', name])
       await as(founder(), 'federation', 'policy', ...witnesses, '--authority', 'founder.example')

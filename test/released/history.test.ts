@@ -52,7 +52,7 @@ async function allJobs({ client }: Site): Promise<JobSummary[]> {
 
 for (const version of available(latest)) {
   t(
-    '[ARCHIVE-2] archiving the old jobs after an upgrade survives SIGKILL and loses nothing',
+    '[ARCHIVE-2] no job is lost if the daemon is killed while it archives finished jobs after an upgrade',
     async (ctx) => {
       const folder = ctx.tmp()
       const [directory, old] = [join(folder, 'site'), programOf(ctx, version)]

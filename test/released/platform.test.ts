@@ -15,7 +15,7 @@ import { released } from './versions.ts'
 const t = suite('module requirements with released gridnode versions')
 
 t(
-  '[PLATFORM-1] [PLATFORM-5] jobs that load modules run with version 3 as home or host',
+  '[PLATFORM-1] [PLATFORM-5] jobs that load modules run with gridnode version 3 as home or host',
   async (ctx) => {
     const site = ['--scheduler', 'embedded', '--cores', '1']
     const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')

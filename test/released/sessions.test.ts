@@ -18,7 +18,7 @@ const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler
 
 for (const version of available(...allReleased.filter(({ name }) => name === '3'))) {
   t(
-    `[STREAM-3] exec and forward work with version ${version.name} as client, home or host`,
+    `[STREAM-3] exec and port forwarding work with version ${version.name} as client, home or host`,
     async (ctx) => {
       const options = { earlier: embedded, today: embedded }
       const { folder, earlier, today } = await openPair(ctx, version, options)

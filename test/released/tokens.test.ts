@@ -61,20 +61,23 @@ for (const version of available(lastBefore('3'))) {
     },
   )
 
-  t(`[TOKEN-4] after a downgrade, version ${version.name} refuses a token's key`, async (ctx) => {
-    const { folder, earlier, today } = await oneSite(ctx, version)
-    await today.start()
-    const as = await withToken(folder, today)
-    const job = (await as('token', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
-    await today.stop()
-    await earlier.start()
-    assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /taken back/)
-    assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
-    assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
-    await earlier.stop()
-    await today.start()
-    assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
-  })
+  t(
+    `[TOKEN-4] after a downgrade to version ${version.name}, a token of the current version is refused`,
+    async (ctx) => {
+      const { folder, earlier, today } = await oneSite(ctx, version)
+      await today.start()
+      const as = await withToken(folder, today)
+      const job = (await as('token', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
+      await today.stop()
+      await earlier.start()
+      assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /taken back/)
+      assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
+      assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
+      await earlier.stop()
+      await today.start()
+      assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
+    },
+  )
 }
 
 for (const version of available(latest)) {

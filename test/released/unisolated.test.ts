@@ -17,7 +17,7 @@ const t = suite('a host that cannot isolate tasks')
 
 for (const version of available(lastBefore('3'))) {
   t(
-    `[ACCOUNT-1] refuses jobs from a home of version ${version.name}, which shows the reason`,
+    `[ACCOUNT-1] refuses jobs from a home of gridnode version ${version.name}, and that home shows the reason`,
     async (ctx) => {
       const missing = slurmMissing()
       if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)

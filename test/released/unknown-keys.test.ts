@@ -20,7 +20,7 @@ import { sampleFrames } from '../fuzz/session-targets.ts'
 import { assert, suite } from '../harness.ts'
 import { fed, goodOffer, host, nowMs, verifierFor } from '../protocol/rules/market/notes.ts'
 
-const t = suite('unknown fields from later gridnode versions')
+const t = suite('unknown fields sent by newer gridnode versions')
 
 const free = microcredits(0n)
 /** These are signed or hashed as a whole, so ignoring a key would change the hash. */

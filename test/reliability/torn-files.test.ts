@@ -216,7 +216,7 @@ function requireClear(what: string, { code, message }: Said): void {
 }
 
 t(
-  'a stale database copy is detected by ledger.mark or db.commits, and is not opened',
+  'an outdated copy of the database is refused, even if ledger.mark or db.commits is missing',
   async (ctx) => {
     const scratch = ctx.tmp()
     const { source, older, told } = await history(scratch)
@@ -254,13 +254,16 @@ t('refusing to open a damaged database leaves its files unchanged', async (ctx) 
   await goesOn(source, told, scratch)
 })
 
-t('a missing database causes a quarantine instead of a new ledger', async (ctx) => {
-  const scratch = ctx.tmp()
-  const { source, told } = await history(scratch)
-  rmSync(join(source, 'db'), { recursive: true })
-  const ending = await tryDamage(source, told, scratch)
-  assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
-})
+t(
+  'a site whose database is missing refuses to start instead of creating a new ledger',
+  async (ctx) => {
+    const scratch = ctx.tmp()
+    const { source, told } = await history(scratch)
+    rmSync(join(source, 'db'), { recursive: true })
+    const ending = await tryDamage(source, told, scratch)
+    assert.ok(ending.kind === 'closed' && ending.error.code === 'QUARANTINE')
+  },
+)
 
 t('a database opens intact after the previous attempt to open it was killed', async (ctx) => {
   const scratch = ctx.tmp()

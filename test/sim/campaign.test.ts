@@ -32,7 +32,7 @@ t('no further seed is started after the time limit', () => {
   assert.equal(counts.seeds, 0)
 })
 
-t('the replay command includes the options that override the simulation profile', () => {
+t('the command printed to replay a seed includes the options that the run was given', () => {
   const overrides = { kind: 'lossy', sites: 2, length: 1, without: ['loss', 'skew'] }
   const command = 'npm run sim -- --seed 7 --kind lossy --sites 2 --length 1 --without loss,skew'
   assert.equal(commandFor(7, overrides), command)
@@ -42,35 +42,41 @@ t('the replay command includes the options that override the simulation profile'
   assert.ok(profile.sites.every(({ skewMs }) => skewMs === 0))
 })
 
-t('omitting faults changes nothing else in a simulation profile', () => {
-  const { command: _, ...whole } = profileOf(9, { kind: 'all' })
-  const without = ['loss', 'garbageEveryMs']
-  const { command: __, ...less } = profileOf(9, { kind: 'all', without })
-  assert.equal(less, { ...whole, faults: { ...whole.faults, loss: 0, garbageEveryMs: 0 } })
-})
+t(
+  'disabling some fault types leaves all other parameters generated from the seed unchanged',
+  () => {
+    const { command: _, ...whole } = profileOf(9, { kind: 'all' })
+    const without = ['loss', 'garbageEveryMs']
+    const { command: __, ...less } = profileOf(9, { kind: 'all', without })
+    assert.equal(less, { ...whole, faults: { ...whole.faults, loss: 0, garbageEveryMs: 0 } })
+  },
+)
 
-t('a failing run is minimized as long as it violates the same invariant', () => {
-  const said: string[] = []
-  const shrunk = shrink(
-    3,
-    { kind: 'all', jobs: 8, sites: 5 },
-    {
-      secondsMax: 60,
-      say: (line) => said.push(line),
-      attempt: ({ faults, jobs, sites, name }) =>
-        faults.loss > 0 && jobs >= 2 && sites.length >= 3
-          ? { law: 'law 1', lines: jobs * sites.length }
-          : name === 'all' && jobs === 1
-            ? { law: 'law 2', lines: 1 }
-            : undefined,
-    },
-  )
-  assert.equal(shrunk?.law, 'law 1')
-  const { jobs, sites } = profileOf(3, shrunk!.overrides)
-  assert.equal([jobs, sites.length], [2, 3])
-  assert.equal(leavable(profileOf(3, shrunk!.overrides)), ['loss'])
-  assert.ok(said.length > 3)
-})
+t(
+  'a failing run is reduced to the fewest jobs, sites and faults that violate the same invariant',
+  () => {
+    const said: string[] = []
+    const shrunk = shrink(
+      3,
+      { kind: 'all', jobs: 8, sites: 5 },
+      {
+        secondsMax: 60,
+        say: (line) => said.push(line),
+        attempt: ({ faults, jobs, sites, name }) =>
+          faults.loss > 0 && jobs >= 2 && sites.length >= 3
+            ? { law: 'law 1', lines: jobs * sites.length }
+            : name === 'all' && jobs === 1
+              ? { law: 'law 2', lines: 1 }
+              : undefined,
+      },
+    )
+    assert.equal(shrunk?.law, 'law 1')
+    const { jobs, sites } = profileOf(3, shrunk!.overrides)
+    assert.equal([jobs, sites.length], [2, 3])
+    assert.equal(leavable(profileOf(3, shrunk!.overrides)), ['loss'])
+    assert.ok(said.length > 3)
+  },
+)
 
 t('a passing run is not minimized', () => {
   const options = { secondsMax: 1, say: () => undefined, attempt: () => undefined }

@@ -6,9 +6,9 @@
 import { assert, suite } from '../harness.ts'
 import { imageTasks, runImage } from './image.ts'
 
-const t = suite('1,500 equal tasks on two sites')
+const t = suite('simulated array of 1,500 equal tasks on two sites')
 
-t('finish within 0.5% of the optimal makespan', () => {
+t('finishes within 0.5% of the optimal makespan', () => {
   const run = runImage({ seed: 1, queueAheadPermille: 1_000, taskMs: 600_000 })
   assert.ok(run.ratio <= 1.005, `${run.ratio} of 17 task lengths`)
   assert.ok(run.ratio >= 1, 'no run beats the optimum')

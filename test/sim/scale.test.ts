@@ -41,7 +41,7 @@ t('the copy-on-write map that simulated sites share behaves like a Map', () => {
   assert.equal(shared.size, 3)
 })
 
-t('members created in bulk have the same records as members that join', () => {
+t('sites added in bulk by the simulator have the same records as sites that join normally', () => {
   const identities = [0, 1, 2, 3].map(identityOf)
   const made = admitAll(identities, at)
   const newcomer = identities[2]!

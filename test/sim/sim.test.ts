@@ -104,9 +104,12 @@ t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has i
   runAll(sampled([221_817_409, 1, 2], 1).map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 
-t('[DATA-4] [DATA-6] a task fails on a remote input only if that input cannot be fetched', () => {
-  runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
-})
+t(
+  '[DATA-4] [DATA-6] a task fails because of a remote input only if that input cannot be fetched',
+  () => {
+    runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
+  },
+)
 
 t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', () => {
   const { world } = run(profileOf(9, { kind: 'takeovers' }), { keep: true })
@@ -114,14 +117,14 @@ t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', () => {
 })
 
 t(
-  '[QUEUE-8] [AWARD-4] queue order holds when an array fills a host or an award falls back late',
+  '[QUEUE-8] [AWARD-4] jobs stay in queue order when an array fills a host or an award moves to the next bid',
   () => {
     for (const seed of [98_869_838, 98_879_839]) run(profileOf(seed, { kind: 'queues' }))
   },
 )
 
 t(
-  '[LAW-9] full sites serve three users in order, and tasks are recalled from a site in maintenance',
+  "[LAW-9] busy sites run three users' jobs in queue order, and tasks are recalled from a site in maintenance",
   () => {
     const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
       run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
@@ -133,7 +136,7 @@ t(
 )
 
 t(
-  '[LAW-8] an outage that outlasts the lease kills no task unless the task has been replaced',
+  "[LAW-8] an outage longer than a task's lease does not kill the task unless it was rescheduled elsewhere",
   () => {
     const { world } = run(profileOf(1, { kind: 'silences' }))
     const counters = world.machines.map(({ process }) => process!.loop.tables.get('counters'))
@@ -280,21 +283,24 @@ t('[LAW-5] tasks run again if their host has lost the results', () => {
   }
 })
 
-t.slow('very large reports of 1,000 tasks reach the home without a malformed message', () => {
-  const missing = Array.from({ length: 256 }, (_, at) => `${'ü'.repeat(500)}${at}`)
-  const outcome = { durationMs: 1_000, exitCode: 0, missing, lostAfterMs: undefined }
-  const world = calmWorld({ outcome })
-  const [home] = world.machines
-  const signed = jobWith({ tasks: '1-1000', array: 1, place: 'remote', memory_mib: 8 })
-  world.submit(home!, signed)
-  rest(world)
-  assert.equal(noteOf(home!, signed.id), 'failed')
-  for (const { process } of world.machines) {
-    assert.equal(process!.loop.tables.get('counters')?.get('message_malformed'), undefined)
-  }
-})
+t.slow(
+  'very large status reports for 1,000 tasks reach the home without a malformed message',
+  () => {
+    const missing = Array.from({ length: 256 }, (_, at) => `${'ü'.repeat(500)}${at}`)
+    const outcome = { durationMs: 1_000, exitCode: 0, missing, lostAfterMs: undefined }
+    const world = calmWorld({ outcome })
+    const [home] = world.machines
+    const signed = jobWith({ tasks: '1-1000', array: 1, place: 'remote', memory_mib: 8 })
+    world.submit(home!, signed)
+    rest(world)
+    assert.equal(noteOf(home!, signed.id), 'failed')
+    for (const { process } of world.machines) {
+      assert.equal(process!.loop.tables.get('counters')?.get('message_malformed'), undefined)
+    }
+  },
+)
 
-t('a site that restarts repeatedly without work becomes idle', () => {
+t('sites without jobs become idle again after 20 crashes and restarts', () => {
   const world = calmWorld()
   for (let times = 0; times < 20; times++) {
     world.downMs = () => 500

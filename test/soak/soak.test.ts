@@ -47,18 +47,21 @@ t('a property that fails for one of many seeds is reported with that seed', asyn
   )
 })
 
-t("a failure's replay command is taken from its output, or else is the command of the run", () => {
-  const run = { args: ['test/x.test.ts', 'two words'], env: { GRIDNODE_SEED: '7' } }
-  const own = "GRIDNODE_SEED=7 node_modules/.bin/node test/x.test.ts 'two words'"
-  assert.equal(commandsOf(run, `seed 7; again with:\n  ${own}\nout of luck\n`), [own])
-  const said = 'seed 4 calm: fine\nfailed: npm run sim -- --seed 5\n2 seeds: 1 job\n'
-  assert.equal(commandsOf(run, said), ['npm run sim -- --seed 5'])
-  const replay = "npm run fuzz -- --replay 'notes=YQA='"
-  assert.equal(commandsOf(run, `FAIL notes\nreplay it with:\n${replay}\n`), [replay])
-})
+t(
+  'the command to reproduce a failure is taken from its output, or defaults to the command that was run',
+  () => {
+    const run = { args: ['test/x.test.ts', 'two words'], env: { GRIDNODE_SEED: '7' } }
+    const own = "GRIDNODE_SEED=7 node_modules/.bin/node test/x.test.ts 'two words'"
+    assert.equal(commandsOf(run, `seed 7; again with:\n  ${own}\nout of luck\n`), [own])
+    const said = 'seed 4 calm: fine\nfailed: npm run sim -- --seed 5\n2 seeds: 1 job\n'
+    assert.equal(commandsOf(run, said), ['npm run sim -- --seed 5'])
+    const replay = "npm run fuzz -- --replay 'notes=YQA='"
+    assert.equal(commandsOf(run, `FAIL notes\nreplay it with:\n${replay}\n`), [replay])
+  },
+)
 
 t(
-  'a campaign that needs more than its share of time is skipped, and the next one runs',
+  'a soak campaign whose minimum duration exceeds its time budget is skipped, and the next one runs',
   async () => {
     const args = ['--eval', '0']
     const run = () => ({ args, env: {} })

@@ -26,7 +26,7 @@ export function arrayTests(test: Register): void {
     }
   })
 
-  test('a task that is cancelled before its start never starts, even after it is forgotten', async (rig, driver) => {
+  test('a task cancelled before its start never starts, even after the driver deletes its record', async (rig, driver) => {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]
     const neverBegan: [Submission, number][] = []
@@ -51,7 +51,7 @@ export function arrayTests(test: Register): void {
     )
   })
 
-  test('applies a command only to the addressed array task, whichever job runs it', async (rig, driver) => {
+  test('applies a control command only to the specified array task, whichever batch job runs that task', async (rig, driver) => {
     if (driver.kind === 'fake') return
     const script = '[ $GRIDNODE_TASK_ID -ge 5 ] || exit 0; echo begun; exec sleep 8000'
     const taskIndexes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]

@@ -384,7 +384,7 @@ export function driverSuite(
     await again.stop()
   })
 
-  test('reports an ended task until it is forgotten', async (rig, driver) => {
+  test('keeps reporting an ended task until the daemon requests deletion of its record', async (rig, driver) => {
     const submission = make(rig, 'exit 0')
     assert.accepted(await driver.submit(submission, never))
     const first = await allEnded(rig, driver, submission)
@@ -440,7 +440,7 @@ export function driverSuite(
     for (const one of many) await allEnded(rig, driver, one)
   })
 
-  test('emits a hint when the state of a task changes', async (rig, driver) => {
+  test('notifies the daemon when the state of a task changes', async (rig, driver) => {
     let hints = 0
     driver.onHint(() => hints++)
     const submission = make(rig, 'exit 0')
@@ -453,7 +453,7 @@ export function driverSuite(
   graceTests(test)
 
   if (outages)
-    test('fails while the scheduler is unreachable, and reports no task as ended', async (rig, driver) => {
+    test("returns errors while the scheduler is unreachable, and reports the task's real outcome afterwards", async (rig, driver) => {
       assert.ok(rig.outage, 'the rig can simulate an outage')
       const submission = make(rig, `${untilLetGo(driver)}; exit 6`)
       assert.accepted(await driver.submit(submission, never))

@@ -63,7 +63,7 @@ export function verifierSuite(
   })
 
   t(
-    'verifies ledger exports with all kinds of statements, a second epoch and several tiles',
+    'verifies ledger exports that have every kind of statement, a second ledger epoch or several Merkle tiles',
     async (ctx) => {
       const { home, directory } = await longExport(ctx)
       const told = ledgerStory().sites

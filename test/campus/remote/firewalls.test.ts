@@ -110,7 +110,7 @@ t(
   },
 )
 
-t('a user submits from a separate login node without logging in to gridnode', async () => {
+t('a user on a separate login node submits jobs without running gridnode login', async () => {
   const site = campus.site('firewalled')
   const bob = site.onLoginNode('bob')
   assert.equal(await bob.run('hostname; ls -A /srv'), 'firewalled-login\n')

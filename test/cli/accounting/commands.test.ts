@@ -321,7 +321,7 @@ t(
 )
 
 t(
-  'reputation from the daemon reflects an unpaid claim and evidence of misbehavior',
+  "an overdue payment counts against a site's reputation, and proven misbehavior sets it to zero",
   async (ctx) => {
     const { a, b, deal } = threeSites()
     ran(deal, 100_000, dayMs)
@@ -363,7 +363,7 @@ t(
 )
 
 t(
-  "a site's reputation is halved while it fails to prove that its log is consistent",
+  "a site's reputation is halved until it proves that its signed log heads are consistent",
   async (ctx) => {
     const { a, b } = threeSites()
     const args = ['reputation', a.name, '--at', '2025-06-15', '--dir']

@@ -73,7 +73,7 @@ usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
   }
 })
 
-usage('are printed as JSON on stderr with --json, unless it follows --', async (ctx) => {
+usage('are printed as JSON on stderr with --json, unless --json comes after --', async (ctx) => {
   const json = await run(ctx, ['status', '--json', '--limit', 'x'])
   assert.equal(JSON.parse(json.err), {
     error: { code: 'usage', message: "--limit: expected a number from 1 to 1000, got 'x'" },

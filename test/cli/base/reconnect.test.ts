@@ -43,7 +43,7 @@ function openSite(ctx: Context, onSleep: () => unknown = () => {}) {
 }
 
 t(
-  'a command waits 30 minutes for a stopped local daemon, but only while it awaits a job',
+  'only a command that is waiting for a job waits up to 30 minutes for a stopped local daemon',
   async (ctx) => {
     const { client, seen } = openSite(ctx)
     await assert.rejects(client.call('GET /v1/info'), /no site found/)

@@ -28,7 +28,7 @@ const tokenOf = (site: string): string =>
   encodeToken({ ...remote, site: site as SiteName, seed: new Uint8Array(32) })
 
 t(
-  'the site comes from --dir, a token, GRIDNODE_DIR, ~/.gridnode or a saved site, in that order',
+  'precedence is --dir, an access token, GRIDNODE_DIR, ~/.gridnode, then a saved remote site',
   async (ctx) => {
     const home = ctx.tmp()
     const env: Record<string, string> = { HOME: home }
@@ -88,19 +88,22 @@ t('the remote site file door.toml allows comments, line breaks and unknown keys'
   }
 })
 
-t('lsof tells whether a loopback connection belongs to the current user', async (ctx) => {
-  if (!['/usr/bin/lsof', '/usr/sbin/lsof'].some(existsSync)) ctx.skip('needs the program lsof')
-  const server = createServer((socket) => socket.resume())
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const { port } = server.address() as AddressInfo
-  const socket = connect(port, '127.0.0.1')
-  ctx.after(() => server.close() && socket.destroy())
-  await once(socket, 'connect')
-  assert.ok(await isOwnByLsof(socket.localPort!, port))
-  assert.equal(await isOwnByLsof(socket.localPort!, port + 1), false)
-})
+t(
+  'the lsof check identifies a loopback connection that belongs to the current user',
+  async (ctx) => {
+    if (!['/usr/bin/lsof', '/usr/sbin/lsof'].some(existsSync)) ctx.skip('needs the program lsof')
+    const server = createServer((socket) => socket.resume())
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const { port } = server.address() as AddressInfo
+    const socket = connect(port, '127.0.0.1')
+    ctx.after(() => server.close() && socket.destroy())
+    await once(socket, 'connect')
+    assert.ok(await isOwnByLsof(socket.localPort!, port))
+    assert.equal(await isOwnByLsof(socket.localPort!, port + 1), false)
+  },
+)
 
-t('macOS opens the browser with open', async (ctx) => {
+t('on macOS, the browser is launched with the open command', async (ctx) => {
   const bin = ctx.tmp()
   writeFileSync(join(bin, 'open'), `#!/bin/sh\n/bin/cp "$1" ${bin}/page\n`, { mode: 0o755 })
   ctx.after(openBrowser({ ...real, env: { PATH: bin } }, 'http://127.0.0.1:1/', 'darwin')!)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { optimizeImports } from '../../../cli/build/bundle-imports.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('imports of a bundle')
+const t = suite('import optimization in the program bundle')
 
 const files = {
   'package.json': '{"type":"module"}',

@@ -53,7 +53,7 @@ offers('shows the current price of a loaded site next to its posted price', asyn
 })
 
 offers(
-  'shows several maximum task sizes if no single queue is the largest in every limit',
+  'shows several maximum task sizes if, for example, one allows more cores and another more time',
   async (ctx) => {
     const largest = [
       { cores: 64, memoryMib: 65_536, walltimeSeconds: 3_600 },
@@ -292,25 +292,28 @@ invite('prints only the token on stdout', async (ctx) => {
 
 const federation = suite('gridnode federation')
 
-federation('a policy without witnesses requires an explicit --quorum 0', async (ctx) => {
-  const { directory, asked } = await fixtureNode(ctx, {
-    'POST /v1/federation/policy': { json: { sid: 'ab'.repeat(32) } },
-  })
-  const slip = await run(ctx, ['federation', '--dir', directory, 'policy'])
-  assert.equal([slip.code, asked.length], [2, 0])
-  assert.match(slip.err, '--witness SITE is required')
-  const meant = await run(ctx, ['federation', '--dir', directory, 'policy', '--quorum', '0'])
-  assert.equal([meant.code, asked.length], [0, 1])
-  for (const [names, words] of [
-    [['a.example'], '1 of 1 witness: a.example itself cannot spend allocations'],
-    [
-      ['a', 'b', 'c'],
-      '3 of 3 witnesses: all must be up; a fourth witness would allow 1 to be down',
-    ],
-    [['a', 'b', 'c', 'd'], '3 of 4 witnesses: 1 may be down'],
-  ] as const) {
-    const witnesses = names.flatMap((name) => ['--witness', name])
-    const set = await run(ctx, ['federation', '--dir', directory, 'policy', ...witnesses])
-    assert.match(set.out, `policy set: ${words}\n`)
-  }
-})
+federation(
+  'setting a policy without witness sites requires an explicit --quorum 0',
+  async (ctx) => {
+    const { directory, asked } = await fixtureNode(ctx, {
+      'POST /v1/federation/policy': { json: { sid: 'ab'.repeat(32) } },
+    })
+    const slip = await run(ctx, ['federation', '--dir', directory, 'policy'])
+    assert.equal([slip.code, asked.length], [2, 0])
+    assert.match(slip.err, '--witness SITE is required')
+    const meant = await run(ctx, ['federation', '--dir', directory, 'policy', '--quorum', '0'])
+    assert.equal([meant.code, asked.length], [0, 1])
+    for (const [names, words] of [
+      [['a.example'], '1 of 1 witness: a.example itself cannot spend allocations'],
+      [
+        ['a', 'b', 'c'],
+        '3 of 3 witnesses: all must be up; a fourth witness would allow 1 to be down',
+      ],
+      [['a', 'b', 'c', 'd'], '3 of 4 witnesses: 1 may be down'],
+    ] as const) {
+      const witnesses = names.flatMap((name) => ['--witness', name])
+      const set = await run(ctx, ['federation', '--dir', directory, 'policy', ...witnesses])
+      assert.match(set.out, `policy set: ${words}\n`)
+    }
+  },
+)

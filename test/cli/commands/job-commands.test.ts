@@ -518,7 +518,7 @@ fetching(
   },
 )
 
-fetching('does not overwrite files unless requested', async (ctx) => {
+fetching('does not overwrite existing files without --force', async (ctx) => {
   const cwd = ctx.tmp()
   writeFileSync(join(cwd, 'stdout'), 'mine')
   const kept = await ask(ctx, fetchRoutes, ['fetch', '3f2a', '.'], { cwd })

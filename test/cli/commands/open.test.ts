@@ -22,13 +22,16 @@ async function open(ctx: Context, url: string, words: readonly string[], options
   return { ran, directory, login: login.ok ? login.value : undefined }
 }
 
-t("prints a link to the site's address, and sends only the hash of the login code", async (ctx) => {
-  const { ran, login } = await open(ctx, 'https://grid.example/a/', ['--admin', 'jobs/3db7'])
-  assert.equal(ran.code, 0, ran.err)
-  const [, code = ''] =
-    /https:\/\/grid\.example\/a\/#in=([0-9A-Z-]{19})&to=jobs\/3db7\n/.exec(ran.out) ?? []
-  assert.equal([login?.user, login?.admin, login?.code], ['alice', 1, sha256Hex(code)])
-})
+t(
+  'prints a web console login link, and sends the daemon only the hash of the login code',
+  async (ctx) => {
+    const { ran, login } = await open(ctx, 'https://grid.example/a/', ['--admin', 'jobs/3db7'])
+    assert.equal(ran.code, 0, ran.err)
+    const [, code = ''] =
+      /https:\/\/grid\.example\/a\/#in=([0-9A-Z-]{19})&to=jobs\/3db7\n/.exec(ran.out) ?? []
+    assert.equal([login?.user, login?.admin, login?.code], ['alice', 1, sha256Hex(code)])
+  },
+)
 
 t('prints the port forwarding command when run in an ssh session', async (ctx) => {
   skipIfRemote(ctx, 'console.sock')
@@ -39,23 +42,26 @@ t('prints the port forwarding command when run in an ssh session', async (ctx) =
   assert.equal((await open(ctx, '', ['a b', 'c'])).ran.code, 2)
 })
 
-t("forwards only connections from the user's own Unix account to the daemon", async (ctx) => {
-  const path = join(ctx.tmp(), 'socket')
-  const server = createServer((socket) => socket.end('hello')).listen(path)
-  ctx.after(() => server.close())
-  await once(server, 'listening')
-  const said = async (isOwn?: () => boolean): Promise<string> => {
-    const bridge = await openBridge(path, isOwn)
-    ctx.after(() => bridge.close())
-    const socket = connect(bridge.port, '127.0.0.1').setEncoding('utf8')
-    let text = ''
-    socket.on('data', (part: string) => (text += part)).on('error', () => {})
-    await once(socket, 'close')
-    return text
-  }
-  assert.equal([await said(), await said(() => false)], ['hello', ''])
-  const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid
+t(
+  "the local proxy port forwards to the daemon only connections from the user's own Unix account",
+  async (ctx) => {
+    const path = join(ctx.tmp(), 'socket')
+    const server = createServer((socket) => socket.end('hello')).listen(path)
+    ctx.after(() => server.close())
+    await once(server, 'listening')
+    const said = async (isOwn?: () => boolean): Promise<string> => {
+      const bridge = await openBridge(path, isOwn)
+      ctx.after(() => bridge.close())
+      const socket = connect(bridge.port, '127.0.0.1').setEncoding('utf8')
+      let text = ''
+      socket.on('data', (part: string) => (text += part)).on('error', () => {})
+      await once(socket, 'close')
+      return text
+    }
+    assert.equal([await said(), await said(() => false)], ['hello', ''])
+    const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid
    0: 0100007F:A3D1 0100007F:1E6E 01 00000000:00000000 00:00000000 00000000  1001        0 1
    1: 0100007F:1E6E 0100007F:A3D1 01 00000000:00000000 00:00000000 00000000  1000        0 2\n`
-  assert.equal([peerUid(table, 0xa3d1, 0x1e6e), peerUid(table, 0xa3d1, 80)], [1_001, undefined])
-})
+    assert.equal([peerUid(table, 0xa3d1, 0x1e6e), peerUid(table, 0xa3d1, 80)], [1_001, undefined])
+  },
+)

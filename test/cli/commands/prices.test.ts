@@ -67,26 +67,29 @@ the first matching row applies; guests until mon 00:00 on at most 64 cores
   assert.equal(asked[0]?.query, { site: 'b.example' })
 })
 
-t('shows one price row and its caveats for a site with an older gridnode version', async (ctx) => {
-  const { offsetMinutes: _, guests: __, ...older } = answer
-  const now = { ...answer.now, factorPermille: 1_000, askedCoreHour: '3000000' }
-  const json = { ...older, now, rows: [row], reasons: ['prices for the queue big do not count'] }
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
-  const ran = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 100 })
-  assert.equal(
-    ran.out,
-    `\
+t(
+  'shows only the default price row, with a caveat, for a site that runs an older gridnode version',
+  async (ctx) => {
+    const { offsetMinutes: _, guests: __, ...older } = answer
+    const now = { ...answer.now, factorPermille: 1_000, askedCoreHour: '3000000' }
+    const json = { ...older, now, rows: [row], reasons: ['prices for the queue big do not count'] }
+    const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
+    const ran = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 100 })
+    assert.equal(
+      ran.out,
+      `\
 b.example: 3.00 cr per core-hour for this site now (default)
 ROW      WHEN    FOR  TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
 default  always  all  0.00       3.00      0.00         -      -
 prices for the queue big do not count
 `,
-  )
-  assert.equal((await run(ctx, ['prices', 'a', 'b', '--dir', directory])).code, 2)
-})
+    )
+    assert.equal((await run(ctx, ['prices', 'a', 'b', '--dir', directory])).code, 2)
+  },
+)
 
 t(
-  'shows the time zone, a factor from the pricing program, and whole-walltime billing',
+  "shows the time zone, the pricing program's factor, and prices that need the whole walltime in set hours",
   async (ctx) => {
     const now = { ...answer.now, factorPermille: 694, factorByProgram: true }
     const rows = [{ ...row, hours: ['20:00-07:00'], wholeWalltime: true }]

@@ -211,35 +211,38 @@ async function submitter(
   }
 }
 
-t('[QUOTE-5] --take submits with the sites, cost and completion time of the plan', async (ctx) => {
-  const { submit, signed, asked } = await submitter(ctx, 'active')
-  const taken = await submit(['--take', '2'])
-  assert.equal([taken.code, taken.err], [0, ''])
-  assert.match(taken.out, `at most 128.00 cr\n  b.example + c.example, done by ${localTime}\n`)
-  // Four hours, a twentieth of them and a minute.
-  assert.equal(signed(), {
-    sites: ['b.example', 'c.example'],
-    budget: '128000000',
-    whole: 4.2 * 3_600 + 60,
-  })
-  // A quote with a different deadline has different plans.
-  for (const time of ['now+2h', 'now+3h']) {
-    assert.match((await submit(['--take', '2', '--deadline', time])).err, ': gridnode quote ')
-  }
-  const before = asked.length
-  const wrong = await submit(['--take', '7'])
-  assert.equal(
-    [
-      wrong.code,
-      asked
-        .slice(before)
-        .map(({ path }) => path)
-        .includes('/v1/jobs'),
-    ],
-    [2, false],
-  )
-  assert.match(wrong.err, "--take: expected 1 to 3, got '7'")
-})
+t(
+  '[QUOTE-5] --take N submits the job with the sites, budget and completion time of plan N',
+  async (ctx) => {
+    const { submit, signed, asked } = await submitter(ctx, 'active')
+    const taken = await submit(['--take', '2'])
+    assert.equal([taken.code, taken.err], [0, ''])
+    assert.match(taken.out, `at most 128.00 cr\n  b.example + c.example, done by ${localTime}\n`)
+    // Four hours, a twentieth of them and a minute.
+    assert.equal(signed(), {
+      sites: ['b.example', 'c.example'],
+      budget: '128000000',
+      whole: 4.2 * 3_600 + 60,
+    })
+    // A quote with a different deadline has different plans.
+    for (const time of ['now+2h', 'now+3h']) {
+      assert.match((await submit(['--take', '2', '--deadline', time])).err, ': gridnode quote ')
+    }
+    const before = asked.length
+    const wrong = await submit(['--take', '7'])
+    assert.equal(
+      [
+        wrong.code,
+        asked
+          .slice(before)
+          .map(({ path }) => path)
+          .includes('/v1/jobs'),
+      ],
+      [2, false],
+    )
+    assert.match(wrong.err, "--take: expected 1 to 3, got '7'")
+  },
+)
 
 t('--choose shows the plans, and prompts until the user selects a valid one', async (ctx) => {
   const { submit, signed } = await submitter(ctx, 'active')

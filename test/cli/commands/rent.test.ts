@@ -108,39 +108,48 @@ async function rent(ctx: Context, args: string, scene: Scene = {}) {
   return { ...ran, asked, bookings, searches, directory }
 }
 
-t('[RENT-6] reserves the rental that the user selects from the table', async (ctx) => {
-  const args = '--machines 4 --begin 2030-01-18T18:00 --start-by 2030-01-19T04:00'
-  const info = { acceptsRentals: true, tellsOwners: true }
-  const { code, out, err, bookings, searches } = await rent(ctx, args, { typed: '7\n2\n', info })
-  const { id, document, change } = bookings[0]!
-  assert.equal(err, `${tableText}Which? [1] expected 1 to 2; press Ctrl-C to abort\nWhich? [1] `)
-  assert.equal(
-    [code, out],
-    [0, `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00; 128.00 cr are held\n`],
-  )
-  const { begin_ms, start_by_ms, take } = searches[0]!
-  assert.equal([begin_ms, start_by_ms, take], [friday(18), friday(28), undefined])
-  const { name, tasks, rerun, script } = document
-  assert.equal([name, tasks, rerun, document.begin_ms], ['rental', '0-3', 0, undefined])
-  assert.match(script, 'exec sleep')
-  assert.equal(change as object, {
-    budget: 128_000_000n,
-    rental: { start_ms: friday(20), machines: [{ site: 'b.example', count: 4 }] },
-    notify: ['start', 'ending', 'end'],
-  })
-})
+t(
+  '[RENT-6] reserves the machines that the user selects from the table of available rentals',
+  async (ctx) => {
+    const args = '--machines 4 --begin 2030-01-18T18:00 --start-by 2030-01-19T04:00'
+    const info = { acceptsRentals: true, tellsOwners: true }
+    const { code, out, err, bookings, searches } = await rent(ctx, args, { typed: '7\n2\n', info })
+    const { id, document, change } = bookings[0]!
+    assert.equal(err, `${tableText}Which? [1] expected 1 to 2; press Ctrl-C to abort\nWhich? [1] `)
+    assert.equal(
+      [code, out],
+      [0, `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00; 128.00 cr are held\n`],
+    )
+    const { begin_ms, start_by_ms, take } = searches[0]!
+    assert.equal([begin_ms, start_by_ms, take], [friday(18), friday(28), undefined])
+    const { name, tasks, rerun, script } = document
+    assert.equal([name, tasks, rerun, document.begin_ms], ['rental', '0-3', 0, undefined])
+    assert.match(script, 'exec sleep')
+    assert.equal(change as object, {
+      budget: 128_000_000n,
+      rental: { start_ms: friday(20), machines: [{ site: 'b.example', count: 4 }] },
+      notify: ['start', 'ending', 'end'],
+    })
+  },
+)
 
-t('without a terminal or with --json, only prints the table', async (ctx) => {
-  const plain = await rent(ctx, '--machines 4')
-  assert.equal([plain.code, plain.out, plain.bookings], [1, tableText, []])
-  assert.match(plain.err, /^nothing is rented; .* --take 1 --cores 4 --walltime 8h --machines 4\n$/)
-  assert.equal(plain.searches[0]!['start_by_ms'], nowEpochMs + 7 * 86_400_000)
-  assert.equal((await rent(ctx, '-q')).out, '')
-  const json = await rent(ctx, '--json', { typed: '1\n' })
-  assert.equal([json.code, JSON.parse(json.out), json.bookings], [1, table, []])
-  const closed = await rent(ctx, '--machines 4', { typed: '' })
-  assert.equal([closed.code, closed.bookings], [1, []])
-})
+t(
+  'without a terminal or with --json, prints the available rentals and reserves nothing',
+  async (ctx) => {
+    const plain = await rent(ctx, '--machines 4')
+    assert.equal([plain.code, plain.out, plain.bookings], [1, tableText, []])
+    assert.match(
+      plain.err,
+      /^nothing is rented; .* --take 1 --cores 4 --walltime 8h --machines 4\n$/,
+    )
+    assert.equal(plain.searches[0]!['start_by_ms'], nowEpochMs + 7 * 86_400_000)
+    assert.equal((await rent(ctx, '-q')).out, '')
+    const json = await rent(ctx, '--json', { typed: '1\n' })
+    assert.equal([json.code, JSON.parse(json.out), json.bookings], [1, table, []])
+    const closed = await rent(ctx, '--machines 4', { typed: '' })
+    assert.equal([closed.code, closed.bookings], [1, []])
+  },
+)
 
 t(
   'machines are numbered in the order of the --at options, and -q prints only the id',
@@ -157,21 +166,24 @@ t(
   },
 )
 
-t('shows a new table if another user has booked first', async (ctx) => {
-  const note = 'b.example: 0 of 4 machines are free. Nothing is rented, nothing is charged'
-  const polls = [fellThrough('taken', note), confirmed]
-  const { code, out, err, searches } = await rent(ctx, '--take 2', { polls, typed: '1\n' })
-  assert.equal([code, out, searches.map(({ take }) => take)], [1, tableText, [2, undefined]])
-  assert.match(err, `line 2 is no longer available: ${note}\n`)
-  const prompted = await rent(ctx, '--machines 4', { polls, typed: '\n' })
-  assert.equal([prompted.code, prompted.err.split(tableText).length - 1], [0, 2])
-  assert.equal(new Set(prompted.bookings.map(({ id }) => id)).size, 2)
-  const [first] = table.plans
-  const stale = { ...table, plans: [{ ...first!, startEpochMs: nowEpochMs }] }
-  const late = await rent(ctx, '--take 1', { quote: stale })
-  assert.equal([late.code, late.bookings, late.searches.length], [1, [], 2])
-  assert.match(late.err, 'line 1 is no longer available: its start has passed')
-})
+t(
+  'lists the available rentals again if another user has booked the selected one first',
+  async (ctx) => {
+    const note = 'b.example: 0 of 4 machines are free. Nothing is rented, nothing is charged'
+    const polls = [fellThrough('taken', note), confirmed]
+    const { code, out, err, searches } = await rent(ctx, '--take 2', { polls, typed: '1\n' })
+    assert.equal([code, out, searches.map(({ take }) => take)], [1, tableText, [2, undefined]])
+    assert.match(err, `line 2 is no longer available: ${note}\n`)
+    const prompted = await rent(ctx, '--machines 4', { polls, typed: '\n' })
+    assert.equal([prompted.code, prompted.err.split(tableText).length - 1], [0, 2])
+    assert.equal(new Set(prompted.bookings.map(({ id }) => id)).size, 2)
+    const [first] = table.plans
+    const stale = { ...table, plans: [{ ...first!, startEpochMs: nowEpochMs }] }
+    const late = await rent(ctx, '--take 1', { quote: stale })
+    assert.equal([late.code, late.bookings, late.searches.length], [1, [], 2])
+    assert.match(late.err, 'line 1 is no longer available: its start has passed')
+  },
+)
 
 t('standard input can be read again for a second prompt', async () => {
   const program = `

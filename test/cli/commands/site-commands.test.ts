@@ -115,54 +115,59 @@ const call: CallRow = {
 }
 const { factorPermille: _, taskPrice: _price, ...unpriced } = call
 
-t('bids shows what set each price, the price, and the outcome', async (ctx) => {
-  const answer: BidsResponse = {
-    calls: [
-      call,
-      { ...call, by: 'load', factorPermille: 1_255, gpus: 1, cores: 4, outcome: 'lost' },
-      { ...call, by: 'nobody', trouble: 'it ended with 3' },
-      {
-        ...unpriced,
-        times: 4,
-        by: 'nobody',
-        trouble: 'it ended with 3',
-        outcome: 'refused',
-        refusal: { reason: 'busy', detail: 'did not answer' },
-      },
-      {
-        ...unpriced,
-        row: '-',
-        by: 'rules',
-        outcome: 'refused',
-        refusal: { reason: 'cores', detail: 'a task wants 64 cores, at most 32' },
-      },
-    ],
-    total: 320,
-    won: 200,
-    lost: 100,
-    refused: 20,
-    sinceEpochMs: fixtureEpochMs,
-  }
-  const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/bids': { json: answer } })
-  const ran = await run(ctx, ['bids', '--home', 'b.example', '--dir', directory], { columns: 140 })
-  assert.equal([ran.code, ran.err, asked[0]?.query], [0, '', { limit: '20', home: 'b.example' }])
-  const lines = ran.out
-    .split('\n')
-    .map((line) => line.replace(/^\S+ +/, '').replace(/ {2,}/g, ' | '))
-  assert.equal(lines, [
-    'HOME | REQUESTED | ROW | FACTOR | BY | PER TASK | OUTCOME',
-    'b.example | 16 × 1 core, 1h | night | 0.80 | program | 2.40 | won, 12 tasks',
-    'b.example | 16 × 4 cores, 1 GPU, 1h | night | 1.255 | load | 2.40 | lost',
-    'b.example | 16 × 1 core, 1h | night | 0.80 | no response | 2.40 | won, 12 tasks ' +
-      '(pricing program: it ended with 3)',
-    'b.example | 16 × 1 core, 1h | night | - | no response | - | refused 4 times: it ended with 3',
-    'b.example | 16 × 1 core, 1h | - | - | rules | - | refused: a task wants 64 cores, at most 32',
-    lines.at(-2)!,
-    '',
-  ])
-  assert.match(lines.at(-2)!, /^calls since \S+: 200 won, 100 lost, 20 refused$/)
-  assert.equal((await run(ctx, ['bids', '--limit', '0', '--dir', directory])).code, 2)
-})
+t(
+  "bids lists each bid's price, what determined that price, and the auction's outcome",
+  async (ctx) => {
+    const answer: BidsResponse = {
+      calls: [
+        call,
+        { ...call, by: 'load', factorPermille: 1_255, gpus: 1, cores: 4, outcome: 'lost' },
+        { ...call, by: 'nobody', trouble: 'it ended with 3' },
+        {
+          ...unpriced,
+          times: 4,
+          by: 'nobody',
+          trouble: 'it ended with 3',
+          outcome: 'refused',
+          refusal: { reason: 'busy', detail: 'did not answer' },
+        },
+        {
+          ...unpriced,
+          row: '-',
+          by: 'rules',
+          outcome: 'refused',
+          refusal: { reason: 'cores', detail: 'a task wants 64 cores, at most 32' },
+        },
+      ],
+      total: 320,
+      won: 200,
+      lost: 100,
+      refused: 20,
+      sinceEpochMs: fixtureEpochMs,
+    }
+    const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/bids': { json: answer } })
+    const ran = await run(ctx, ['bids', '--home', 'b.example', '--dir', directory], {
+      columns: 140,
+    })
+    assert.equal([ran.code, ran.err, asked[0]?.query], [0, '', { limit: '20', home: 'b.example' }])
+    const lines = ran.out
+      .split('\n')
+      .map((line) => line.replace(/^\S+ +/, '').replace(/ {2,}/g, ' | '))
+    assert.equal(lines, [
+      'HOME | REQUESTED | ROW | FACTOR | BY | PER TASK | OUTCOME',
+      'b.example | 16 × 1 core, 1h | night | 0.80 | program | 2.40 | won, 12 tasks',
+      'b.example | 16 × 4 cores, 1 GPU, 1h | night | 1.255 | load | 2.40 | lost',
+      'b.example | 16 × 1 core, 1h | night | 0.80 | no response | 2.40 | won, 12 tasks ' +
+        '(pricing program: it ended with 3)',
+      'b.example | 16 × 1 core, 1h | night | - | no response | - | refused 4 times: it ended with 3',
+      'b.example | 16 × 1 core, 1h | - | - | rules | - | refused: a task wants 64 cores, at most 32',
+      lines.at(-2)!,
+      '',
+    ])
+    assert.match(lines.at(-2)!, /^calls since \S+: 200 won, 100 lost, 20 refused$/)
+    assert.equal((await run(ctx, ['bids', '--limit', '0', '--dir', directory])).code, 2)
+  },
+)
 
 t('start notes that --dir overrides GRIDNODE_DIR when they differ', async (ctx) => {
   const [one, other] = [ctx.tmp(), ctx.tmp()]
@@ -340,40 +345,43 @@ t(
   },
 )
 
-t('report writes a usage record for each job, and notes jobs without one', async (ctx) => {
-  const json: ReportResponse = {
-    site: 'a.example',
-    scope: 'own',
-    since: '2026-01',
-    by: ['month', 'user', 'queue', 'job', 'name', 'project', 'site'],
-    rows: [
-      {
-        of: ['2026-02', 'ada', '', '3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
-        ...sums,
-        amount: '36300000',
-      },
-    ],
-    total: { ...sums, amount: '36300000' },
-    unlisted: { ...sums, tasks: 1, amount: '2500000' },
-  }
-  const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
-  const words = ['report', '--dir', directory, '-f', 'ur']
-  const { out, err, code } = await run(ctx, words)
-  assert.equal([code, asked[0]?.query['by']], [0, 'month,user,queue,job'])
-  assert.match(out, '<urf:LocalUserId>ada</urf:LocalUserId>')
-  assert.match(out, '<urf:LocalGroupId>physics</urf:LocalGroupId>')
-  assert.match(out, '<urf:Charge urf:unit="credit">36.300000</urf:Charge>')
-  assert.equal(
-    err,
-    'not exported: 1 more task costing 2.50, from jobs that are not recorded individually\n',
-  )
-  for (const wrong of [
-    ['--by', 'job'],
-    ['--for', 'others'],
-  ]) {
-    assert.equal((await run(ctx, [...words, ...wrong])).code, 2)
-  }
-})
+t(
+  'report -f ur writes a usage record per job, and warns of usage not recorded per job',
+  async (ctx) => {
+    const json: ReportResponse = {
+      site: 'a.example',
+      scope: 'own',
+      since: '2026-01',
+      by: ['month', 'user', 'queue', 'job', 'name', 'project', 'site'],
+      rows: [
+        {
+          of: ['2026-02', 'ada', '', '3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
+          ...sums,
+          amount: '36300000',
+        },
+      ],
+      total: { ...sums, amount: '36300000' },
+      unlisted: { ...sums, tasks: 1, amount: '2500000' },
+    }
+    const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
+    const words = ['report', '--dir', directory, '-f', 'ur']
+    const { out, err, code } = await run(ctx, words)
+    assert.equal([code, asked[0]?.query['by']], [0, 'month,user,queue,job'])
+    assert.match(out, '<urf:LocalUserId>ada</urf:LocalUserId>')
+    assert.match(out, '<urf:LocalGroupId>physics</urf:LocalGroupId>')
+    assert.match(out, '<urf:Charge urf:unit="credit">36.300000</urf:Charge>')
+    assert.equal(
+      err,
+      'not exported: 1 more task costing 2.50, from jobs that are not recorded individually\n',
+    )
+    for (const wrong of [
+      ['--by', 'job'],
+      ['--for', 'others'],
+    ]) {
+      assert.equal((await run(ctx, [...words, ...wrong])).code, 2)
+    }
+  },
+)
 
 t('report converts a period to a range of months, and rejects a reversed range', () => {
   assert.equal(monthsOf('2026', '2026-03'), { from: '2026-01', until: '2026-12' })

@@ -82,54 +82,57 @@ function manifestOf(node: FixtureNode, treeHash: string): Manifest {
   return applyAttributes(packed, Buffer.concat(attributes))
 }
 
-submit('signs a script with its directives, which the command line overrides', async (ctx) => {
-  const at = await bench(ctx, { COLOUR: 'blue' })
-  script(
-    at,
-    'count.sh',
-    '#SBATCH -J from-slurm -c 2 --time=90 --mem-per-cpu=1G --nice=5',
-    '#GRID --budget 12.5 --policy cheapest --out "counts/*.txt" --env COLOUR --env SIZE=3',
-    'echo "$1"',
-  )
-  const options = ['--cores', '4', '--array=0-7%2', '--env', 'SIZE=4']
-  const ran = await at.submit(...options, 'count.sh', '-v', 'x')
-  const document = at.document()
-  assert.equal(ran.code, 0)
-  assert.match(ran.out, /^job [0-9a-f]{12} submitted: from-slurm, at most 12\.50 cr\n$/)
-  assert.match(
-    ran.err,
-    /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
-  )
-  const { key, nonce, script: text, ...rest } = document
-  assert.equal([key.length, nonce.length], [64, 32])
-  assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
-  assert.equal(rest, {
-    name: 'from-slurm',
-    user: 'alice',
-    args: ['-v', 'x'],
-    environment: [
-      { name: 'COLOUR', value: 'blue' },
-      { name: 'SIZE', value: '4' },
-    ],
-    tasks: '0-7',
-    array: 1,
-    tasks_at_once: 2,
-    cores: 4,
-    memory_mib: 4_096,
-    walltime_seconds: 5_400,
-    inputs: '',
-    inputs_bytes: 0,
-    outputs: ['counts/*.txt'],
-    requirements: '',
-    policy: 'cheapest',
-    budget: 12_500_000n,
-    place: 'anywhere',
-    sites: [],
-    start_within_seconds: 604_800,
-    dialect: 'slurm',
-    inherits: 1,
-  })
-})
+submit(
+  "the signed job has the script's directives, and command-line options override them",
+  async (ctx) => {
+    const at = await bench(ctx, { COLOUR: 'blue' })
+    script(
+      at,
+      'count.sh',
+      '#SBATCH -J from-slurm -c 2 --time=90 --mem-per-cpu=1G --nice=5',
+      '#GRID --budget 12.5 --policy cheapest --out "counts/*.txt" --env COLOUR --env SIZE=3',
+      'echo "$1"',
+    )
+    const options = ['--cores', '4', '--array=0-7%2', '--env', 'SIZE=4']
+    const ran = await at.submit(...options, 'count.sh', '-v', 'x')
+    const document = at.document()
+    assert.equal(ran.code, 0)
+    assert.match(ran.out, /^job [0-9a-f]{12} submitted: from-slurm, at most 12\.50 cr\n$/)
+    assert.match(
+      ran.err,
+      /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
+    )
+    const { key, nonce, script: text, ...rest } = document
+    assert.equal([key.length, nonce.length], [64, 32])
+    assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
+    assert.equal(rest, {
+      name: 'from-slurm',
+      user: 'alice',
+      args: ['-v', 'x'],
+      environment: [
+        { name: 'COLOUR', value: 'blue' },
+        { name: 'SIZE', value: '4' },
+      ],
+      tasks: '0-7',
+      array: 1,
+      tasks_at_once: 2,
+      cores: 4,
+      memory_mib: 4_096,
+      walltime_seconds: 5_400,
+      inputs: '',
+      inputs_bytes: 0,
+      outputs: ['counts/*.txt'],
+      requirements: '',
+      policy: 'cheapest',
+      budget: 12_500_000n,
+      place: 'anywhere',
+      sites: [],
+      start_within_seconds: 604_800,
+      dialect: 'slurm',
+      inherits: 1,
+    })
+  },
+)
 
 submit(
   'warns that a submit option placed after the script is passed to the script',
@@ -146,22 +149,25 @@ submit(
   },
 )
 
-submit('sends the files that a scheduler script names, and returns all results', async (ctx) => {
-  const at = await bench(ctx)
-  script(at, 'job.sh', '#SBATCH -c 2', 'wc data >counts')
-  writeFileSync(join(at.cwd, 'data'), 'abc')
-  writeFileSync(join(at.cwd, 'unrelated'), 'x')
-  const { out, err } = await at.submit('job.sh')
-  assert.match(out, '1 input file, 3 B')
-  assert.equal(err, 'note: sending 3 B: data (3 B)\n')
-  assert.equal(at.document().outputs, ['**/**'])
-  for (const options of [
-    ['--in', 'data'],
-    ['--in', '.'],
-  ]) {
-    assert.equal((await at.submit(...options, 'job.sh')).err, '')
-  }
-})
+submit(
+  'sends only the files that a batch script names, and declares all files as outputs',
+  async (ctx) => {
+    const at = await bench(ctx)
+    script(at, 'job.sh', '#SBATCH -c 2', 'wc data >counts')
+    writeFileSync(join(at.cwd, 'data'), 'abc')
+    writeFileSync(join(at.cwd, 'unrelated'), 'x')
+    const { out, err } = await at.submit('job.sh')
+    assert.match(out, '1 input file, 3 B')
+    assert.equal(err, 'note: sending 3 B: data (3 B)\n')
+    assert.equal(at.document().outputs, ['**/**'])
+    for (const options of [
+      ['--in', 'data'],
+      ['--in', '.'],
+    ]) {
+      assert.equal((await at.submit(...options, 'job.sh')).err, '')
+    }
+  },
+)
 
 submit('accepts a command after --, and leaves its arguments unchanged', async (ctx) => {
   const at = await bench(ctx)
@@ -194,7 +200,7 @@ submit('creates the user key once, readable only by its owner, and reuses it', a
 })
 
 submit(
-  '--in A=B renames A to B if the file A exists, and otherwise names the file A=B',
+  '--in A=B sends file A under the name B if A exists, and otherwise sends the file named A=B',
   async (ctx) => {
     const at = await bench(ctx)
     for (const name of ['a=b.txt', 'c', 'c=d.txt']) writeFileSync(join(at.cwd, name), name)
@@ -327,21 +333,24 @@ submit(
   },
 )
 
-submit('sends the program that the command runs', async (ctx) => {
-  const at = await bench(ctx)
-  writeFileSync(join(at.cwd, 'program'), '#!/bin/sh\n', { mode: 0o755 })
-  const { code, out } = await at.submit('--', './program')
-  assert.equal(code, 0)
-  assert.match(out, '1 input file, 10 B')
-  for (const args of [
-    ['--in', 'program'],
-    ['--in', '.'],
-    ['--after', 'afterok:0123456789ab'],
-  ]) {
-    const ran = await at.submit(...args, '--dry-run', '--', './program')
-    assert.equal([ran.code, ran.err], [0, ''], args.join(' '))
-  }
-})
+submit(
+  'sends a local program such as ./program as an input when the command runs it',
+  async (ctx) => {
+    const at = await bench(ctx)
+    writeFileSync(join(at.cwd, 'program'), '#!/bin/sh\n', { mode: 0o755 })
+    const { code, out } = await at.submit('--', './program')
+    assert.equal(code, 0)
+    assert.match(out, '1 input file, 10 B')
+    for (const args of [
+      ['--in', 'program'],
+      ['--in', '.'],
+      ['--after', 'afterok:0123456789ab'],
+    ]) {
+      const ran = await at.submit(...args, '--dry-run', '--', './program')
+      assert.equal([ran.code, ran.err], [0, ''], args.join(' '))
+    }
+  },
+)
 
 submit('reads the directives of a Latin-1 script, and preserves its bytes', async (ctx) => {
   const at = await bench(ctx)
@@ -404,7 +413,7 @@ override it by stating the job's requirements with --require (--require true for
   )
 })
 
-submit('a dry run shows the job, and submits and creates nothing', async (ctx) => {
+submit('--dry-run prints the job without submitting it or creating a user key', async (ctx) => {
   skipIfRemote(ctx, 'a dry run without a key')
   const key = join(ctx.tmp(), 'user.key')
   const at = await bench(ctx, { GRIDNODE_USER_KEY: key })
@@ -436,7 +445,7 @@ submit("reports the daemon's refusal as text and as JSON", async (ctx) => {
   })
 })
 
-submit('rejects too many dependencies without listing them all', async (ctx) => {
+submit('rejects more than 256 dependencies with a short error message', async (ctx) => {
   const at = await bench(ctx)
   const jobs = Array.from({ length: 257 }, (_, job) => job.toString(16).padStart(12, '0'))
   const { code, err } = await at.submit('--after', `afterok:${jobs.join(':')}`, '--', 'true')

@@ -80,7 +80,7 @@ results: gridnode fetch --dir ${directory} ${job}
 })
 
 watch(
-  'for an array, reports only the first award to each site and its first results',
+  'for an array, prints only the first award to each site and the first result transfer from it',
   async (ctx) => {
     const contract = 'aaaabbbbccccdddd'
     const events = Array.from({ length: 9 }, (_, task): JobEvent[] => [
@@ -174,7 +174,7 @@ watch('exits with the code of the first failed task, and reports why it failed',
 })
 
 for (const state of ['failed', 'cancelled', 'expired'] as const) {
-  watch(`exits with 1 when a job is ${state} without a task's exit code`, async (ctx) => {
+  watch(`exits with 1 when a job is ${state} and no task has an exit code`, async (ctx) => {
     const summary = { ...failedJob, job, state, note: 'nobody can run it' }
     const detail = { ...failedDetail, ...summary, taskRows: [] }
     const { directory } = await node(ctx, lines({ kind: 'end', summary }), {
@@ -218,20 +218,23 @@ watch('on Ctrl-C, reports that the job keeps running, and exits with 130', async
   assert.ok(!site.asked.some((one) => one.path.endsWith('/cancel')), 'nothing was cancelled')
 })
 
-watch('continues after the event stream breaks', async (ctx) => {
-  let asked = 0
-  const { directory } = await node(ctx, () => {
-    asked += 1
-    if (asked > 2) return lines(story.at(-1))
-    return {
-      write(response) {
-        response.write(`${JSON.stringify(story[0])}\n`, () => response.destroy())
-      },
-    }
-  })
-  const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
-  assert.equal([ran.code, asked], [0, 3])
-})
+watch(
+  "reconnects when the daemon's event stream breaks, and exits with 0 when the job succeeds",
+  async (ctx) => {
+    let asked = 0
+    const { directory } = await node(ctx, () => {
+      asked += 1
+      if (asked > 2) return lines(story.at(-1))
+      return {
+        write(response) {
+          response.write(`${JSON.stringify(story[0])}\n`, () => response.destroy())
+        },
+      }
+    })
+    const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
+    assert.equal([ran.code, asked], [0, 3])
+  },
+)
 
 watch('downloads the results with --fetch', async (ctx) => {
   const cwd = ctx.tmp()

@@ -37,7 +37,7 @@ function wished(node: FixtureNode): JobRequest {
   return read
 }
 
-t('[JOB-13] a deadline is sent separately from the job, signed by its owner', async (ctx) => {
+t("[JOB-13] a deadline is sent in a separate request that the job's owner signs", async (ctx) => {
   const node = await bench(ctx)
   const ran = await submit(ctx, node, '--deadline', 'now+2hours', '--start-by', 'now+90')
   assert.equal([ran.code, ran.err], [0, ''])

@@ -81,39 +81,49 @@ local(
   },
 )
 
-local('[DATA-3] a data set is listed in the job, and counts as an input', async (ctx) => {
-  const at = await dataBench(ctx)
-  const lines = [
-    '#SBATCH -c 1',
-    '#GRID --in data:genomes/hg38=index --image data:cvmfs/bwa/',
-    'cat index/a.fa',
-  ]
-  writeFiles(at.cwd, { 'job.sh': script(...lines), 'index/a.fa': '' })
-  const ran = await at.command('submit', 'job.sh')
-  assert.equal(ran.err, '')
-  assert.match(ran.out, '1 task; data sets cvmfs and genomes')
-  const { list, document } = at.received()
-  assert.equal(list, {
-    entries: [{ kind: 'dataset', name: 'genomes', path: 'index', subpath: 'hg38' }],
-    image: { kind: 'dataset', name: 'cvmfs', subpath: 'bwa' },
-  })
-  const dry = JSON.parse((await at.command('submit', '--dry-run', 'job.sh')).out) as typeof document
-  assert.equal(dry.data, document.data)
-  assert.equal((await at.command('submit', '--in=data:index', '--', 'index/a.fa')).code, 0)
-})
+local(
+  '[DATA-3] a data set named by --in or --image is recorded in the job, and is not reported as missing',
+  async (ctx) => {
+    const at = await dataBench(ctx)
+    const lines = [
+      '#SBATCH -c 1',
+      '#GRID --in data:genomes/hg38=index --image data:cvmfs/bwa/',
+      'cat index/a.fa',
+    ]
+    writeFiles(at.cwd, { 'job.sh': script(...lines), 'index/a.fa': '' })
+    const ran = await at.command('submit', 'job.sh')
+    assert.equal(ran.err, '')
+    assert.match(ran.out, '1 task; data sets cvmfs and genomes')
+    const { list, document } = at.received()
+    assert.equal(list, {
+      entries: [{ kind: 'dataset', name: 'genomes', path: 'index', subpath: 'hg38' }],
+      image: { kind: 'dataset', name: 'cvmfs', subpath: 'bwa' },
+    })
+    const dry = JSON.parse(
+      (await at.command('submit', '--dry-run', 'job.sh')).out,
+    ) as typeof document
+    assert.equal(dry.data, document.data)
+    assert.equal((await at.command('submit', '--in=data:index', '--', 'index/a.fa')).code, 0)
+  },
+)
 
-local('quote describes the same job as submit', async (ctx) => {
-  const at = await dataBench(ctx)
-  writeFiles(at.cwd, { 'a/1': '1', 'a/2': '22', ref: 'ref' })
-  const options = ['--each=a/*', '--in=ref', '--in=data:genomes']
-  await at.command('quote', ...options, '--', 'true')
-  const { job } = JSON.parse(at.node.asked.findLast(({ path }) => path === '/v1/quotes')!.text) as {
-    job: unknown
-  }
-  const quoted = assert.accepted(shaped(jobDocumentShape, job))
-  const { document } = await at.submit(...options)
-  assert.equal([quoted.data, quoteKey(quoted, {})], [document.data, quoteKey(document, {})])
-})
+local(
+  'gridnode quote sends the same inputs and data sets as gridnode submit with the same options',
+  async (ctx) => {
+    const at = await dataBench(ctx)
+    writeFiles(at.cwd, { 'a/1': '1', 'a/2': '22', ref: 'ref' })
+    const options = ['--each=a/*', '--in=ref', '--in=data:genomes']
+    await at.command('quote', ...options, '--', 'true')
+    const { job } = JSON.parse(
+      at.node.asked.findLast(({ path }) => path === '/v1/quotes')!.text,
+    ) as {
+      job: unknown
+    }
+    const quoted = assert.accepted(shaped(jobDocumentShape, job))
+    const { document } = await at.submit(...options)
+    assert.equal([quoted.data, quoteKey(quoted, {})], [document.data, quoteKey(document, {})])
+  },
+)
 
 local(
   'a daemon too old to support data sets is reported before anything is uploaded',

@@ -110,7 +110,7 @@ remote('[DATA-1] pins the content of an input URL by its ETag, date or checksum'
 })
 
 remote(
-  '[DATA-8] sends URL tokens and query strings separately from the job, and notifies the user',
+  '[DATA-8] sends URL tokens and query strings apart from the job, and notes that the host receives them',
   async (ctx) => {
     const web = await startFileServer(ctx, {
       directives: [

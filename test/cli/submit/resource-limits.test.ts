@@ -6,7 +6,7 @@ import { dataBench, writeFiles } from './data-bench.ts'
 
 const t = suite('resource limits of submit')
 
-t('[VAR-9] the job has the limits that --propagate selects', async (ctx) => {
+t('[VAR-9] the job inherits only the ulimits that --propagate names', async (ctx) => {
   const at = await dataBench(ctx)
   writeFiles(at.cwd, { 'job.sh': '#!/bin/sh\n#SBATCH --propagate=STACK\ntrue\n' })
   await at.command('submit', '--in=job.sh', 'job.sh')

@@ -25,7 +25,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite("light audit of a peer's ledger")
+const t = suite("incremental (light) audit of a peer's ledger")
 
 function reconcile(left: TestSite, right: TestSite): void {
   const { e, n, sid } = directionOf(view(left), left.name, right.name)
@@ -177,7 +177,7 @@ t('detects a fork by comparing the log with the previously received log head', a
 })
 
 t(
-  "detects a log shorter than its previous head, a wrong signing key and another site's log",
+  'rejects a log that has shrunk, is signed with the wrong key, or belongs to another site',
   async (ctx) => {
     const { own, peer, parts } = world()
     const files = await exportOf(peer, ctx.tmp())

@@ -25,11 +25,14 @@ function signedBy(name: string, text: string): Signed {
   return { publicKey: key.publicKey, message, signature: sign(key, message) }
 }
 
-t('accepts valid signatures without the standard verifier, for any message length and key', () => {
-  const all: Signed[] = []
-  for (let at = 0; at < 600; at++) all.push(signedBy(`key ${at % 5}`, 'x'.repeat(at * 3)))
-  checked(all)
-})
+t(
+  'accepts valid signatures of various lengths and keys without falling back to the standard verifier',
+  () => {
+    const all: Signed[] = []
+    for (let at = 0; at < 600; at++) all.push(signedBy(`key ${at % 5}`, 'x'.repeat(at * 3)))
+    checked(all)
+  },
+)
 
 t('accepts the test vectors of RFC 8032', () => {
   const file = new URL('../../vectors/base/ed25519.json', import.meta.url)

@@ -137,24 +137,27 @@ t("a read-only input too large for the host's cache is copied instead of linked"
   )
 })
 
-t('sends each file of --each to one site, where only its task gets it', async () => {
-  const names = Array.from({ length: 8 }, (_, task) => `reads/${task} 's.fq`)
-  const hashes = names.map((name) => plant(folder, name, 4 * MiB))
-  const before = bytesWritten(home)
-  const script = 'find . -name "*.fq" -o -name "*.json" | wc -l; sum "$GRIDNODE_INPUT"'
-  const job = await submit('--place remote --policy soonest --hold --each reads/*.fq', script)
-  const uploaded = bytesWritten(home)
-  await command('release', job)
-  const { taskRows } = await succeeded(job)
-  assert.equal(new Set(taskRows.map(({ site }) => site)).size, 2)
-  assert.ok(uploaded - before >= 32 * MiB)
-  assertAtMost('the home', bytesWritten(home) - uploaded, 34)
-  for (const [task, hash] of hashes.entries()) {
-    assert.match(await logOf(home, job, { task }), new RegExp(`^1\n${hash}  .*${task} 's.fq\n$`))
-  }
-})
+t(
+  'each --each file is transferred to only one site, and is visible only to its own task',
+  async () => {
+    const names = Array.from({ length: 8 }, (_, task) => `reads/${task} 's.fq`)
+    const hashes = names.map((name) => plant(folder, name, 4 * MiB))
+    const before = bytesWritten(home)
+    const script = 'find . -name "*.fq" -o -name "*.json" | wc -l; sum "$GRIDNODE_INPUT"'
+    const job = await submit('--place remote --policy soonest --hold --each reads/*.fq', script)
+    const uploaded = bytesWritten(home)
+    await command('release', job)
+    const { taskRows } = await succeeded(job)
+    assert.equal(new Set(taskRows.map(({ site }) => site)).size, 2)
+    assert.ok(uploaded - before >= 32 * MiB)
+    assertAtMost('the home', bytesWritten(home) - uploaded, 34)
+    for (const [task, hash] of hashes.entries()) {
+      assert.match(await logOf(home, job, { task }), new RegExp(`^1\n${hash}  .*${task} 's.fq\n$`))
+    }
+  },
+)
 
-t('prevents tasks from changing the cache', async () => {
+t('a task that tries to modify a cached input cannot corrupt it for later tasks', async () => {
   const hash = plant(server.root, 'fixed/ref', 1_000)
   const change = 'chmod u+w ref; echo x >>ref; rm -f "$(readlink ref)"; ls ../../cache/files; true'
   const job = await submit('--sites b.example --in @/fixed/ref', `${change}; sum ref`)
@@ -188,17 +191,20 @@ t('a changed or missing input URL fails only the tasks that use it, at no cost',
   assert.equal([state, spent], ['failed', '0'])
 })
 
-t('a data set is linked read-only, and a link that leads outside it is rejected', async () => {
-  const hash = plant(dataset, 'hg38/index', 1_000)
-  symlinkSync(folder, join(dataset, 'outside'))
-  const script = '! touch ref/new 2>/dev/null && sum ref/index'
-  const job = await submit('--in data:genomes/hg38=ref --out **', script)
-  assert.equal((await succeeded(job)).unreturned, undefined)
-  assert.equal(await logOf(home, job), `${hash}  ref/index\n`)
-  assert.equal((await resultsOf(home, job)).length, 2, 'only the streams are returned')
-  const [row] = (await ended(home, await submit('--in data:genomes/outside', 'true'))).taskRows
-  assert.match(row!.detail!, /the data set genomes of b.example does not contain outside/)
-})
+t(
+  'a data set is read-only in a task, and a symlink that points outside the data set is rejected',
+  async () => {
+    const hash = plant(dataset, 'hg38/index', 1_000)
+    symlinkSync(folder, join(dataset, 'outside'))
+    const script = '! touch ref/new 2>/dev/null && sum ref/index'
+    const job = await submit('--in data:genomes/hg38=ref --out **', script)
+    assert.equal((await succeeded(job)).unreturned, undefined)
+    assert.equal(await logOf(home, job), `${hash}  ref/index\n`)
+    assert.equal((await resultsOf(home, job)).length, 2, 'only the streams are returned')
+    const [row] = (await ended(home, await submit('--in data:genomes/outside', 'true'))).taskRows
+    assert.match(row!.detail!, /the data set genomes of b.example does not contain outside/)
+  },
+)
 
 t('a requeued task and a dependent job both see their URL and read-only inputs', async () => {
   const hashes = [plant(server.root, 'again/ref', 1_000), plant(folder, 'table', MiB)]

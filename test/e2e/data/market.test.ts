@@ -98,16 +98,19 @@ t('[DATA-6] a deleted input source fails only the task that uses it, at no cost'
   await verifyLedgers(federation)
 })
 
-t('a reload changes prices and data sets, and health reports a missing path', async (ctx) => {
-  const path = join(ctx.tmp(), 'proteins')
-  const sections = `[dataset.proteins]\npath = "${path}"\n[price.heavy]\nbytes_min = "1MiB"\n`
-  appendFileSync(join(host.directory, 'gridnode.toml'), sections)
-  assert.match(await run(host, 'reload'), 'dataset.proteins')
-  await eventually(async () => (await run(host, 'health')).includes(`${path} does not exist`))
-  await eventually(async () =>
-    /heavy .*inputs from 1 MiB per task/.test(await run(home, 'prices', 'b')),
-  )
-  mkdirSync(path)
-  await run(host, 'reload')
-  await eventually(async () => (await run(home, 'offers', 'b')).includes('proteins'))
-})
+t(
+  'a config reload publishes new prices and data sets, and health reports a missing data set path',
+  async (ctx) => {
+    const path = join(ctx.tmp(), 'proteins')
+    const sections = `[dataset.proteins]\npath = "${path}"\n[price.heavy]\nbytes_min = "1MiB"\n`
+    appendFileSync(join(host.directory, 'gridnode.toml'), sections)
+    assert.match(await run(host, 'reload'), 'dataset.proteins')
+    await eventually(async () => (await run(host, 'health')).includes(`${path} does not exist`))
+    await eventually(async () =>
+      /heavy .*inputs from 1 MiB per task/.test(await run(home, 'prices', 'b')),
+    )
+    mkdirSync(path)
+    await run(host, 'reload')
+    await eventually(async () => (await run(home, 'offers', 'b')).includes('proteins'))
+  },
+)

@@ -161,15 +161,18 @@ t(
   },
 )
 
-t("a job reads the uploads of a finished parent with the user's key", async () => {
-  const options = ['--sites=a.example', '--out=result', '--out-to=s3://lab/finished/']
-  const parent = await submit('echo first >result', options)
-  await outputOf(parent)
-  const after = ['--sites=b.example', `--after=afterok:${parent}`]
-  const anonymous = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
-  assert.match((await trySubmit('true', after, anonymous)).err, /credentials were deleted/)
-  assert.equal(await outputOf(await submit('cat result', after)), 'first\n')
-})
+t(
+  "a dependent job needs the user's S3 key to read the uploads of a parent that has finished",
+  async () => {
+    const options = ['--sites=a.example', '--out=result', '--out-to=s3://lab/finished/']
+    const parent = await submit('echo first >result', options)
+    await outputOf(parent)
+    const after = ['--sites=b.example', `--after=afterok:${parent}`]
+    const anonymous = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' }
+    assert.match((await trySubmit('true', after, anonymous)).err, /credentials were deleted/)
+    assert.equal(await outputOf(await submit('cat result', after)), 'first\n')
+  },
+)
 
 t(
   'a backup contains no credentials, and a job whose credentials are lost fails with a clear message',

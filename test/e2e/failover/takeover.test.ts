@@ -166,7 +166,7 @@ t('the leader is killed during an array, and users notice only a pause', async (
 })
 
 t(
-  '[FAILOVER-4] a frozen leader that resumes after a failover exits and acknowledges no job',
+  '[FAILOVER-4] a leader that resumes from SIGSTOP after a failover exits without accepting a job',
   async () => {
     const takeover = await startStandby()
     const work = { script: '#!/bin/sh\n', options: { sites: [host.name as SiteName] } }
@@ -195,7 +195,7 @@ t(
 )
 
 t(
-  '[FAILOVER-9] a stopped leader fails over at once, and a backup starts only after ledger recover',
+  '[FAILOVER-9] a clean stop of the leader fails over at once; a restored backup needs ledger recover',
   async (ctx) => {
     const takeover = await startStandby()
     assert.equal(await leader.stop(), 0)

@@ -429,49 +429,52 @@ t(
   },
 )
 
-t('[GATE-3] hashes and dependencies give no access to the files of a job', async () => {
-  for (const name of ['eve', "ada's submit token"]) {
-    const from = caller(name)
-    const hashes = [inputs.tree, inputs.chunk]
-    assert.equal(await site.client.post('/v1/chunks/missing', { hashes }), { missing: [] })
-    const { text } = await post(from, '/v1/chunks/missing', { hashes })
-    assert.equal((JSON.parse(text) as { missing: unknown }).missing, hashes)
+t(
+  "[GATE-3] a caller cannot read another user's job files by their hashes or through a job dependency",
+  async () => {
+    for (const name of ['eve', "ada's submit token"]) {
+      const from = caller(name)
+      const hashes = [inputs.tree, inputs.chunk]
+      assert.equal(await site.client.post('/v1/chunks/missing', { hashes }), { missing: [] })
+      const { text } = await post(from, '/v1/chunks/missing', { hashes })
+      assert.equal((JSON.parse(text) as { missing: unknown }).missing, hashes)
 
-    const file = { path: 'x.in', sizeBytes: secret.length, executable: 0, chunks: [inputs.chunk] }
-    const built = await post(from, '/v1/view/tree', { files: [file], directories: [] })
-    const trees = [inputs.tree, (JSON.parse(built.text) as { treeHash: string }).treeHash]
-    const after = [{ kind: 'afterany', job: jobs.ended, delay_seconds: 0 }] as const
-    const submitted = await post(
-      from,
-      '/v1/jobs',
-      await jobNote(from, { after, inherits: 1, hold: 1 }),
-    )
-    const { job } = JSON.parse(submitted.text) as { job: JobId }
-    const ask = (fields: Partial<JobRequest>) =>
-      post(from, '/v1/ask', { site: home, note: requestNote(from, { job, ...fields }), args: {} })
-    for (const tree of trees) {
-      const change = { inputs: tree, inputs_bytes: 1_000 }
-      assert.equal((await post(from, '/v1/jobs', await jobNote(from, change))).code, 'conflict')
-      const altered = await ask({ verb: 'alter', change })
-      assert.match(altered.text, 'input chunks are missing')
-      const note = requestNote(from, { job, verb: 'alter', change })
-      const located = await post(from, '/v1/ask', { site: '', note, args: {} })
-      assert.equal([altered.status, located.status], [409, 409])
+      const file = { path: 'x.in', sizeBytes: secret.length, executable: 0, chunks: [inputs.chunk] }
+      const built = await post(from, '/v1/view/tree', { files: [file], directories: [] })
+      const trees = [inputs.tree, (JSON.parse(built.text) as { treeHash: string }).treeHash]
+      const after = [{ kind: 'afterany', job: jobs.ended, delay_seconds: 0 }] as const
+      const submitted = await post(
+        from,
+        '/v1/jobs',
+        await jobNote(from, { after, inherits: 1, hold: 1 }),
+      )
+      const { job } = JSON.parse(submitted.text) as { job: JobId }
+      const ask = (fields: Partial<JobRequest>) =>
+        post(from, '/v1/ask', { site: home, note: requestNote(from, { job, ...fields }), args: {} })
+      for (const tree of trees) {
+        const change = { inputs: tree, inputs_bytes: 1_000 }
+        assert.equal((await post(from, '/v1/jobs', await jobNote(from, change))).code, 'conflict')
+        const altered = await ask({ verb: 'alter', change })
+        assert.match(altered.text, 'input chunks are missing')
+        const note = requestNote(from, { job, verb: 'alter', change })
+        const located = await post(from, '/v1/ask', { site: '', note, args: {} })
+        assert.equal([altered.status, located.status], [409, 409])
+      }
+      assert.equal((await ask({ verb: 'release' })).code, '')
+      assert.equal((await ended(site, job)).state, 'failed')
+      assert.equal([name, await logOf(site, job)], [name, ''])
     }
-    assert.equal((await ask({ verb: 'release' })).code, '')
-    assert.equal((await ended(site, job)).state, 'failed')
-    assert.equal([name, await logOf(site, job)], [name, ''])
-  }
-  // The same job does inherit the files if their owner submits it.
-  const owner = caller("ada's all token")
-  const after = [{ kind: 'afterany', job: jobs.ended, delay_seconds: 0 }] as const
-  const { text } = await post(owner, '/v1/jobs', await jobNote(owner, { after, inherits: 1 }))
-  const { job } = await ended(site, (JSON.parse(text) as { job: string }).job)
-  assert.match(await logOf(site, job), secret)
-})
+    // The same job does inherit the files if their owner submits it.
+    const owner = caller("ada's all token")
+    const after = [{ kind: 'afterany', job: jobs.ended, delay_seconds: 0 }] as const
+    const { text } = await post(owner, '/v1/jobs', await jobNote(owner, { after, inherits: 1 }))
+    const { job } = await ended(site, (JSON.parse(text) as { job: string }).job)
+    assert.match(await logOf(site, job), secret)
+  },
+)
 
 t(
-  '[TOKEN-2] a submit token controls only its own jobs, and scope all covers all jobs of its user',
+  '[TOKEN-2] a submit token can cancel jobs that it submitted, and an all token any job of its user',
   async () => {
     const [own, others] = [caller("ada's submit token"), caller("eve's all token")]
     const { text } = await post(own, '/v1/jobs', await jobNote(own, { hold: 1 }))

@@ -74,7 +74,7 @@ t(
   },
 )
 
-t('has no tunnel and creates no invitation without network.url', async () => {
+t('without network.url, invite fails and the tunnel endpoint returns 404', async () => {
   const invited = await gridnode('invite', '--dir', shop.directory)
   assert.equal(invited.code, 1)
   assert.match(invited.err, 'set network.listen or network.url')

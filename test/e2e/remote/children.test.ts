@@ -179,7 +179,7 @@ t(
 )
 
 t(
-  'a refused child job or --may-submit option is reported with the missing option or setting',
+  'when a child job or --may-submit is refused, the error names the option or setting that is needed',
   async () => {
     const calls = script('calls.sh', 'sbatch child.sh || gridnode submit child.sh')
     const job = await output(owner, 'submit', '-q', ...small, '--sites', 'b.example', calls)

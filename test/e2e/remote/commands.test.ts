@@ -16,7 +16,7 @@ import { openFederation } from '../federation.ts'
 import { program, type Site } from '../site.ts'
 import { loginDirectory } from './switch.ts'
 
-const t = suite('commands at a remote site')
+const t = suite('commands against a remote daemon')
 let site: Site
 let env: Record<string, string>
 

@@ -164,7 +164,7 @@ function resultOf(home: string, name: string): Buffer {
 }
 
 t(
-  "a login node registers its account's key, and a dead socket falls back to the network addresses",
+  "a first command on a login node registers the user's key; with a dead socket, it uses the network",
   async (ctx) => {
     const run = machine(ctx, { GRIDNODE_DIR: shared }, account.within)
     const first = await run('account')
@@ -241,47 +241,50 @@ t('logs -f and --wait continue across a restart without repeating output', async
   assert.equal(output(await waiting).match(/"kind":"award"/g)?.length, 1)
 })
 
-t('every command that waits for a job survives a restart on the local socket', async (ctx) => {
-  // The batch commands need bubblewrap. Their jobs wait for the only core until the gate opens.
-  const sites = [{ name: 'b.example', cores: 1, set: { 'scheduler.sandbox': '"bubblewrap"' } }]
-  const local = (await openFederation(ctx, { sites })).sites[0]!
-  const folder = ctx.tmp()
-  const waiting: Promise<{ readonly code: number | null }>[] = []
-  const start = (flavour: string, words: readonly string[]) => {
-    const user = place(folder, `user-${waiting.length}`, { node: local.directory, flavour })
-    writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nexit 7\n', { mode: 0o755 })
-    const script = `"$@" >../out-${waiting.length} 2>../err-${waiting.length}`
-    waiting.push(follow(user, ['sh', '-c', script, 'sh', ...words]))
-  }
-  const gridnode = (command: string, ...words: string[]) =>
-    start('slurm', [program, command, '--dir', local.directory, ...words])
-  const printed = (name: string): string =>
-    existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : ''
-  const gated = 'echo first; until [ -e gate ]; do sleep 0.1; done; echo last; exit 7'
-  gridnode('submit', '--wait', '--', 'sh', '-c', gated)
-  const { job } = await eventually(
-    async () =>
-      (await local.client.get<JobSummary[]>('/v1/jobs')).find(({ tasks }) => tasks.running),
-    { what: 'the first job runs' },
-  )
-  gridnode('logs', '-f', job)
-  start('slurm', ['sbatch', '-W', 'job.sh'])
-  start('grid_engine', ['qsub', '-sync', 'y', '-cwd', 'job.sh'])
-  start('posix', ['qsub', '-W', 'block=true', 'job.sh'])
-  start('lsf', ['bsub', '-K', './job.sh'])
-  await eventually(() => waiting.every((_, at) => printed(`out-${at}`) !== ''), {
-    what: 'all jobs are accepted',
-  })
-  await local.stop()
-  await eventually(
-    () => waiting.every((_, at) => printed(`err-${at}`).includes('waiting up to 30 minutes')),
-    { what: 'every command reports the outage' },
-  )
-  await local.start()
-  gridnode('exec', job, '--', 'touch', 'gate')
-  const codes = (await Promise.all(waiting)).map(({ code }) => code).slice(0, -1)
-  assert.equal([codes, printed('out-1')], [[7, 0, 7, 7, 7, 7], 'first\nlast\n'])
-})
+t(
+  'every command that waits for a job over the local socket survives a daemon restart',
+  async (ctx) => {
+    // The batch commands need bubblewrap. Their jobs wait for the only core until the gate opens.
+    const sites = [{ name: 'b.example', cores: 1, set: { 'scheduler.sandbox': '"bubblewrap"' } }]
+    const local = (await openFederation(ctx, { sites })).sites[0]!
+    const folder = ctx.tmp()
+    const waiting: Promise<{ readonly code: number | null }>[] = []
+    const start = (flavour: string, words: readonly string[]) => {
+      const user = place(folder, `user-${waiting.length}`, { node: local.directory, flavour })
+      writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nexit 7\n', { mode: 0o755 })
+      const script = `"$@" >../out-${waiting.length} 2>../err-${waiting.length}`
+      waiting.push(follow(user, ['sh', '-c', script, 'sh', ...words]))
+    }
+    const gridnode = (command: string, ...words: string[]) =>
+      start('slurm', [program, command, '--dir', local.directory, ...words])
+    const printed = (name: string): string =>
+      existsSync(join(folder, name)) ? readFileSync(join(folder, name), 'utf8') : ''
+    const gated = 'echo first; until [ -e gate ]; do sleep 0.1; done; echo last; exit 7'
+    gridnode('submit', '--wait', '--', 'sh', '-c', gated)
+    const { job } = await eventually(
+      async () =>
+        (await local.client.get<JobSummary[]>('/v1/jobs')).find(({ tasks }) => tasks.running),
+      { what: 'the first job runs' },
+    )
+    gridnode('logs', '-f', job)
+    start('slurm', ['sbatch', '-W', 'job.sh'])
+    start('grid_engine', ['qsub', '-sync', 'y', '-cwd', 'job.sh'])
+    start('posix', ['qsub', '-W', 'block=true', 'job.sh'])
+    start('lsf', ['bsub', '-K', './job.sh'])
+    await eventually(() => waiting.every((_, at) => printed(`out-${at}`) !== ''), {
+      what: 'all jobs are accepted',
+    })
+    await local.stop()
+    await eventually(
+      () => waiting.every((_, at) => printed(`err-${at}`).includes('waiting up to 30 minutes')),
+      { what: 'every command reports the outage' },
+    )
+    await local.start()
+    gridnode('exec', job, '--', 'touch', 'gate')
+    const codes = (await Promise.all(waiting)).map(({ code }) => code).slice(0, -1)
+    assert.equal([codes, printed('out-1')], [[7, 0, 7, 7, 7, 7], 'first\nlast\n'])
+  },
+)
 
 t('only requests that are safe to repeat are retried, for at most two minutes', async (ctx) => {
   const line = await openUnreliablePort(ctx, port)
@@ -314,16 +317,22 @@ t('only requests that are safe to repeat are retried, for at most two minutes', 
   assert.ok(sleptMs > 25 * 60_000 && sleptMs <= 1_802_000, `a job is awaited for ${sleptMs} ms`)
 })
 
-t.slow('a command switches from a frozen daemon to one that responds', async (ctx) => {
-  const [first, second] = [await openUnreliablePort(ctx, port), await openUnreliablePort(ctx, port)]
-  const real = processTerminal()
-  const env = { HOME: ctx.tmp(), ...tokenFor(first.address, second.address) }
-  const client = siteClient(await selectSite(undefined, { ...real, env }))
-  second.isFrozen = true
-  await client.call('GET /v1/info')
-  ;[first.isFrozen, second.isFrozen] = [true, false]
-  assert.equal((await client.call('GET /v1/info')).site, 'a.example')
-})
+t.slow(
+  "a command switches to the site's next address when the current one stops responding",
+  async (ctx) => {
+    const [first, second] = [
+      await openUnreliablePort(ctx, port),
+      await openUnreliablePort(ctx, port),
+    ]
+    const real = processTerminal()
+    const env = { HOME: ctx.tmp(), ...tokenFor(first.address, second.address) }
+    const client = siteClient(await selectSite(undefined, { ...real, env }))
+    second.isFrozen = true
+    await client.call('GET /v1/info')
+    ;[first.isFrozen, second.isFrozen] = [true, false]
+    assert.equal((await client.call('GET /v1/info')).site, 'a.example')
+  },
+)
 
 t('https follows HTTPS_PROXY, NO_PROXY and NODE_EXTRA_CA_CERTS', async (ctx) => {
   const location = documentedLocation().replace('/srv/gridnode', site.directory)

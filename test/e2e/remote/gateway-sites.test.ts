@@ -92,66 +92,72 @@ function forwardedTo({ cluster }: Side): Promise<JobSummary[]> {
   return cluster.client.get<JobSummary[]>('/v1/jobs', { state: 'all', user: 'gateway' })
 }
 
-t("[FED-1] each gateway site offers only the other federation's own cores", async () => {
-  for (const [{ gateway, cluster }, cores] of [
-    [a!, 8],
-    [b!, 1],
-  ] as const) {
-    // A new daemon reads the offers when the other gateway site is certainly among them.
-    await gateway.kill()
-    await gateway.start()
-    await waitForLinks({ sites: [cluster, gateway] })
-    const offers = await gateway.client.get<OfferRow[]>('/v1/offers')
-    const own = offers.find((offer) => offer.own)
-    assert.equal([own?.scheduler, own?.coresTotal, own?.data], ['federation', cores, undefined])
-  }
-})
+t(
+  "[FED-1] a gateway site offers the other federation's cores, excluding those of the opposite gateway",
+  async () => {
+    for (const [{ gateway, cluster }, cores] of [
+      [a!, 8],
+      [b!, 1],
+    ] as const) {
+      // A new daemon reads the offers when the other gateway site is certainly among them.
+      await gateway.kill()
+      await gateway.start()
+      await waitForLinks({ sites: [cluster, gateway] })
+      const offers = await gateway.client.get<OfferRow[]>('/v1/offers')
+      const own = offers.find((offer) => offer.own)
+      assert.equal([own?.scheduler, own?.coresTotal, own?.data], ['federation', cores, undefined])
+    }
+  },
+)
 
-t('files, variables and task exit statuses pass through, in both directions', async () => {
-  mkdirSync(join(folder, 'data'))
-  writeFileSync(join(folder, 'data', 'input'), 'from ada\n')
-  writeFileSync(
-    join(folder, 'array.sh'),
-    '#!/bin/sh\n#SBATCH --array=3,7 --job-name=scan --time=15 --no-requeue\n' +
-      'echo "$SLURM_JOB_NAME $SLURM_ARRAY_TASK_ID $GRIDNODE_SITE $GRIDNODE_REMOTE_SITE"\n' +
-      'cp data/input "copy-$GRIDNODE_TASK_ID"; [ "$SLURM_ARRAY_TASK_ID" = 3 ] || exit 9\n',
-  )
-  const hog = 'x=$(head -c 150000000 /dev/zero | tr "\\0" x); sleep 900'
-  const [array, back, walltime, memory] = await Promise.all([
-    submit(a!, '--in', 'data', 'array.sh'),
-    submit(
-      b!,
-      '-t',
-      '15m',
-      '--out',
-      'where',
-      '--',
-      'sh',
-      '-c',
-      'echo $GRIDNODE_REMOTE_SITE >where',
-    ),
-    submit(a!, '-t', '1s', '--', 'sleep', '300'),
-    submit(a!, '-t', '15m', '--', 'sh', '-c', hog),
-  ])
-  const { taskRows } = await ended(a!.cluster, array)
-  assert.equal(
-    taskRows.toSorted((x, y) => x.task - y.task).map((row) => [row.task, row.exitCode]),
-    [
-      [3, 0],
-      [7, 9],
-    ],
-  )
-  assert.equal((await ended(a!.cluster, walltime)).taskRows[0]?.reason, 'walltime')
-  assert.equal((await ended(a!.cluster, memory)).taskRows[0]?.reason, 'memory')
-  assert.equal((await ended(b!.cluster, back)).state, 'done')
-  assert.equal(await logOf(a!.cluster, array, { task: 7 }), 'scan 7 gw.example b.example\n')
-  await Promise.all([ada(a!, 'fetch', array, 'array'), ada(b!, 'fetch', back, 'back')])
-  assert.equal(
-    ['array/3/copy-3', 'back/where'].map((path) => readFileSync(join(folder, path), 'utf8')),
-    ['from ada\n', 'a.example\n'],
-  )
-  assert.equal([(await forwardedTo(b!)).length, (await forwardedTo(a!)).length], [4, 1])
-})
+t(
+  'files, variables and exit codes cross the gateway, for jobs from either federation',
+  async () => {
+    mkdirSync(join(folder, 'data'))
+    writeFileSync(join(folder, 'data', 'input'), 'from ada\n')
+    writeFileSync(
+      join(folder, 'array.sh'),
+      '#!/bin/sh\n#SBATCH --array=3,7 --job-name=scan --time=15 --no-requeue\n' +
+        'echo "$SLURM_JOB_NAME $SLURM_ARRAY_TASK_ID $GRIDNODE_SITE $GRIDNODE_REMOTE_SITE"\n' +
+        'cp data/input "copy-$GRIDNODE_TASK_ID"; [ "$SLURM_ARRAY_TASK_ID" = 3 ] || exit 9\n',
+    )
+    const hog = 'x=$(head -c 150000000 /dev/zero | tr "\\0" x); sleep 900'
+    const [array, back, walltime, memory] = await Promise.all([
+      submit(a!, '--in', 'data', 'array.sh'),
+      submit(
+        b!,
+        '-t',
+        '15m',
+        '--out',
+        'where',
+        '--',
+        'sh',
+        '-c',
+        'echo $GRIDNODE_REMOTE_SITE >where',
+      ),
+      submit(a!, '-t', '1s', '--', 'sleep', '300'),
+      submit(a!, '-t', '15m', '--', 'sh', '-c', hog),
+    ])
+    const { taskRows } = await ended(a!.cluster, array)
+    assert.equal(
+      taskRows.toSorted((x, y) => x.task - y.task).map((row) => [row.task, row.exitCode]),
+      [
+        [3, 0],
+        [7, 9],
+      ],
+    )
+    assert.equal((await ended(a!.cluster, walltime)).taskRows[0]?.reason, 'walltime')
+    assert.equal((await ended(a!.cluster, memory)).taskRows[0]?.reason, 'memory')
+    assert.equal((await ended(b!.cluster, back)).state, 'done')
+    assert.equal(await logOf(a!.cluster, array, { task: 7 }), 'scan 7 gw.example b.example\n')
+    await Promise.all([ada(a!, 'fetch', array, 'array'), ada(b!, 'fetch', back, 'back')])
+    assert.equal(
+      ['array/3/copy-3', 'back/where'].map((path) => readFileSync(join(folder, path), 'utf8')),
+      ['from ada\n', 'a.example\n'],
+    )
+    assert.equal([(await forwardedTo(b!)).length, (await forwardedTo(a!)).length], [4, 1])
+  },
+)
 
 t(
   '[FED-2] a forwarded task shows its log, survives a gateway crash and an outage, and can be cancelled',

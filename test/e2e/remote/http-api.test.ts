@@ -194,7 +194,7 @@ t('[API-2] every stable endpoint responds as the OpenAPI document states', async
 })
 
 t(
-  '[API-2] the OpenAPI document lists servers and job options, and ?wait= waits without a stream',
+  '[API-2] the OpenAPI document lists servers and job options, and ?wait= long-polls for a job to end',
   async () => {
     assert.equal(
       document.servers.map(({ url }) => url),

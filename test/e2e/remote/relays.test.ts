@@ -47,21 +47,24 @@ async function interrupt(folder: string, receiver: Site, args: readonly string[]
   return { job: out.trim(), relay }
 }
 
-t("a job's input transfer continues through a second relay", async (ctx) => {
-  const folder = ctx.tmp()
-  assert.match(
-    (await gridnode('peers', '--dir', a.directory)).out,
-    /b\.example +up via \w+\.example/,
-  )
-  writeFileSync(join(folder, 'input'), randomBytes(12 * mebibyte))
-  const check = ['sh', '-c', `test $(stat -c %s input) = ${12 * mebibyte}`]
-  const { job, relay } = await interrupt(folder, b, ['--in', 'input', '--', ...check])
-  assert.equal((await ended(a, job)).state, 'done')
-  assert.ok((await relayBetween(a, b)) !== relay.name)
-  assert.ok((await counterOf(b, 'staging_failed')) > 0)
-})
+t(
+  'an input transfer resumes through a second relay when the first relay goes down',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    assert.match(
+      (await gridnode('peers', '--dir', a.directory)).out,
+      /b\.example +up via \w+\.example/,
+    )
+    writeFileSync(join(folder, 'input'), randomBytes(12 * mebibyte))
+    const check = ['sh', '-c', `test $(stat -c %s input) = ${12 * mebibyte}`]
+    const { job, relay } = await interrupt(folder, b, ['--in', 'input', '--', ...check])
+    assert.equal((await ended(a, job)).state, 'done')
+    assert.ok((await relayBetween(a, b)) !== relay.name)
+    assert.ok((await counterOf(b, 'staging_failed')) > 0)
+  },
+)
 
-t('without a second relay, the result transfer continues when the relay returns', async (ctx) => {
+t('a result transfer resumes when the only relay comes back up', async (ctx) => {
   const folder = ctx.tmp()
   const { job, relay } = await interrupt(folder, a, largeResultJob(16))
   await eventually(async () => (await counterOf(a, 'result_failed')) > 0)

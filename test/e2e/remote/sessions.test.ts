@@ -78,7 +78,7 @@ async function asAnotherUser(ctx: Context, code: string): Promise<string> {
 }
 
 t(
-  '[PORT-3] forward waits for the task, reconnects after restarts and moves, and exits with the task',
+  '[PORT-3] forward waits for the task to start, survives daemon restarts and task moves, and exits with it',
   async (ctx) => {
     const port = await freePort()
     const job = await submit(serverScript, ['--sites', 'plain,sandboxed', '--hold'], port)
@@ -124,7 +124,7 @@ t(
 )
 
 t(
-  "[PORT-2] forward refuses a port that another account listens on, and another account's clients",
+  '[PORT-2] forward refuses a target port or a local client that belongs to another Unix account',
   async (ctx) => {
     const [own, foreign, closed] = [await freePort(), await freePort(), await freePort()]
     await asAnotherUser(ctx, `s = socket.create_server(("127.0.0.1", ${foreign})); print("up")`)

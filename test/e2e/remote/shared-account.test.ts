@@ -98,7 +98,7 @@ t.before(async (ctx) => {
   await Promise.all(hosts.flatMap((host) => [start('ada', host), start('bob', host)]))
 })
 
-t('this suite covers every command that enters a task', () => {
+t('the tests in this suite cover every command that accesses a running task', () => {
   const directory = join(import.meta.dirname, '../../../cli/commands')
   const entering = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter(
     (file) =>

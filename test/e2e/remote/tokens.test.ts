@@ -114,7 +114,7 @@ t(
 )
 
 t(
-  "[TOKEN-3] a token's job belongs to its user; revoking the token closes its sessions, not the job",
+  "[TOKEN-3] a token's job belongs to its user, and revoking the token ends exec sessions but not the job",
   async (ctx) => {
     const portal = await addToken('portal', '--may', 'submit', '--budget', '400')
     const job = await startJob(portal)
@@ -167,7 +167,7 @@ t('[TOKEN-6] a renewed token has a new secret and the same jobs', async () => {
 })
 
 t(
-  "[LOGIN-1] [LOGIN-4] a user's local key and laptop key can enter each other's tasks, even after logout",
+  "[LOGIN-1] [LOGIN-4] a user can exec in tasks submitted with any of the user's keys, even after logout",
   async (ctx) => {
     const laptop = machine('laptop')
     const elsewhere = encodeLoginKey(keyPairFromSeed(new Uint8Array(32).fill(1)), {
@@ -197,7 +197,7 @@ t(
 )
 
 t(
-  "[LOGIN-4] a user enters an administrator-issued token's remote task only after the token is used over HTTP",
+  '[LOGIN-4] exec in a remote task of an administrator-issued token fails until the token is used over HTTP',
   async () => {
     const issued = await addToken('issued', '--user', 'ada', '--may', 'all', '--budget', '1000')
     const enter = (env: Env, job: string) => gridnode(env, 'exec', job, '--', 'true')
@@ -222,7 +222,7 @@ t(
 )
 
 t(
-  'the administrator approves a login for a user without an account, and removing the user revokes it',
+  'an administrator approves a login for a user without an account, and users remove revokes the login',
   async (ctx) => {
     const laptop = machine('bob')
     const approve = (word: string) => output(head, 'people', 'bind', 'bob', word)

@@ -106,23 +106,26 @@ while :; do sleep 1 & wait; done
   assert.equal(readdirSync(join(folder, 'results', '0')).toSorted(), ['result', 'stderr', 'stdout'])
 })
 
-t('[RUN-15] a checkpoint that is too large is reported', async () => {
-  const script =
-    `[ $GRIDNODE_SITE = b.example ] || exec ls; truncate -s 1G big; ` +
-    `echo $GRIDNODE_JOB_ID >${folder}/large; exec sleep 600`
-  const options = ['--checkpoint', 'big', '--rank', 'cores_total', '--mem', '64M', '-t', '10m']
-  const waiting = gridnodeAs(
-    a,
-    ['submit', '--wait', '--no-share', ...options, '--budget', '9000', '--', 'sh', '-c', script],
-    { user: 'ada', folder },
-  )
-  const job = await written('large')
-  await command(b, 'guests', 'cancel', job, '--reason', 'new disks')
-  const { code, out, err } = await waiting
-  assert.equal([code, out.includes('big')], [0, false])
-  assert.match(
-    err.replaceAll(/\s+/g, ' '),
-    /no checkpoint arrived from b.example \(results of 1 GiB exceed .* starts from the beginning/,
-  )
-  await verifyLedgers(federation)
-})
+t(
+  '[RUN-15] an oversized checkpoint is not transferred, and the task restarts from scratch with a message',
+  async () => {
+    const script =
+      `[ $GRIDNODE_SITE = b.example ] || exec ls; truncate -s 1G big; ` +
+      `echo $GRIDNODE_JOB_ID >${folder}/large; exec sleep 600`
+    const options = ['--checkpoint', 'big', '--rank', 'cores_total', '--mem', '64M', '-t', '10m']
+    const waiting = gridnodeAs(
+      a,
+      ['submit', '--wait', '--no-share', ...options, '--budget', '9000', '--', 'sh', '-c', script],
+      { user: 'ada', folder },
+    )
+    const job = await written('large')
+    await command(b, 'guests', 'cancel', job, '--reason', 'new disks')
+    const { code, out, err } = await waiting
+    assert.equal([code, out.includes('big')], [0, false])
+    assert.match(
+      err.replaceAll(/\s+/g, ' '),
+      /no checkpoint arrived from b.example \(results of 1 GiB exceed .* starts from the beginning/,
+    )
+    await verifyLedgers(federation)
+  },
+)

@@ -102,7 +102,7 @@ function assertOnTime({ taskRows }: JobDetail, { rental }: Rented): void {
 }
 
 t(
-  '[RENT-3] [RENT-12] a job runs before a rental only if it ends in time; cancelling the rental is free',
+  '[RENT-3] [RENT-12] only jobs that end before a rental starts are backfilled; early cancellation is free',
   async () => {
     const options = [...wholeSite, ...later(wholeMinuteIn(30))]
     const { job } = await rent(home, options, ada)
@@ -147,7 +147,7 @@ t(
 )
 
 t(
-  '[RENT-5] [RENT-9] a two-site rental gets the first common start; if one cancels, the other is freed',
+  '[RENT-5] [RENT-9] a two-site rental gets the earliest common start; if a site cancels, both are freed',
   async () => {
     const first = wholeMinuteIn(60)
     const at = (minutes: number): number => first + minutes * minuteMs

@@ -345,25 +345,28 @@ t('each route allows exactly the callers that the access matrix lists for it', a
   )
 })
 
-t('console.others = "all" opens the contents of jobs to all users of the socket', async (ctx) => {
-  const rows = await measure(ctx, 'all')
-  assert.equal(
-    rows.filter((row) => !matrix.includes(row)),
-    [
-      'sweoA -u-a -  GET /v1/jobs/:id/log',
-      'sweoA ---- -  GET /v1/jobs/:id/results',
-      'sweoA -u-a -  GET /v1/jobs/:id/results/file',
-      'sweoA -u-a -  GET /v1/jobs/:id/results/all',
-      'sweoA ---- -  POST /v1/jobs/:id/results/files',
-      'sweoA ---- -  GET /v1/jobs/:id/tree',
-      'sweoA ---- -  GET /v1/jobs/:id/tree/file',
-      'sweoA ---a -  GET /v1/view/queue',
-      'sweoA -u-a -  GET /v1/view/jobs/:id/results',
-      'sweoA -u-a -  GET /v1/view/jobs/:id/log',
-      'sweoA ---- -  GET /v1/jobs/:id/log/lines',
-    ],
-  )
-})
+t(
+  "with console.others set to all, every user of the local socket can read other users' logs and results",
+  async (ctx) => {
+    const rows = await measure(ctx, 'all')
+    assert.equal(
+      rows.filter((row) => !matrix.includes(row)),
+      [
+        'sweoA -u-a -  GET /v1/jobs/:id/log',
+        'sweoA ---- -  GET /v1/jobs/:id/results',
+        'sweoA -u-a -  GET /v1/jobs/:id/results/file',
+        'sweoA -u-a -  GET /v1/jobs/:id/results/all',
+        'sweoA ---- -  POST /v1/jobs/:id/results/files',
+        'sweoA ---- -  GET /v1/jobs/:id/tree',
+        'sweoA ---- -  GET /v1/jobs/:id/tree/file',
+        'sweoA ---a -  GET /v1/view/queue',
+        'sweoA -u-a -  GET /v1/view/jobs/:id/results',
+        'sweoA -u-a -  GET /v1/view/jobs/:id/log',
+        'sweoA ---- -  GET /v1/jobs/:id/log/lines',
+      ],
+    )
+  },
+)
 
 t('console.others = "none" hides jobs from all but their owner and operators', async (ctx) => {
   const rows = await measure(ctx, 'none')

@@ -139,7 +139,7 @@ t('reject invalid input with a message that states what was expected', () => {
   }
 })
 
-t('record each change by the administrator as the equivalent command', () => {
+t('each administrative change is logged as the equivalent gridnode command', () => {
   const logged = (path: string, body: object, response?: object): string | undefined =>
     endpoints
       .find((one) => one.method === 'POST' && one.path === path)
@@ -159,7 +159,7 @@ t('record each change by the administrator as the equivalent command', () => {
   }
 })
 
-t('exist for every path that the command line uses', () => {
+t('every API path that the command-line client uses has an endpoint', () => {
   const known = new Set(endpoints.map(({ path }) => path.replace(/:\w+/, '*')))
   const named = filesBelow('cli', '.ts').flatMap((file) =>
     [...readFile(file).matchAll(/['`](?:[A-Z]+ )?(\/v1\/[^'`]*)['`]/g)].map(

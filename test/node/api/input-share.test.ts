@@ -10,9 +10,9 @@ import { cancel, newUser, prepare, submit, type User } from '../../e2e/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
-const t = suite('share of the spool for inputs')
+const t = suite('per-user share of the input spool')
 
-t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx) => {
+t("[SHARE-3] one user's pending jobs cannot fill the spool with their inputs", async (ctx) => {
   const federation = await openFederation(ctx, {
     sites: [{ name: 'a.example', cores: 1 }],
     set: { 'staging.spool_max': '"10MiB"' },
@@ -51,7 +51,7 @@ t("[SHARE-3] one user's pending inputs leave space for other users", async (ctx)
 })
 
 t(
-  "[SHARE-3] inputs that replace a job's inputs count toward the user's share of the spool",
+  "[SHARE-3] replacing a job's inputs with alter is refused if it exceeds the user's spool share",
   async (ctx) => {
     const federation = await openFederation(ctx, {
       sites: [{ name: 'a.example', cores: 1 }],

@@ -38,7 +38,7 @@ t('amounts are rounded once, to the minor unit of the currency', () => {
   }
 })
 
-t('the first matching rule selects the scheduler account', () => {
+t('a job is charged to the scheduler account of the first matching scheduler_accounts rule', () => {
   const { schedulerAccounts: rules } = billing({
     scheduler_accounts: ['b.example * * = none', '* * * = p_{project}', '* * * = {home}'],
   })

@@ -11,7 +11,7 @@ import { selfOf } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { identityOf } from '../../sim/site/identity.ts'
 
-const t = suite('quotes in the daemon')
+const t = suite('price quotes in the daemon')
 
 const plan = {
   shares: [],
@@ -111,7 +111,7 @@ t('rejects an invalid job without contacting any site', async () => {
 })
 
 t(
-  '[RENT-5] a rental search counts as one quote, and --take reuses the plans that were shown',
+  '[RENT-5] a rental search uses one quote of the rate limit, and --take reuses the offers last shown',
   async () => {
     const now = Date.now()
     const node = quotes(now + 4 * 3_600_000)

@@ -53,7 +53,7 @@ async function search(from: number, until: number, roundAt: (minute: number) => 
 }
 
 t(
-  '[RENT-5] each round tries the earliest next start that a site offers, and drops dominated plans',
+  '[RENT-5] each round tries the next start that any site offers; only earlier or cheaper plans are listed',
   async () => {
     const script: Record<number, Round> = {
       10: { plans: { 'b+c': 320 }, sites: [bid('b', 120), bid('c', 30)] },

@@ -147,21 +147,24 @@ async function requireAborted(streams: ReadonlyMap<string, IncomingMessage>): Pr
   assert.equal(open.map(([route]) => route).join(', '), '')
 }
 
-t('[GATE-7] revocation aborts the streams of every route, for every caller', async (ctx) => {
-  const bystander = await openStreams(ctx, (await newUser()).via, ['GET /v1/jobs/abcd/log'])
-  const covered = new Set<Client['via']>()
-  await forEachRevocation(kinds, async ({ via }, revoke) => {
-    // Routes and revocations are independent, so one revocation of each caller gets all routes.
-    const isFirst = covered.add(via).size % (ofAnyKey.length + 1) === 1
-    const streams = await openStreams(ctx, via, isFirst ? routes : ['GET /v1/info'])
-    await revoke()
-    await requireAborted(streams)
-  })
-  assert.equal(
-    [...bystander.values()].map(({ socket }) => socket.destroyed),
-    [false],
-  )
-})
+t(
+  "[GATE-7] revocation aborts the caller's open streams, for every API route and kind of caller",
+  async (ctx) => {
+    const bystander = await openStreams(ctx, (await newUser()).via, ['GET /v1/jobs/abcd/log'])
+    const covered = new Set<Client['via']>()
+    await forEachRevocation(kinds, async ({ via }, revoke) => {
+      // Routes and revocations are independent, so one revocation of each caller gets all routes.
+      const isFirst = covered.add(via).size % (ofAnyKey.length + 1) === 1
+      const streams = await openStreams(ctx, via, isFirst ? routes : ['GET /v1/info'])
+      await revoke()
+      await requireAborted(streams)
+    })
+    assert.equal(
+      [...bystander.values()].map(({ socket }) => socket.destroyed),
+      [false],
+    )
+  },
+)
 
 t(
   "[NAME-6] revocation aborts a browser's downloads, and permanently voids its download URLs and session",
@@ -198,7 +201,7 @@ t('[NAME-6] a link from gridnode open is revoked with the key that requested it'
 })
 
 t(
-  '[NAME-6] a login link from an administrator is voided if its user is removed or its issuer revoked',
+  "[NAME-6] a login link is voided if its user is removed or the issuing administrator's key is revoked",
   async () => {
     const issue = async (via: Via, user: string): Promise<string> =>
       (await call<NewLink>(via, 'POST /v1/links', { user, role: 'user' })).link.split('=')[1]!
@@ -224,7 +227,7 @@ t(
 )
 
 t(
-  "[PEER-2] an invitation is voided if its issuer's key is revoked, but not by a logout",
+  "[PEER-2] an invitation for a new site is voided by revoking its issuer's key, but not by a logout",
   async () => {
     const invite = async (via: Via): Promise<string> =>
       (await call<InviteResponse>(via, 'POST /v1/invites', { valid_seconds: 600 })).id
@@ -244,7 +247,7 @@ t(
   },
 )
 
-t("[GATE-7] revocation closes a session's WebSocket", async (ctx) => {
+t('[GATE-7] revocation closes the WebSocket of an interactive session in a job', async (ctx) => {
   const others = kinds.filter((kind) => !browsers.includes(kind))
   await forEachRevocation(others, async ({ via }, revoke) => {
     const path = '/v1/jobs/abcd/session'
@@ -347,27 +350,30 @@ t(
   },
 )
 
-t('[LOGIN-5] a login cannot create a key that outlives it', async () => {
-  const owner = await newUser()
-  const login = site.signing(await site.login(owner), 'gateway')
-  const { untilEpochMs } = await site.keys<KeyInfo>(login, { kind: 'self' })
-  await eventually(() => Date.now() > untilEpochMs! - 30 * 86_400_000)
-  const add = (by: Client, added: Client) =>
-    site.keys<KeyInfo>(by, { kind: 'add_login', login_key: site.loginKey(added) })
-  await assert.rejects(add(login, login), /cannot renew itself/)
-  const second = site.signing(await site.login(login), 'gateway')
-  assert.equal((await add(second, login)).untilEpochMs, untilEpochMs)
-  const ssh = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`
-  await assert.rejects(site.ask(login, { keys: { add: ssh } }), /does not expire/)
-  assert.ok((await add(owner, login)).untilEpochMs! > untilEpochMs!)
-  assert.equal((await site.keys<KeyInfo>(second, { kind: 'self' })).untilEpochMs, untilEpochMs)
+t(
+  '[LOGIN-5] a key added with a temporary login key expires no later than that login key',
+  async () => {
+    const owner = await newUser()
+    const login = site.signing(await site.login(owner), 'gateway')
+    const { untilEpochMs } = await site.keys<KeyInfo>(login, { kind: 'self' })
+    await eventually(() => Date.now() > untilEpochMs! - 30 * 86_400_000)
+    const add = (by: Client, added: Client) =>
+      site.keys<KeyInfo>(by, { kind: 'add_login', login_key: site.loginKey(added) })
+    await assert.rejects(add(login, login), /cannot renew itself/)
+    const second = site.signing(await site.login(login), 'gateway')
+    assert.equal((await add(second, login)).untilEpochMs, untilEpochMs)
+    const ssh = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`
+    await assert.rejects(site.ask(login, { keys: { add: ssh } }), /does not expire/)
+    assert.ok((await add(owner, login)).untilEpochMs! > untilEpochMs!)
+    assert.equal((await site.keys<KeyInfo>(second, { kind: 'self' })).untilEpochMs, untilEpochMs)
 
-  const admin = site.signing(await site.login(asAdmin(owner), { admin: 1 }), 'gateway')
-  const page = await browser(admin, { admin: 1 })
-  const { keys } = await call<AccountResponse>(page.via, 'GET /v1/view/account')
-  const expiryOf = ({ key }: Client) => keys.find((one) => one.key === key)!.untilEpochMs
-  assert.equal(expiryOf(page), expiryOf(admin))
-})
+    const admin = site.signing(await site.login(asAdmin(owner), { admin: 1 }), 'gateway')
+    const page = await browser(admin, { admin: 1 })
+    const { keys } = await call<AccountResponse>(page.via, 'GET /v1/view/account')
+    const expiryOf = ({ key }: Client) => keys.find((one) => one.key === key)!.untilEpochMs
+    assert.equal(expiryOf(page), expiryOf(admin))
+  },
+)
 
 t("[TOKEN-5] a browser's key cannot add keys or tokens through the local socket", async () => {
   const key = site.signing(await browser(await newUser()), 'socket')
@@ -377,7 +383,7 @@ t("[TOKEN-5] a browser's key cannot add keys or tokens through the local socket"
 })
 
 t(
-  '[NAME-6] a key from single sign-on is rejected everywhere once the config denies its role',
+  '[NAME-6] a single sign-on key is rejected once the config excludes its user or withdraws its role',
   async () => {
     const rules = { 'sign_on.method': '"proxy"', 'sign_on.require_account': 'false' }
     await site.reload({ ...rules, 'sign_on.users': '["*"]', 'sign_on.admins': '["sso-cat"]' })
@@ -417,7 +423,7 @@ t('[NAME-5] a submission in progress is rejected if its key is revoked meanwhile
 })
 
 t(
-  '[DATA-9] alter rejects inputs that contain inherited.json, which authorizes access to remote data',
+  '[DATA-9] alter rejects new inputs that contain inherited.json, a file that grants remote data access',
   async () => {
     const owner = await newUser()
     const job = await site.submit(owner, { inherits: 1 })

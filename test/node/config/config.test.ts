@@ -143,7 +143,7 @@ t('every key documents its meaning, its valid values and its default', () => {
   assert.equal(told('network', 'listen')?.[1], 'required')
 })
 
-t('parses every unit', () => {
+t('parses values with units, such as credits, durations and sizes', () => {
   const config = read(`${smallest}
 [scheduler]
 kind = "slurm"
@@ -390,7 +390,7 @@ t('rejects values that contradict each other', () => {
 })
 
 t(
-  "only a project's authority sets its allowance, which must be enforced if other sites' users share it",
+  'only the site that owns a project sets its allowance; a multi-site project cannot be warn-only',
   () => {
     const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
     const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`

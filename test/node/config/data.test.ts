@@ -11,9 +11,11 @@ const head = '[site]\nname = "a.example"\n[network]\nlisten = ["/ip4/127.0.0.1/t
 const read = (text: string): Config =>
   parseConfig(head + text, 'gridnode.toml', { cores: 1, memoryBytes: 2 ** 30 })
 
-t('allows no server by default, normalizes server URLs, and can reload every key', () => {
-  assert.equal(read('').data.from, [])
-  const text = `[data]
+t(
+  'allows no data server by default, normalizes server URLs, and needs no restart for a change',
+  () => {
+    assert.equal(read('').data.from, [])
+    const text = `[data]
 from = ["public", "HTTP://Store.example:80/"]
 never = ["192.0.2.0/24", "2001:db8::/32"]
 proxy = "http://ada:hunter2@proxy.example:3128"
@@ -22,14 +24,15 @@ images = "none"
 [dataset.genomes]
 path = "/db/genomes"
 `
-  assert.equal(settingsOf(read(text)).data, {
-    from: ['public', 'http://store.example'],
-    datasets: [{ name: 'genomes', version: '', homes: [] }],
-  })
-  assert.equal(configChanges(head, head + text).restart, [])
-})
+    assert.equal(settingsOf(read(text)).data, {
+      from: ['public', 'http://store.example'],
+      datasets: [{ name: 'genomes', version: '', homes: [] }],
+    })
+    assert.equal(configChanges(head, head + text).restart, [])
+  },
+)
 
-t('rejects invalid values without repeating a password', () => {
+t("rejects invalid values, and never quotes a URL's password in the error", () => {
   const origins = Array.from({ length: 17 }, (_, at) => `https://s${at}.example`)
   const long = Array.from(
     { length: 32 },

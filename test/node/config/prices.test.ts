@@ -29,7 +29,7 @@ function fault(text: string, zone?: string): string {
   return assert.fail('it was taken')
 }
 
-t('rows keep their order, and inherit unset values from [tariff]', () => {
+t('price rows keep their order from the file, and inherit unset values from [tariff]', () => {
   const { prices, tariff } = read(`
 [queues]
 utc_offset = "+01:00"
@@ -78,7 +78,7 @@ load_factor_max = 1
   assert.equal(read('').prices, { offset_minutes: 0, rows: [] })
 })
 
-t('[guests] restricts guest jobs by hours and cores, and without it they are unrestricted', () => {
+t("[guests] sets the hours and cores available to other sites' jobs, and is optional", () => {
   assert.equal(read('').guests, undefined)
   assert.equal(read('[guests]\nhours = ["sun 22:00-06:00"]\ncores = 64\n').guests, {
     hours: [{ from: 6 * 1_440 + 1_320, until: 7 * 1_440 + 360 }],
@@ -88,7 +88,7 @@ t('[guests] restricts guest jobs by hours and cores, and without it they are unr
   assert.match(fault('[guests]\nhours = ["nights"]\n'), /^guests\.hours: expected days and hours/)
 })
 
-t('rentals have their own limits and price rows, and require a way to reserve cores', () => {
+t('[rentals] limits are parsed, and rejected if the scheduler cannot reserve cores', () => {
   assert.equal(read('').rentals, undefined)
   const { rentals, prices } = read(
     '[rentals]\ncores = 64\nbooked_max = 500\n[price.all]\n[price.rent]\nfor = "rentals"\n',

@@ -7,7 +7,7 @@ import { encodeEvidence } from '../../../protocol/rules/ledger/evidence.ts'
 import { assert, suite } from '../../harness.ts'
 import { ledgerExamples } from '../../ledger-examples.ts'
 
-const t = suite('auditors in the console')
+const t = suite('auditor pages of the console')
 
 const [credit, other] = ledgerExamples().filter(({ kind }) => kind.startsWith('credit'))
 const first = credit!.note
@@ -26,15 +26,18 @@ t('shows the signed statements in evidence of misbehavior verbatim', () => {
   })
 })
 
-t('compares two ledger statements field by field, but not two checkpoints', () => {
-  const limit = /"limit":"(\d+)"/.exec(first)![1]
-  assert.equal(differences(first, second), [{ field: 'limit', first: limit, second: '7' }])
-  assert.equal(differences(first, first), [])
-  const head = 'a/gridnode/0/e1\n7\nroot\n'
-  assert.equal(differences(head, head.replace('7', '8')), [])
-})
+t(
+  'evidence lists the fields in which two ledger statements differ, but none for two checkpoints',
+  () => {
+    const limit = /"limit":"(\d+)"/.exec(first)![1]
+    assert.equal(differences(first, second), [{ field: 'limit', first: limit, second: '7' }])
+    assert.equal(differences(first, first), [])
+    const head = 'a/gridnode/0/e1\n7\nroot\n'
+    assert.equal(differences(head, head.replace('7', '8')), [])
+  },
+)
 
-t('refers to the command line for ledgers that are too large for a browser', () => {
+t('recommends gridnode verify if the ledgers are too large to verify in a browser', () => {
   checkMemory(4_000_000)
   assert.throws(() => checkMemory(4_000_001), /gridnode verify/)
 })

@@ -264,7 +264,7 @@ t('a form exported as a shell command passes its arguments to gridnode intact', 
   )
 })
 
-t('template parameters become ordinary variables and options', () => {
+t("values entered for #GRID-ASK prompts become the job's environment variables and options", () => {
   const [cores, model] = promptsOf('#!/bin/sh\n#GRID-ASK cores "?"\n#GRID-ASK MODEL "?"\n')
   const said = withPromptValue(
     withPromptValue({ env: 'A=1\nMODEL=x' }, cores!, '4'),
@@ -280,10 +280,13 @@ t('template parameters become ordinary variables and options', () => {
   assert.equal([asks?.length, Object.keys(wrong)], [1, ['cores']])
 })
 
-t('options that need the command line are reported', () => {
-  const shared = read('#!/bin/sh\n#GRID --share /data/ref\n./a')
-  assert.equal(shared.job, undefined)
-  assert.match(shared.faults[0]!.words, '--share needs your files')
-  const limited = read('#!/bin/sh\n#SBATCH --propagate=STACK\n./a')
-  assert.match(limited.notes[0]!.words, '--propagate is ignored')
-})
+t(
+  'options that work only on the command line, such as --share, cause an error or a warning',
+  () => {
+    const shared = read('#!/bin/sh\n#GRID --share /data/ref\n./a')
+    assert.equal(shared.job, undefined)
+    assert.match(shared.faults[0]!.words, '--share needs your files')
+    const limited = read('#!/bin/sh\n#SBATCH --propagate=STACK\n./a')
+    assert.match(limited.notes[0]!.words, '--propagate is ignored')
+  },
+)

@@ -67,16 +67,19 @@ t("each site's row shows its connection state, free cores, price, debt and trade
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })
 
-t("credit in use is the debt plus the reserved credit, minus the other site's debt", () => {
-  assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }), {
-    who: 'they',
-    percent: 50,
-    used: 25_000_000n,
-    limit: 50_000_000n,
-  })
-  assert.equal(limitUse({ ...pair, balance: '20000000', heldByThem: '5000000' })!.who, 'they')
-  assert.equal(limitUse({ ...pair, weOweLimit: '0', theyOweLimit: '0' }), undefined)
-})
+t(
+  "used credit is a site's net debt plus its reserved credit, shown as a percentage of its limit",
+  () => {
+    assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }), {
+      who: 'they',
+      percent: 50,
+      used: 25_000_000n,
+      limit: 50_000_000n,
+    })
+    assert.equal(limitUse({ ...pair, balance: '20000000', heldByThem: '5000000' })!.who, 'they')
+    assert.equal(limitUse({ ...pair, weOweLimit: '0', theyOweLimit: '0' }), undefined)
+  },
+)
 
 const site = (at: number, more: Partial<MapSite> = {}): MapSite => ({
   site: `site-${String(at).padStart(2, '0')}`,
@@ -86,27 +89,30 @@ const site = (at: number, more: Partial<MapSite> = {}): MapSite => ({
   ...more,
 })
 
-t('the diagram shows the 24 largest sites in name order, and counts the others', () => {
-  const sites = Array.from({ length: 55 }, (_, at) => site(at))
-  for (const isNarrow of [false, true]) {
-    const { width, height, places, others } = federationMap('a', sites, isNarrow)
-    assert.equal(
-      places.map(({ row }) => row.site),
-      sites.slice(31).map((one) => one.site),
-    )
-    assert.equal(others?.count, 31)
-    const spots = [...places, others!].map(({ x, y }) => `${x} ${y}`)
-    assert.equal(new Set(spots).size, 25, 'each site has a distinct position')
-    assert.ok(
-      [...places, others!].every(({ x, y }) => x > 0 && x < width && y >= 22 && y <= height - 22),
-      'nothing is clipped',
-    )
-  }
-  assert.equal(federationMap('a', sites.slice(0, 24), false).others, undefined)
-})
+t(
+  'the diagram shows the 24 largest sites in name order, and the remaining sites only as a count',
+  () => {
+    const sites = Array.from({ length: 55 }, (_, at) => site(at))
+    for (const isNarrow of [false, true]) {
+      const { width, height, places, others } = federationMap('a', sites, isNarrow)
+      assert.equal(
+        places.map(({ row }) => row.site),
+        sites.slice(31).map((one) => one.site),
+      )
+      assert.equal(others?.count, 31)
+      const spots = [...places, others!].map(({ x, y }) => `${x} ${y}`)
+      assert.equal(new Set(spots).size, 25, 'each site has a distinct position')
+      assert.ok(
+        [...places, others!].every(({ x, y }) => x > 0 && x < width && y >= 22 && y <= height - 22),
+        'nothing is clipped',
+      )
+    }
+    assert.equal(federationMap('a', sites.slice(0, 24), false).others, undefined)
+  },
+)
 
 t(
-  "in the diagram, a line's width reflects the traded amount, and its arrow points to the creditor",
+  'in the diagram, a line is wider the more two sites traded, and its arrow points to the creditor',
   () => {
     const rows = [site(1, { balance: -1n }), site(0), site(10, { balance: 1n })]
     const [none, ...paid] = federationMap('a', rows, true).places

@@ -8,7 +8,7 @@ const t = suite('job filter syntax')
 
 const asked = (text: string): object => parseFilter(text).params
 
-t('field:value terms become parameters, and other terms match part of the name', () => {
+t('field:value terms become query parameters, and other terms match part of the job name', () => {
   assert.equal(asked('state:failed site:birch -name:test*'), {
     state: 'failed',
     site: 'birch',

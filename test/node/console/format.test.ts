@@ -23,7 +23,7 @@ t('task counts get thousands separators, and times are shown in local time', () 
 })
 
 t(
-  'a message names a console page instead of a command, and a leading site name stays lower case',
+  'a command hint in a message is replaced by its console page; a leading site name is not capitalized',
   () => {
     assert.equal(
       [

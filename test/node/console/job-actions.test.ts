@@ -132,7 +132,7 @@ t('the console supports the same changes and signals as the command line', async
   })
 })
 
-t('each page shows the equivalent command', () => {
+t('builds the gridnode command that is equivalent to what a page shows', () => {
   const list = (kind: string, words: string, user = 'ada'): string | undefined =>
     listCommand({ kind, asked: parseFilter(words).params, user })
   assert.equal(

@@ -46,7 +46,7 @@ t('a job is shown as running only while a task runs', () => {
   assert.equal(reasonText(jobWith({ done: 9 }, { state: 'done', note: '9 of 9 tasks done' })), '')
 })
 
-t('if all failed tasks have the same cause, the first resubmit button corrects that cause', () => {
+t('if all failed tasks ran out of memory, the first resubmit button offers more memory', () => {
   const offersFor = (...taskRows: TaskRow[]) =>
     resubmitOffers(jobWith({ failed: taskRows.length }, { taskRows })).map((offer) => {
       const { tasks, memory, walltime } = offer.query(taskRows)

@@ -87,68 +87,74 @@ const pair = {
   claimedByUs: '0',
 }
 
-t('the debtor is the payer of a settlement, and a debt can be forgiven', () => {
-  assert.equal(accountActions(pair).map(asks), [
-    { verb: 'settle', site: 'birch', payer: 'us', amount: '88600000', reference: 'words' },
-    { verb: 'credit', site: 'birch', limit: '5000000' },
-  ])
-  const [settle, , forgive] = accountActions({ ...pair, balance: '1500000' }).map(asks)
-  assert.equal(
-    [settle, forgive],
-    [
-      { verb: 'settle', site: 'birch', payer: 'them', amount: '1500000', reference: 'words' },
-      { verb: 'forgive_balance', site: 'birch', amount: '1500000', reference: 'words' },
-    ],
-  )
-  const { fields } = accountActions(pair)[0]!
-  assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).error!, /such as 100 or 0.5/)
-  assert.match(
-    readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).error!,
-    /unique payment reference/,
-  )
-})
+t(
+  'the settlement form names the debtor as payer, and only the creditor is offered debt forgiveness',
+  () => {
+    assert.equal(accountActions(pair).map(asks), [
+      { verb: 'settle', site: 'birch', payer: 'us', amount: '88600000', reference: 'words' },
+      { verb: 'credit', site: 'birch', limit: '5000000' },
+    ])
+    const [settle, , forgive] = accountActions({ ...pair, balance: '1500000' }).map(asks)
+    assert.equal(
+      [settle, forgive],
+      [
+        { verb: 'settle', site: 'birch', payer: 'them', amount: '1500000', reference: 'words' },
+        { verb: 'forgive_balance', site: 'birch', amount: '1500000', reference: 'words' },
+      ],
+    )
+    const { fields } = accountActions(pair)[0]!
+    assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).error!, /such as 100 or 0.5/)
+    assert.match(
+      readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).error!,
+      /unique payment reference/,
+    )
+  },
+)
 
-t("shows the items that await this site's action, and the used share of a credit limit", () => {
-  // Credit holds count against the debtor's credit limit.
-  assert.equal(
-    [pair, { ...pair, heldByUs: '0', heldByThem: '2000000' }].map((one) =>
-      [usedOfOurs(one), usedOfTheirs(one)].map(limitText),
-    ),
-    [
-      ['88 % of 100.00 cr', '0 % of 5.00 cr'],
-      ['90 % of 100.00 cr', '0 % of 5.00 cr'],
-    ],
-  )
-  assert.equal(limitText(usedOfTheirs({ ...pair, balance: '1000000' })), '60 % of 5.00 cr')
-  assert.equal(limitText({ used: 1n, limit: 1_000_000n }), '<1 % of 1.00 cr')
-  assert.equal(limitText({ used: 1n, limit: 0n }), 'none')
-  const payment: OpenRow = {
-    ...claim,
-    kind: 'payment',
-    role: 'addressee',
-    amount: '500000',
-    detail: 'alder paid: bank 17',
-    payment: { debtor: 'alder', reference: 'bank 17' },
-    todo: [`settle --agree ${id}`],
-  }
-  const theirs: OpenRow = { ...claim, role: 'host', todo: [`resolve ${id} --offer AMOUNT`] }
-  const silent: OpenRow = { ...theirs, todo: [`resolve ${id} --clause`] }
-  assert.equal([claim, payment, theirs, silent].map(waitsForUs), [true, true, false, true])
-  assert.equal([claim, payment, silent].map(pendingItemText), [
-    'birch claims 0.40 cr',
-    'birch reports that alder paid 0.50 cr (reference: bank 17)',
-    'birch has not responded to a claim of 0.40 cr',
-  ])
-  const said = (side: string, at: number, to: string): LedgerEntryRow => ({
-    index: 1,
-    sid: '',
-    kind: 'settle',
-    from: 'alder',
-    to,
-    number: 1,
-    body: { side, at },
-  })
-  const day = 86_400_000
-  const settled = [said('offer', 3 * day, 'birch'), said('agree', 2 * day, 'birch')]
-  assert.equal([lastSettled(settled, 'birch'), lastSettled(settled, 'cedar')], ['1970-01-03', ''])
-})
+t(
+  'shows the payment claims and settlements awaiting this site, and the percentage of credit used',
+  () => {
+    // Credit holds count against the debtor's credit limit.
+    assert.equal(
+      [pair, { ...pair, heldByUs: '0', heldByThem: '2000000' }].map((one) =>
+        [usedOfOurs(one), usedOfTheirs(one)].map(limitText),
+      ),
+      [
+        ['88 % of 100.00 cr', '0 % of 5.00 cr'],
+        ['90 % of 100.00 cr', '0 % of 5.00 cr'],
+      ],
+    )
+    assert.equal(limitText(usedOfTheirs({ ...pair, balance: '1000000' })), '60 % of 5.00 cr')
+    assert.equal(limitText({ used: 1n, limit: 1_000_000n }), '<1 % of 1.00 cr')
+    assert.equal(limitText({ used: 1n, limit: 0n }), 'none')
+    const payment: OpenRow = {
+      ...claim,
+      kind: 'payment',
+      role: 'addressee',
+      amount: '500000',
+      detail: 'alder paid: bank 17',
+      payment: { debtor: 'alder', reference: 'bank 17' },
+      todo: [`settle --agree ${id}`],
+    }
+    const theirs: OpenRow = { ...claim, role: 'host', todo: [`resolve ${id} --offer AMOUNT`] }
+    const silent: OpenRow = { ...theirs, todo: [`resolve ${id} --clause`] }
+    assert.equal([claim, payment, theirs, silent].map(waitsForUs), [true, true, false, true])
+    assert.equal([claim, payment, silent].map(pendingItemText), [
+      'birch claims 0.40 cr',
+      'birch reports that alder paid 0.50 cr (reference: bank 17)',
+      'birch has not responded to a claim of 0.40 cr',
+    ])
+    const said = (side: string, at: number, to: string): LedgerEntryRow => ({
+      index: 1,
+      sid: '',
+      kind: 'settle',
+      from: 'alder',
+      to,
+      number: 1,
+      body: { side, at },
+    })
+    const day = 86_400_000
+    const settled = [said('offer', 3 * day, 'birch'), said('agree', 2 * day, 'birch')]
+    assert.equal([lastSettled(settled, 'birch'), lastSettled(settled, 'cedar')], ['1970-01-03', ''])
+  },
+)

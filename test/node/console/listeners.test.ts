@@ -127,7 +127,7 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
 }
 
 t(
-  'the page, login, live log and results work through one nginx for two sites, and through ssh',
+  'login, live log and results work for two sites behind one nginx, and through an ssh tunnel',
   async (ctx) => {
     const account = openAccount(ctx)
     // That account owns the daemons and all their files.

@@ -5,7 +5,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('automatic refresh of console pages')
 
-t('a page immediately refreshes the data that shows a changed job', () => {
+t('when a job changes, views that show that job are refreshed immediately', () => {
   const now = { own: ['3db7aa'], others: ['41bbcc'] }
   const ages = (jobs: typeof now | undefined, ...paths: readonly string[]): readonly number[] =>
     paths.map((path) => ageMaxMs(path, jobs) / 1_000)

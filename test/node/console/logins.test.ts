@@ -101,42 +101,53 @@ function session(change: object = {}) {
 const reasonOf = (answer: { ok: boolean; refusal?: { reason: string } }): string =>
   answer.refusal?.reason ?? 'ok'
 
-t('a browser logs in once with a link, and then with its key [NAME-6]', async () => {
-  const { logins, keys } = open()
-  assert.equal(reasonOf(await logins.open(session())), 'no_login', 'before the link is created')
-  assert.equal(reasonOf(await logins.begin(login(), false)), 'ok')
-  const first = await logins.open(session())
-  assert.ok(first.ok)
-  const key = toHex(browser.publicKey)
-  assert.equal(logins.viewerOf(first.value.session), { ...viewer, key, browser: 'Firefox' })
-  const twice = await logins.open(session())
-  assert.match(twice.ok ? '' : twice.refusal.detail, /this link was already used at .* by Firefox/)
-  const again = session({ code: '' })
-  assert.equal(reasonOf(await logins.open(again)), 'ok')
-  assert.equal(reasonOf(await logins.open(again)), 'no_login', 'a signature is valid only once')
+t(
+  'a login link works only once, and the browser then logs in with its own key [NAME-6]',
+  async () => {
+    const { logins, keys } = open()
+    assert.equal(reasonOf(await logins.open(session())), 'no_login', 'before the link is created')
+    assert.equal(reasonOf(await logins.begin(login(), false)), 'ok')
+    const first = await logins.open(session())
+    assert.ok(first.ok)
+    const key = toHex(browser.publicKey)
+    assert.equal(logins.viewerOf(first.value.session), { ...viewer, key, browser: 'Firefox' })
+    const twice = await logins.open(session())
+    assert.match(
+      twice.ok ? '' : twice.refusal.detail,
+      /this link was already used at .* by Firefox/,
+    )
+    const again = session({ code: '' })
+    assert.equal(reasonOf(await logins.open(again)), 'ok')
+    assert.equal(reasonOf(await logins.open(again)), 'no_login', 'a signature is valid only once')
 
-  keys.set(toHex(browser.publicKey), { user: 'ada', state: 'removed', untilEpochMs: Infinity })
-  assert.equal(
-    logins.viewerOf(first.value.session),
-    undefined,
-    'the session ends when its key is removed',
-  )
-  assert.equal(reasonOf(await logins.open(session({ code: '' }))), 'no_login')
-})
+    keys.set(toHex(browser.publicKey), { user: 'ada', state: 'removed', untilEpochMs: Infinity })
+    assert.equal(
+      logins.viewerOf(first.value.session),
+      undefined,
+      'the session ends when its key is removed',
+    )
+    assert.equal(reasonOf(await logins.open(session({ code: '' }))), 'no_login')
+  },
+)
 
-t('a link expires after five minutes, and a login over HTTP after twelve hours', async () => {
-  let nowMs = clock.now()
-  const { logins } = open(() => nowMs)
-  const later = (minutes: number): { readonly at: number } => ({ at: (nowMs += minutes * 60_000) })
-  assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
-  assert.refused(await logins.open(session(later(5.1))), 'no_login')
-  assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
-  const opened = await logins.open(session(later(4.9)))
-  assert.ok(opened.ok && logins.viewerOf(opened.value.session))
-  assert.ok((await logins.open(session({ ...later(11 * 60), code: '' }))).ok)
-  assert.equal(logins.viewerOf(opened.value.session), undefined, 'a session lasts only minutes')
-  assert.refused(await logins.open(session({ ...later(61), code: '' })), 'no_login')
-})
+t(
+  'a login link expires after five minutes, and a login over plain HTTP after twelve hours',
+  async () => {
+    let nowMs = clock.now()
+    const { logins } = open(() => nowMs)
+    const later = (minutes: number): { readonly at: number } => ({
+      at: (nowMs += minutes * 60_000),
+    })
+    assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
+    assert.refused(await logins.open(session(later(5.1))), 'no_login')
+    assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
+    const opened = await logins.open(session(later(4.9)))
+    assert.ok(opened.ok && logins.viewerOf(opened.value.session))
+    assert.ok((await logins.open(session({ ...later(11 * 60), code: '' }))).ok)
+    assert.equal(logins.viewerOf(opened.value.session), undefined, 'a session lasts only minutes')
+    assert.refused(await logins.open(session({ ...later(61), code: '' })), 'no_login')
+  },
+)
 
 t('[NAME-6] a sign-on code becomes invalid when its user is removed', async () => {
   const { logins, remove } = open()
@@ -243,7 +254,7 @@ t('auditors cannot make changes or see jobs, and each denial has a reason code',
   }
 })
 
-t("rejects a host name other than the site's, and paths outside the console", () => {
+t('rejects requests with an unknown Host header or a path outside the console', () => {
   const ask = (host: string, url = '/'): string | number => {
     const request = {
       method: 'GET',
@@ -275,7 +286,7 @@ t("rejects a host name other than the site's, and paths outside the console", ()
   }
 })
 
-t("the browser's self-test uses the signatures of the test vectors", () => {
+t("the browser's signature self-test uses the same cases as the test vector files", () => {
   const read = (path: string): unknown =>
     JSON.parse(readFileSync(join(import.meta.dirname, '../../vectors', path), 'utf8'))
   const { vectors } = read('base/ed25519.json') as {

@@ -68,7 +68,7 @@ t('the table has one row per hour or day, with the mean of each site', () => {
   )
 })
 
-t('a chart ends with the current offer, and its axis fits the data', () => {
+t("a chart's last point is the site's current offer, and the time axis fits the data", () => {
   const [minute, samples] = [60_000, [point(day, 1_000, '9')]]
   const now = day + 12 * minute
   const offer = { own: false, up: true, coresFree: 4, coresTotal: 4, askedCoreHour: '5' }
@@ -107,15 +107,18 @@ t('the CSV file has a row for each sample, with the auctions that this site won 
   ])
 })
 
-t('auctions won are shown out of ten, and periods without a decided auction are omitted', () => {
-  assert.equal(
-    wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0), ownPoint(30, 2, 0)], 10),
-    [
-      { epochMs: 5, value: 2.5 },
-      { epochMs: 35, value: 10 },
-    ],
-  )
-})
+t(
+  'the auction win rate is shown as wins per ten auctions, omitting periods with no decided auction',
+  () => {
+    assert.equal(
+      wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0), ownPoint(30, 2, 0)], 10),
+      [
+        { epochMs: 5, value: 2.5 },
+        { epochMs: 35, value: 10 },
+      ],
+    )
+  },
+)
 
 t('line labels do not overlap, and stay inside the chart', () => {
   const bounds = { least: 10, most: 160 }

@@ -19,7 +19,7 @@ import { endNotification } from '../../../node/console/page/jobs/task-text.ts'
 import type { JobDetail, JobSummary, WhyRow } from '../../../protocol/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
-const t = suite('a job in the console')
+const t = suite('job output and summaries in the console')
 
 const textOf = ({ blocks }: LogText): string => blocks.map(({ text }) => text).join('')
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -123,74 +123,77 @@ t("the notification at a job's end summarizes its outcome in one line", () => {
   })
 })
 
-t('explains why the best site was awarded its tasks, and which sites got the rest', () => {
-  const bid = (site: string, rank: number, rest: Partial<WhyRow>): WhyRow => ({
-    site,
-    verdict: 'bid',
-    rank,
-    slots: 7,
-    completionInSeconds: 300,
-    ...rest,
-  })
-  const round = {
-    round: 1,
-    openedEpochMs: 0,
-    closedEpochMs: 1,
-    policy: 'balanced',
-    rows: [
-      bid('birch', 2, { slots: 12, taskPrice: '6000000', awardedTasks: 12 }),
-      bid('alder', 1, { taskPrice: '0', awardedTasks: 7 }),
-      bid('cedar', 3, { taskPrice: '9000000', awardedTasks: 0, completionInSeconds: 200 }),
-    ],
-  }
-  assert.equal(
-    describeRound(round),
-    'alder was awarded 7 of 19 tasks, its full capacity: it is free of ' +
-      'charge. birch was awarded the other 12, at most 6.00 cr per task.',
-  )
-  assert.equal(
-    describeRound({ ...round, rows: round.rows.slice(0, 1) }),
-    'birch was awarded all 12 tasks: it was the only bidder, at most 6.00 cr per task.',
-  )
-  const equal = {
-    ...round,
-    rows: ['birch', 'cedar'].map((site, at) =>
-      bid(site, at + 1, { slots: 4, taskPrice: '3000000', awardedTasks: 4 }),
-    ),
-  }
-  assert.equal(
-    describeRound(equal, 4),
-    'birch was awarded 4 of the first 8 tasks, its full capacity: ' +
-      'both bids were equal, at most 3.00 cr per task. cedar was awarded the other 4, ' +
-      'at most 3.00 cr per task. 4 more tasks followed when slots became free.',
-  )
-  assert.equal(policyRows(round), [], 'all policies give the same result')
-  const otherPolicies = [
-    {
-      policy: 'soonest',
-      sites: [
-        { site: 'cedar', tasks: 7 },
-        { site: 'birch', tasks: 12 },
-      ],
-    },
-  ]
-  assert.equal(policyRows({ ...round, otherPolicies }), [
-    {
+t(
+  'the auction summary explains why the top bidder won, and which sites got the remaining tasks',
+  () => {
+    const bid = (site: string, rank: number, rest: Partial<WhyRow>): WhyRow => ({
+      site,
+      verdict: 'bid',
+      rank,
+      slots: 7,
+      completionInSeconds: 300,
+      ...rest,
+    })
+    const round = {
+      round: 1,
+      openedEpochMs: 0,
+      closedEpochMs: 1,
       policy: 'balanced',
-      isOwn: true,
-      price: '72000000',
-      seconds: 300,
-      sites: [
-        { site: 'birch', tasks: 12 },
-        { site: 'alder', tasks: 7 },
+      rows: [
+        bid('birch', 2, { slots: 12, taskPrice: '6000000', awardedTasks: 12 }),
+        bid('alder', 1, { taskPrice: '0', awardedTasks: 7 }),
+        bid('cedar', 3, { taskPrice: '9000000', awardedTasks: 0, completionInSeconds: 200 }),
       ],
-    },
-    {
-      policy: 'soonest',
-      isOwn: false,
-      price: '135000000',
-      seconds: 300,
-      sites: otherPolicies[0]!.sites,
-    },
-  ])
-})
+    }
+    assert.equal(
+      describeRound(round),
+      'alder was awarded 7 of 19 tasks, its full capacity: it is free of ' +
+        'charge. birch was awarded the other 12, at most 6.00 cr per task.',
+    )
+    assert.equal(
+      describeRound({ ...round, rows: round.rows.slice(0, 1) }),
+      'birch was awarded all 12 tasks: it was the only bidder, at most 6.00 cr per task.',
+    )
+    const equal = {
+      ...round,
+      rows: ['birch', 'cedar'].map((site, at) =>
+        bid(site, at + 1, { slots: 4, taskPrice: '3000000', awardedTasks: 4 }),
+      ),
+    }
+    assert.equal(
+      describeRound(equal, 4),
+      'birch was awarded 4 of the first 8 tasks, its full capacity: ' +
+        'both bids were equal, at most 3.00 cr per task. cedar was awarded the other 4, ' +
+        'at most 3.00 cr per task. 4 more tasks followed when slots became free.',
+    )
+    assert.equal(policyRows(round), [], 'all policies give the same result')
+    const otherPolicies = [
+      {
+        policy: 'soonest',
+        sites: [
+          { site: 'cedar', tasks: 7 },
+          { site: 'birch', tasks: 12 },
+        ],
+      },
+    ]
+    assert.equal(policyRows({ ...round, otherPolicies }), [
+      {
+        policy: 'balanced',
+        isOwn: true,
+        price: '72000000',
+        seconds: 300,
+        sites: [
+          { site: 'birch', tasks: 12 },
+          { site: 'alder', tasks: 7 },
+        ],
+      },
+      {
+        policy: 'soonest',
+        isOwn: false,
+        price: '135000000',
+        seconds: 300,
+        sites: otherPolicies[0]!.sites,
+      },
+    ])
+  },
+)

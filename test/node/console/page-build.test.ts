@@ -32,20 +32,23 @@ function reachable(paths: readonly string[], pattern: RegExp): string[] {
 const zippedBytes = (paths: readonly string[]): number =>
   paths.reduce((sum, path) => sum + pages.file(path, true)!.body.length, 0)
 
-t('the first page is small, cacheable and loads in one round trip', () => {
-  assert.equal(pages.file('', false)!.headers['cache-control'], 'no-store')
-  const paths = initialPaths()
-  for (const path of paths) {
-    const { headers, body } = pages.file(path, true)!
-    assert.match(headers['cache-control'] ?? '', 'max-age=31536000, immutable')
-    assert.ok(body === pages.file(path, true)!.body, `${path} is compressed once`)
-  }
-  const entry = paths.filter((path) => path.endsWith('/console-page.js'))
-  const scripts = paths.filter((path) => path.endsWith('.js'))
-  assert.equal(reachable(entry, staticImport).toSorted(), scripts.toSorted(), 'preloaded scripts')
-  const bytes = zippedBytes(paths)
-  assert.ok(paths.length <= 5 && bytes <= 80_000, `${paths.length} files, ${bytes} bytes`)
-})
+t(
+  'the initial page load needs at most five cacheable files and 80 kB, with all scripts preloaded',
+  () => {
+    assert.equal(pages.file('', false)!.headers['cache-control'], 'no-store')
+    const paths = initialPaths()
+    for (const path of paths) {
+      const { headers, body } = pages.file(path, true)!
+      assert.match(headers['cache-control'] ?? '', 'max-age=31536000, immutable')
+      assert.ok(body === pages.file(path, true)!.body, `${path} is compressed once`)
+    }
+    const entry = paths.filter((path) => path.endsWith('/console-page.js'))
+    const scripts = paths.filter((path) => path.endsWith('.js'))
+    assert.equal(reachable(entry, staticImport).toSorted(), scripts.toSorted(), 'preloaded scripts')
+    const bytes = zippedBytes(paths)
+    assert.ok(paths.length <= 5 && bytes <= 80_000, `${paths.length} files, ${bytes} bytes`)
+  },
+)
 
 t('the Verify page and its worker load on demand', () => {
   const initial = initialPaths()

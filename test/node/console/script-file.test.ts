@@ -145,7 +145,7 @@ t(
 )
 
 t(
-  'the cheapest and fastest plans are marked, and a template is described by its first comment',
+  "the cheapest and fastest placement plans are labeled; a template's first comment is its description",
   () => {
     const plan = (atMost: string, doneEpochMs: number) => ({
       number: 1,

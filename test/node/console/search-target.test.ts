@@ -5,7 +5,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('console search box')
 
-t('a search matches pages, job ids and sites, and otherwise job names', () => {
+t('a search opens the matching page, job id or site, and otherwise filters jobs by name', () => {
   const pages = ['jobs', 'submit', 'sites', 'money']
   const to = (typed: string): string => searchTarget(typed, pages).path
   assert.equal(['Money', 'site', '3db7', 'birch.example', 'sweep'].map(to), [

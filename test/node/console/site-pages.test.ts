@@ -26,7 +26,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('administrator pages of the console')
 
 t(
-  "the site list shows each site's finished and lost tasks, and a site's page explains its score",
+  "the site list shows each site's task and loss counts; a site's page explains its reliability score",
   () => {
     const counts = { tasks: 12, finished: 117, lost: 0 }
     const row = { site: 'b', standing: 502, ...counts, accepted: '12400000', refused: '0' }
@@ -88,24 +88,30 @@ t("a peer's route, such as relay or tunnel, is shown only while the peer is conn
   )
 })
 
-t('a drain is described with the numbers of affected tasks', () => {
-  const lastEndEpochMs = 1_790_000_000_000
-  const none = { site: 'a', running: 0, queued: 0, waiting: 0 }
-  assert.equal(
-    describeDrain({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(0, 3),
-    [
-      `108 tasks continue, the last until ${clockText(lastEndEpochMs)} at the latest.`,
-      "1 task in the scheduler's queue also continues.",
-      '1,214 pending tasks of local users will run at other sites or stay pending.',
-    ],
-  )
-  assert.equal(
-    describeDrain({ ...none, running: 1, lastEndEpochMs })[0],
-    `1 task continues, until ${clockText(lastEndEpochMs)} at the latest.`,
-  )
-  assert.equal(describeDrain(none).length, 2)
-  assert.equal(describeDrain(none)[0], 'No tasks are running here.')
-})
+t(
+  'the description of a site drain states how many running, queued and pending tasks it affects',
+  () => {
+    const lastEndEpochMs = 1_790_000_000_000
+    const none = { site: 'a', running: 0, queued: 0, waiting: 0 }
+    assert.equal(
+      describeDrain({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(
+        0,
+        3,
+      ),
+      [
+        `108 tasks continue, the last until ${clockText(lastEndEpochMs)} at the latest.`,
+        "1 task in the scheduler's queue also continues.",
+        '1,214 pending tasks of local users will run at other sites or stay pending.',
+      ],
+    )
+    assert.equal(
+      describeDrain({ ...none, running: 1, lastEndEpochMs })[0],
+      `1 task continues, until ${clockText(lastEndEpochMs)} at the latest.`,
+    )
+    assert.equal(describeDrain(none).length, 2)
+    assert.equal(describeDrain(none)[0], 'No tasks are running here.')
+  },
+)
 
 t('a reload lists the keys that take effect now and those that need a restart', () => {
   assert.equal(describeReload({ live: [], restart: [] }), 'The configuration is unchanged.')
@@ -147,7 +153,7 @@ t('the members page lists the sites that run another gridnode version', () => {
   assert.equal(describeMembers(undefined, [old, old]), 'This site and 2 others are members.')
 })
 
-t("today's summary states that it starts at midnight UTC", () => {
+t("the summary of today's earnings and tasks states that the day starts at midnight UTC", () => {
   const today = {
     fromEpochMs: Date.now() - (Date.now() % 86_400_000),
     earned: '41200000',

@@ -50,7 +50,7 @@ t('a job whose response was lost is resent with its original signature', async (
 })
 
 t(
-  'a validation result applies only to the form content that was sent, and lost requests are retried',
+  'a validation result is ignored once the form changes, and lost validation requests are retried',
   async () => {
     const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
     const answer: DraftResponse = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }

@@ -39,26 +39,29 @@ async function open(ctx: Context, directory = join(ctx.tmp(), 'cache'), limit = 
   return { cache, directory, limit, counters, get, list, has }
 }
 
-t('only anonymous files from public servers are keyed by checksum alone', () => {
-  const file = { url: 'https://a.test/x', size_bytes: 1, sha256: sha256Hex('x') }
-  const name = (more: object, ownerKey = 'ann') =>
-    sourceCacheName(
-      { ...file, ...more },
-      { ownerKey, nonce: '1', from: ['public', 'https://inner.test'] },
-    )
-  assert.equal(name({ url: 'https://mirror.test/y' }, 'bob'), name({}))
-  const names = [
-    name({}),
-    name({ secret: 's' }),
-    name({ secret: 's' }, 'bob'),
-    name({ url: 'https://inner.test/x' }),
-    name({ url: 'http://a.test/x' }),
-    ...[{}, { etag: '"2"' }, { offset: 0 }, { url: 'https://a.test/y' }].map((more) =>
-      name({ sha256: undefined, etag: '"1"', ...more }),
-    ),
-  ]
-  assert.equal(new Set(names).size, names.length)
-})
+t(
+  'a cache key is the checksum alone only for files fetched from public servers without credentials',
+  () => {
+    const file = { url: 'https://a.test/x', size_bytes: 1, sha256: sha256Hex('x') }
+    const name = (more: object, ownerKey = 'ann') =>
+      sourceCacheName(
+        { ...file, ...more },
+        { ownerKey, nonce: '1', from: ['public', 'https://inner.test'] },
+      )
+    assert.equal(name({ url: 'https://mirror.test/y' }, 'bob'), name({}))
+    const names = [
+      name({}),
+      name({ secret: 's' }),
+      name({ secret: 's' }, 'bob'),
+      name({ url: 'https://inner.test/x' }),
+      name({ url: 'http://a.test/x' }),
+      ...[{}, { etag: '"2"' }, { offset: 0 }, { url: 'https://a.test/y' }].map((more) =>
+        name({ sha256: undefined, etag: '"1"', ...more }),
+      ),
+    ]
+    assert.equal(new Set(names).size, names.length)
+  },
+)
 
 t('[DATA-14] a file whose content may depend on a secret is cached only for its own job', () => {
   const url = 'https://a.test/get'
@@ -75,7 +78,7 @@ t('[DATA-14] a file whose content may depend on a secret is cached only for its 
 })
 
 t(
-  'an entry is downloaded once, is read-only, and is downloaded again if the cache is deleted',
+  'an entry is downloaded once and stored read-only, and is downloaded again if the cache is deleted',
   async (ctx) => {
     const { get, counters, directory, list } = await open(ctx)
     assert.equal(fs.existsSync(directory), false)
@@ -107,22 +110,25 @@ t('the least recently used entry that is not in use is evicted', async (ctx) => 
   assert.equal(has('abcd'), '')
 })
 
-t('the users of entries, the LRU order and the eviction time survive a restart', async (ctx) => {
-  const first = await open(ctx)
-  await first.get('a', { owner: 'one' })
-  for (const label of 'xbc') await first.get(label)
-  await first.cache.close()
-  fs.utimesSync(join(first.directory, 'files', sha256Hex('c')), 1, 1)
-  const { cache, get, has } = await open(ctx, first.directory)
-  assert.equal(
-    [cache.owners(), cache.keptSinceEpochMs()],
-    [['one'], first.cache.keptSinceEpochMs()],
-  )
-  await get('d')
-  assert.equal(has('abcd'), 'abd')
-  await get('e', { sizeBytes: 200 })
-  assert.equal(has('abde'), 'ae')
-})
+t(
+  "entries' in-use references, the LRU order and the eviction timestamp survive a daemon restart",
+  async (ctx) => {
+    const first = await open(ctx)
+    await first.get('a', { owner: 'one' })
+    for (const label of 'xbc') await first.get(label)
+    await first.cache.close()
+    fs.utimesSync(join(first.directory, 'files', sha256Hex('c')), 1, 1)
+    const { cache, get, has } = await open(ctx, first.directory)
+    assert.equal(
+      [cache.owners(), cache.keptSinceEpochMs()],
+      [['one'], first.cache.keptSinceEpochMs()],
+    )
+    await get('d')
+    assert.equal(has('abcd'), 'abd')
+    await get('e', { sizeBytes: 200 })
+    assert.equal(has('abde'), 'ae')
+  },
+)
 
 t(
   'concurrent callers share one download, which continues if the first caller cancels',
@@ -213,7 +219,7 @@ const fillImage: CacheRequest['fill'] = async (path) => {
 }
 
 t(
-  'a cached directory has an unguessable name, counts with its actual size, and can be evicted',
+  'a cached directory has an unguessable name, is accounted at its actual size, and can be evicted',
   async (ctx) => {
     const first = await open(ctx, undefined, { bytes: 2 ** 20 })
     await assert.rejects(first.get('i', { fill: fillImage }), /exceeds/)
@@ -263,7 +269,7 @@ t('a file copied into the cache is rejected if its size or SHA-256 is wrong', as
   assert.equal(fs.readFileSync((await adopt('good')).path, 'utf8'), 'good')
 })
 
-t('a download is aborted when free disk space falls to the reserve', async (ctx) => {
+t('a download is aborted when free disk space falls to the reserved minimum', async (ctx) => {
   const disk = ctx.tmp()
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=68m', 'tmpfs', disk], { stdio: 'ignore' })

@@ -124,13 +124,16 @@ t('no connection is made to an address that is not public', async (ctx) => {
   }
 })
 
-t('a changed policy applies to the next request, despite an open connection', async (ctx) => {
-  const policy = { from: ['public'], never: [] as string[] }
-  const get = open(ctx, policy, { network: fakeNetwork({ localhost: ['11.0.0.1'] }) })
-  await get('https://localhost/file')
-  policy.never = ['11.0.0.0/8']
-  await assert.rejects(get('https://localhost/file'), denied)
-})
+t(
+  'a newly denied network is refused on the next request, even with a connection already open',
+  async (ctx) => {
+    const policy = { from: ['public'], never: [] as string[] }
+    const get = open(ctx, policy, { network: fakeNetwork({ localhost: ['11.0.0.1'] }) })
+    await get('https://localhost/file')
+    policy.never = ['11.0.0.0/8']
+    await assert.rejects(get('https://localhost/file'), denied)
+  },
+)
 
 t('a redirect to an origin that is not allowed makes no connection', async (ctx) => {
   const inner = await startScriptedServer(ctx, (_, response) => response.end())
@@ -159,32 +162,38 @@ t(
   },
 )
 
-t('timeouts and aborts end a request at each stage', async (ctx) => {
-  const { origin } = await startScriptedServer(ctx, ({ url }, response) => {
-    if (url === '/body') response.write('x')
-  })
-  const get = open(ctx, { from: [origin] }, { idleTimeoutMs: 100 })
-  await assert.rejects(get(`${origin}/head`), /no data for/)
-  await assert.rejects(get(`${origin}/body`), /no data for/)
-  const network = { ...fakeNetwork({}), connect: () => new Socket() }
-  await assert.rejects(
-    open(ctx, { from: [origin] }, { network, connectTimeoutMs: 20 })(origin),
-    /cannot connect within/,
-  )
-  for (const options of [{ network }, {}]) {
-    const signal = AbortSignal.timeout(20)
+t(
+  'a timeout or an abort fails a request while it connects or waits for the response',
+  async (ctx) => {
+    const { origin } = await startScriptedServer(ctx, ({ url }, response) => {
+      if (url === '/body') response.write('x')
+    })
+    const get = open(ctx, { from: [origin] }, { idleTimeoutMs: 100 })
+    await assert.rejects(get(`${origin}/head`), /no data for/)
+    await assert.rejects(get(`${origin}/body`), /no data for/)
+    const network = { ...fakeNetwork({}), connect: () => new Socket() }
     await assert.rejects(
-      open(ctx, { from: [origin] }, options)(origin, { signal }),
-      /due to timeout/,
+      open(ctx, { from: [origin] }, { network, connectTimeoutMs: 20 })(origin),
+      /cannot connect within/,
     )
-  }
-  const failing = new Readable({ read: () => void failing.destroy(new Error('disk error')) })
-  const body = { sizeBytes: 1, open: () => failing }
-  await assert.rejects(open(ctx, { from: [origin] })(origin, { method: 'PUT', body }), /disk error/)
-})
+    for (const options of [{ network }, {}]) {
+      const signal = AbortSignal.timeout(20)
+      await assert.rejects(
+        open(ctx, { from: [origin] }, options)(origin, { signal }),
+        /due to timeout/,
+      )
+    }
+    const failing = new Readable({ read: () => void failing.destroy(new Error('disk error')) })
+    const body = { sizeBytes: 1, open: () => failing }
+    await assert.rejects(
+      open(ctx, { from: [origin] })(origin, { method: 'PUT', body }),
+      /disk error/,
+    )
+  },
+)
 
 t(
-  'a proxy is sent the checked IP address, and the host name only if the site opts in',
+  'a proxy is sent the checked IP address, or the host name only with data.proxy_resolves',
   async (ctx) => {
     const proxy = await startScriptedServer(ctx, () => {})
     const targets: unknown[] = []

@@ -63,7 +63,7 @@ t("an interrupted transfer resumes, and at most 110% of the file's size is sent"
 })
 
 t(
-  'a repeated download resumes, unless the URL differs or a reboot lost unsynced data',
+  'an interrupted download resumes later, unless its URL changed or the machine rebooted',
   async (ctx) => {
     const { fetch, path, ranges, origin } = await serve(ctx, medium, (request, response, index) => {
       const part = startRange(request, response, medium)

@@ -30,7 +30,7 @@ t('addresses just outside special-purpose networks are public', () => {
 })
 
 t(
-  'an excluded network is denied in every address notation, and an invalid one denies all addresses',
+  'an excluded network is denied in every address notation; a malformed exclusion denies all addresses',
   () => {
     const excluded = ['11.1.0.0/16', '2a00:1::/32', '12.0.0.1']
     const denied = words(

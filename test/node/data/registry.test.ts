@@ -67,7 +67,7 @@ t('a public image needs no secret, even if the user has a login', async () => {
 })
 
 t(
-  "a private image needs a secret, and host sites need no access to the registry's token service",
+  "a private image needs the user's login, but host sites need no access to the registry's token service",
   async () => {
     const { image, secret, origins, notes } = await resolve('lab/tool:1', loginEnv)
     assert.equal([origins, notes], [[registry.origin], []])

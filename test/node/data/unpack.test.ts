@@ -23,7 +23,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { busyboxRoot } from '../../real/data/registry.ts'
 import { programPath, runProgram } from '../../real/data/service.ts'
 
-const t = suite('unpacking images')
+const t = suite('unpacking container images')
 const mib = 2 ** 20
 const oci = 'application/vnd.oci.image.layer.v1.tar'
 const docker = 'application/vnd.docker.image.rootfs.diff.tar.gzip'
@@ -104,7 +104,7 @@ function layer(ctx: Context, files: Readonly<Record<string, string>>): string {
   return root
 }
 
-t('applies layers of every type in order, once', async (ctx) => {
+t('applies Docker, OCI and zstd layers in order, and unpacks each image only once', async (ctx) => {
   const rig = await openRig(ctx)
   const input = rig.layers(
     [busyboxRoot(ctx, { removed: '', changed: '1' }), docker],
@@ -154,51 +154,57 @@ t('an unpacked image may exceed its estimated size, but not the cache size', asy
   assert.equal(small.cache.usage().bytes, 0)
 })
 
-t('reports images that cannot run the job', async (ctx) => {
-  const rig = await openRig(ctx)
-  const path = busyboxRoot(ctx)
-  symlinkSync('/usr/bin/perl', join(path, 'bin/perl'))
-  for (const program of ['/bin/bash', '/bin/perl']) {
-    assert.equal(
-      await rig.failure({ kind: 'dataset', path }, { script: `#! ${program} -e\n` }),
-      `bad_image: the image has no ${program}, which the first line of the script requires`,
+t(
+  'reports an error for an image that lacks required programs, is corrupt or is unsupported',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    const path = busyboxRoot(ctx)
+    symlinkSync('/usr/bin/perl', join(path, 'bin/perl'))
+    for (const program of ['/bin/bash', '/bin/perl']) {
+      assert.equal(
+        await rig.failure({ kind: 'dataset', path }, { script: `#! ${program} -e\n` }),
+        `bad_image: the image has no ${program}, which the first line of the script requires`,
+      )
+    }
+    const bare = layer(ctx, { 'bin/sh': '' })
+    chmodSync(join(bare, 'bin/sh'), 0o755)
+    assert.match(await rig.failure({ kind: 'dataset', path: bare }), 'the image has no awk, cat')
+    const garbage = rig.file(Buffer.from('Bootstrap: docker\n'))
+    assert.match(
+      await rig.failure({ kind: 'file', file: garbage, offset: 0 }),
+      /^bad_image.*unsquashfs/,
     )
-  }
-  const bare = layer(ctx, { 'bin/sh': '' })
-  chmodSync(join(bare, 'bin/sh'), 0o755)
-  assert.match(await rig.failure({ kind: 'dataset', path: bare }), 'the image has no awk, cat')
-  const garbage = rig.file(Buffer.from('Bootstrap: docker\n'))
-  assert.match(
-    await rig.failure({ kind: 'file', file: garbage, offset: 0 }),
-    /^bad_image.*unsquashfs/,
-  )
-  const input = rig.layers([bare, docker])
-  for (const [mediaType, reason] of [
-    [docker, 'umoci'],
-    [`${oci}+zstd`, 'corrupt'],
-    ['text/plain', 'not supported'],
-  ] as const) {
-    const layers = [{ ...garbage, mediaType }]
-    assert.match(await rig.failure({ ...input, layers }), new RegExp(`^bad_image.*${reason}`))
-  }
-})
+    const input = rig.layers([bare, docker])
+    for (const [mediaType, reason] of [
+      [docker, 'umoci'],
+      [`${oci}+zstd`, 'corrupt'],
+      ['text/plain', 'not supported'],
+    ] as const) {
+      const layers = [{ ...garbage, mediaType }]
+      assert.match(await rig.failure({ ...input, layers }), new RegExp(`^bad_image.*${reason}`))
+    }
+  },
+)
 
-t('the probe reports missing tools, and Apptainer unpacks images without umoci', async (ctx) => {
-  const site = { images: 'auto', isEmbedded: false, hasBubblewrap: true } as const
-  assert.equal(await probeImages(site), { runtime: 'bubblewrap' })
-  assert.match(
-    JSON.stringify(await probeImages({ ...site, hasBubblewrap: false })),
-    'scheduler.bubblewrap',
-  )
-  const rig = await openRig(ctx)
-  const input = rig.layers([busyboxRoot(ctx, { own: '' }), docker])
-  const [bin, path] = [ctx.tmp(), process.env['PATH']]
-  for (const name of ['apptainer', 'bwrap', 'unsquashfs', 'sh', 'chmod', 'du', 'rm']) {
-    symlinkSync(programPath(ctx, name), join(bin, name))
-  }
-  process.env['PATH'] = bin
-  ctx.after(() => (process.env['PATH'] = path))
-  assert.match(JSON.stringify(await probeImages(site)), 'install umoci')
-  assert.equal(await probeImages({ ...site, images: 'apptainer' }), { runtime: 'apptainer' })
-  assert.ok(existsSync(join((await rig.prepare(input)).root, 'own')))
-})
+t(
+  'the image support check names missing tools, and Apptainer unpacks images without umoci',
+  async (ctx) => {
+    const site = { images: 'auto', isEmbedded: false, hasBubblewrap: true } as const
+    assert.equal(await probeImages(site), { runtime: 'bubblewrap' })
+    assert.match(
+      JSON.stringify(await probeImages({ ...site, hasBubblewrap: false })),
+      'scheduler.bubblewrap',
+    )
+    const rig = await openRig(ctx)
+    const input = rig.layers([busyboxRoot(ctx, { own: '' }), docker])
+    const [bin, path] = [ctx.tmp(), process.env['PATH']]
+    for (const name of ['apptainer', 'bwrap', 'unsquashfs', 'sh', 'chmod', 'du', 'rm']) {
+      symlinkSync(programPath(ctx, name), join(bin, name))
+    }
+    process.env['PATH'] = bin
+    ctx.after(() => (process.env['PATH'] = path))
+    assert.match(JSON.stringify(await probeImages(site)), 'install umoci')
+    assert.equal(await probeImages({ ...site, images: 'apptainer' }), { runtime: 'apptainer' })
+    assert.ok(existsSync(join((await rig.prepare(input)).root, 'own')))
+  },
+)

@@ -38,31 +38,34 @@ function upload(ctx: Context, url: string, text: string, more: Partial<Upload> =
   )
 }
 
-t('WebDAV: files are created and replaced, with collections where necessary', async (ctx) => {
-  const { origin, root } = await startFileServer(ctx, {
-    directives: [
-      'location /strict/ { dav_methods PUT MKCOL; create_full_put_path off; }',
-      'location /token/ { if ($http_authorization != "Bearer new") { return 401; } }',
-      'location /closed/ { dav_methods off; }',
-    ],
-  })
-  for (const path of ['a/b/file', 'strict/a/b/c/file']) {
-    for (const text of ['larger than a part', '']) {
-      assert.equal(await upload(ctx, `${origin}/${path}`, text), '')
-      assert.equal(readFileSync(join(root, path), 'utf8'), text)
-    }
-  }
-  const url = `${origin}/token/file`
-  const ticketFor: Upload['ticketFor'] =
-    () =>
-    async ({ isRejected }) => ({
-      url,
-      headers: { authorization: `Bearer ${isRejected ? 'new' : 'old'}` },
+t(
+  'a WebDAV upload creates or replaces the file, and creates missing parent directories',
+  async (ctx) => {
+    const { origin, root } = await startFileServer(ctx, {
+      directives: [
+        'location /strict/ { dav_methods PUT MKCOL; create_full_put_path off; }',
+        'location /token/ { if ($http_authorization != "Bearer new") { return 401; } }',
+        'location /closed/ { dav_methods off; }',
+      ],
     })
-  assert.equal(await upload(ctx, url, 'x', { ticketFor }), '')
-  assert.equal(await upload(ctx, url, 'x'), '401 Unauthorized')
-  assert.equal(await upload(ctx, `${origin}/closed/file`, 'x'), '405 Method Not Allowed')
-})
+    for (const path of ['a/b/file', 'strict/a/b/c/file']) {
+      for (const text of ['larger than a part', '']) {
+        assert.equal(await upload(ctx, `${origin}/${path}`, text), '')
+        assert.equal(readFileSync(join(root, path), 'utf8'), text)
+      }
+    }
+    const url = `${origin}/token/file`
+    const ticketFor: Upload['ticketFor'] =
+      () =>
+      async ({ isRejected }) => ({
+        url,
+        headers: { authorization: `Bearer ${isRejected ? 'new' : 'old'}` },
+      })
+    assert.equal(await upload(ctx, url, 'x', { ticketFor }), '')
+    assert.equal(await upload(ctx, url, 'x'), '401 Unauthorized')
+    assert.equal(await upload(ctx, `${origin}/closed/file`, 'x'), '405 Method Not Allowed')
+  },
+)
 
 t('temporary errors are retried a limited number of times', async (ctx) => {
   const { origin, requests } = await startScriptedServer(ctx, (request, response, index) => {

@@ -6,7 +6,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite("merging parents' appends for dependent jobs")
+const t = suite('merging lines that parent jobs append to a file')
 type Version = string | undefined
 
 /** The submitted version, the version that each task received and what it appended, the result. */
@@ -73,7 +73,7 @@ const cases: readonly (readonly [Version, readonly (readonly [Version, string])[
 ]
 
 t(
-  '[INHERIT-7] each appended line occurs once, whichever version of the file its task received',
+  '[INHERIT-7] the merged file has each appended line once, whichever version each task started from',
   async (ctx) => {
     const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
     const tree = async (text: Version) => ({
@@ -102,7 +102,7 @@ t(
 )
 
 t(
-  "[INHERIT-7] appends are merged even if a parent's inputs were rescanned after the job's submission",
+  '[INHERIT-7] appends are merged even if a parent started from a newer copy than the dependent job has',
   async (ctx) => {
     const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
     const tree = async (text: string, seconds: number) => {

@@ -101,7 +101,7 @@ async function openHome(ctx: Context) {
 }
 
 t(
-  "a parent's uploaded outputs become remote inputs of its child, and of that child's dependents",
+  "a job's uploaded outputs become remote inputs of its direct and indirect dependent jobs",
   async (ctx) => {
     const home = await openHome(ctx)
     await home.submit(
@@ -133,7 +133,7 @@ t(
 )
 
 t(
-  '[INHERIT-6] a job uses its own list of remote inputs, and ignores one from a parent or a host',
+  "[INHERIT-6] a job ignores a list of remote inputs found among its parent's inputs or results",
   async (ctx) => {
     const home = await openHome(ctx)
     await home.submit(first, { data }, { [dataListPath]: 'of the parent', 'read-only': 'x' })

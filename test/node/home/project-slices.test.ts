@@ -17,7 +17,7 @@ import { assert, suite } from '../../harness.ts'
 import { federation, submitJob } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
-const t = suite("requests to a project's authority site")
+const t = suite('requests to the site that owns a project')
 const [authority, home] = ['a.example', 'b.example'] as SiteName[]
 
 type Request = (question: string) => Promise<string>
@@ -76,7 +76,7 @@ const limited: Project = {
 }
 
 t(
-  '[SLICE-1] the authority returns users and limits, but only users for the legacy request format',
+  '[SLICE-1] the owning site returns project members and limits, but only members to a legacy request',
   async () => {
     const { slices } = opened(authority!, limited)
     const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
@@ -92,7 +92,7 @@ t(
 )
 
 t(
-  '[SLICE-1] a home falls back to the legacy request format if the authority rejects the current one',
+  '[SLICE-1] a home falls back to the legacy request format if the owning site rejects the current one',
   async () => {
     const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
       question.startsWith('gridnode/project\n')
@@ -122,7 +122,7 @@ t(
 )
 
 t(
-  '[SLICE-2] a home requests less if the cost of its most expensive task was not granted',
+  '[SLICE-2] a home requests less project credit if the cost of its most expensive task was not granted',
   async () => {
     const climate = { people: [], of: 'site-b.example' as SiteName }
     const people = { people: new Map(), projects: new Map([['climate', climate]]) }

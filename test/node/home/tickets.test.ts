@@ -25,7 +25,7 @@ import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
-const t = suite('storage access tickets for hosts')
+const t = suite('tickets that give hosts temporary storage access')
 const [home, host] = ['a.example', 'b.example'] as [SiteName, SiteName]
 const [job, child] = ['1'.repeat(12), '2'.repeat(12)] as [JobId, JobId]
 const tranche = { id: 'a'.repeat(16) as TrancheId, home }
@@ -196,29 +196,32 @@ t(
   },
 )
 
-t('a host gets write tickets only below the directories of its unfinished tasks', async (ctx) => {
-  const { submit, tickets, put } = await openHome(ctx)
-  await submit([s3])
-  const write = (change: Partial<OutputWrite>) =>
-    use(tickets.forOutput(tranche, { task: 0, path: 'a', operation: 'put', ...change }, ''))
-  assert.match(await write({}), /X-Amz-Signature/)
-  assert.match(
-    await write({ operation: 'upload_part', upload_id: 'u&x', part: 2 }),
-    /partNumber=2&uploadId=u%26x&/,
-  )
-  for (const change of [
-    { task: 2 },
-    { path: '../1/a' },
-    { operation: 'abort_multipart' as const },
-  ]) {
-    assert.match(await write(change), /^denied/)
-  }
-  put('homeTranches', tranche.id, { open: rangesOf([1]) })
-  assert.match(await write({}), /^denied/)
-})
+t(
+  'a host gets write tickets only for paths in the output directories of its unfinished tasks',
+  async (ctx) => {
+    const { submit, tickets, put } = await openHome(ctx)
+    await submit([s3])
+    const write = (change: Partial<OutputWrite>) =>
+      use(tickets.forOutput(tranche, { task: 0, path: 'a', operation: 'put', ...change }, ''))
+    assert.match(await write({}), /X-Amz-Signature/)
+    assert.match(
+      await write({ operation: 'upload_part', upload_id: 'u&x', part: 2 }),
+      /partNumber=2&uploadId=u%26x&/,
+    )
+    for (const change of [
+      { task: 2 },
+      { path: '../1/a' },
+      { operation: 'abort_multipart' as const },
+    ]) {
+      assert.match(await write(change), /^denied/)
+    }
+    put('homeTranches', tranche.id, { open: rangesOf([1]) })
+    assert.match(await write({}), /^denied/)
+  },
+)
 
 t(
-  'tickets are batched, cached, renewed, and requested again from an unreachable home',
+  'a host requests tickets in batches, caches and renews them, and retries if the home is unreachable',
   async (ctx) => {
     const { submit, tickets, state } = await openHome(ctx, 1_001)
     await submit([s3])
@@ -231,7 +234,7 @@ t(
   },
 )
 
-t('long tickets are spread over several responses', async (ctx) => {
+t('tickets that are too large for one response are split across several responses', async (ctx) => {
   const { submit, tickets, state } = await openHome(ctx, 101)
   await submit([{ kind: 'token', name: 's3', origin, token: 't'.repeat(16_000) }])
   const all = Array.from({ length: 100 }, (_, task) =>

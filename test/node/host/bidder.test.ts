@@ -176,7 +176,7 @@ t('a program that hangs is terminated', async (ctx) => {
   assert.equal(heard, ['one nothing it did not respond for 0.2 s'])
 })
 
-t('invalid output is attributed to the oldest pending request', async (ctx) => {
+t('an invalid output line fails the oldest pending price request', async (ctx) => {
   const { bidder, heard } = open(ctx, program(ctx, 'read -r line; echo cheap; cat >/dev/null'))
   bidder.ask('one', about)
   await eventually(() => heard.length === 1)

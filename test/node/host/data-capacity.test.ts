@@ -28,18 +28,21 @@ t(
   },
 )
 
-t('[IMAGE-6] a Kubernetes site offers pulled images, and data sets on its volume', async (ctx) => {
-  const [volume, elsewhere] = [ctx.tmp(), ctx.tmp()]
-  const datasets = new Map([
-    ['genomes', { path: volume, homes: [] }],
-    ['proteins', { path: elsewhere, homes: [] }],
-  ])
-  const config = { data: { images: 'auto', datasets } } as unknown as Config
-  const driver = { kind: 'kubernetes', abilities: { seenAt: true } } as Driver
-  const observer = openDataObserver({ config }, driver, () => true, volume)
-  const { images, pullsImages, programs, missingDatasets } = await observer.capacity({
-    bytesMax: 2 ** 30,
-    diskBytes: 0,
-  })
-  assert.equal([images, pullsImages, programs, missingDatasets], ['gpu', true, [], ['proteins']])
-})
+t(
+  '[IMAGE-6] a Kubernetes site advertises image pulling, and only the data sets that are on its volume',
+  async (ctx) => {
+    const [volume, elsewhere] = [ctx.tmp(), ctx.tmp()]
+    const datasets = new Map([
+      ['genomes', { path: volume, homes: [] }],
+      ['proteins', { path: elsewhere, homes: [] }],
+    ])
+    const config = { data: { images: 'auto', datasets } } as unknown as Config
+    const driver = { kind: 'kubernetes', abilities: { seenAt: true } } as Driver
+    const observer = openDataObserver({ config }, driver, () => true, volume)
+    const { images, pullsImages, programs, missingDatasets } = await observer.capacity({
+      bytesMax: 2 ** 30,
+      diskBytes: 0,
+    })
+    assert.equal([images, pullsImages, programs, missingDatasets], ['gpu', true, [], ['proteins']])
+  },
+)

@@ -94,7 +94,7 @@ driverSuite(
   { outages: false },
 )
 
-const t = suite('guest core limit')
+const t = suite("core limit for other sites' (guest) jobs")
 
 t(
   '[GUEST-3] a guest array runs alongside a long guest task, and local jobs do not count toward the limit',
@@ -110,7 +110,7 @@ t(
   },
 )
 
-t('waiting tasks can be held, released and cancelled', async (ctx) => {
+t('tasks that wait because of the limit can be held, released and cancelled', async (ctx) => {
   const { state, open, pass } = site(ctx)
   state.limit = 1
   const driver = await open()
@@ -132,7 +132,7 @@ t('waiting tasks can be held, released and cancelled', async (ctx) => {
 })
 
 t(
-  'waiting tasks are returned to their home if the limit is lowered or the scheduler rejects them',
+  'waiting tasks are stopped if they exceed a lowered limit or the scheduler rejects them',
   async (ctx) => {
     const { state, cluster, open, pass } = site(ctx)
     state.others = [['submitted before the limit', 1]]

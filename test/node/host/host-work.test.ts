@@ -19,7 +19,7 @@ import { assert, eventually, suite } from '../../harness.ts'
 import { MiB, openSite, plant, wireTo } from '../staging/sites.ts'
 import { snapshot } from '../staging/snapshot.ts'
 
-const t = suite("a host's work on a tranche")
+const t = suite('staging and cleanup of tranches at a host')
 
 t('a rescheduled task survives the cleanup of its first attempt', async (ctx) => {
   const { store, workspace } = await openSite(ctx)
@@ -171,7 +171,7 @@ t(
 )
 
 t(
-  '[RUN-9] a tranche is refused only temporarily if the job directory is full or faulty',
+  '[RUN-9] a full or faulty job directory makes the host refuse a tranche with a retry-later reason',
   async (ctx) => {
     const { store } = await openSite(ctx)
     const [spool, freeBytesMin] = [ctx.tmp(), Number.MAX_SAFE_INTEGER]

@@ -7,7 +7,7 @@ import { portCommand } from '../../../node/host/sessions/port-program.ts'
 import { run } from '../../../node/scheduler/processes/exec.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
-const t = suite('the program that forwards a port')
+const t = suite('port forwarding into a task')
 const variablesOf = (task: number) => ({
   PATH: '/usr/bin:/bin',
   GRIDNODE_TRANCHE: `${process.pid}`,
@@ -44,7 +44,7 @@ t(
 )
 
 t(
-  '[PORT-1] a half-close works with Perl or Python, and fails the connection if both are missing',
+  '[PORT-1] a TCP half-close is forwarded with Perl or Python, and fails with an error without either',
   async (ctx) => {
     const without = async (...programs: string[]) => {
       const command = portCommand(await listen(ctx, '127.0.0.1'), undefined, 1)

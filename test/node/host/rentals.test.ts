@@ -61,14 +61,17 @@ t(
   },
 )
 
-t('[PEERS-3] after the deadline, the command starts without the missing addresses', async (ctx) => {
-  const { seen } = startMachine(ctx, 'cat "$GRIDNODE_PEERS"', incomplete, 120)
-  await eventually(() => seen.out === incomplete && seen.err.endsWith('\n'))
-  assert.match(
-    seen.err,
-    /without the addresses of these machines: 1\. .* a\.example is unreachable/,
-  )
-})
+t(
+  '[PEERS-3] after the wait for all machines times out, the command starts with a warning',
+  async (ctx) => {
+    const { seen } = startMachine(ctx, 'cat "$GRIDNODE_PEERS"', incomplete, 120)
+    await eventually(() => seen.out === incomplete && seen.err.endsWith('\n'))
+    assert.match(
+      seen.err,
+      /without the addresses of these machines: 1\. .* a\.example is unreachable/,
+    )
+  },
+)
 
 t(
   "[RENT-15] the warning before a rental's end is written to stderr when it is due",
@@ -86,7 +89,7 @@ t('[RENT-15] a short rental gets its first end warning halfway through', () => {
   assert.equal(endWarnings({ walltimeSeconds: 600 }), [])
 })
 
-t('GRIDNODE_PEERS uses the path at which the task sees its directory', () => {
+t('the GRIDNODE_PEERS path is valid inside a remapped task directory or a container image', () => {
   const path = (more: Partial<Submission>): string | undefined =>
     asRental({ ...submissionIn('/spool/0', ''), ...more }, { startEpochMs: 0, walltimeSeconds: 1 })
       .environment['GRIDNODE_PEERS']
@@ -95,7 +98,7 @@ t('GRIDNODE_PEERS uses the path at which the task sees its directory', () => {
   assert.equal(path({ image }), '/gridnode/task/.gridnode/peers')
 })
 
-t('[PEERS-1] rentals.address selects one of the addresses of a node', () => {
+t("[PEERS-1] rentals.address selects which of a node's addresses is published", () => {
   const node = parseAddresses('n1.a.example\n127.0.0.1 2001:db8::1 10.0.0.7 192.0.2.7 \ndone\n')!
   for (const [setting, address] of [
     ['auto', '10.0.0.7'],

@@ -48,22 +48,25 @@ t('unreferenced chunks are removed once the spool is half full', async (ctx) => 
   assert.ok(await chunks.has(kept))
 })
 
-t("unreferenced chunks are removed if the disk is smaller than the spool's limit", async (ctx) => {
-  const directory = ctx.tmp()
-  let now = Date.now()
-  const chunks = await openSpool(ctx, {
-    directory,
-    bytesMax: 2 ** 40,
-    graceMs: 1_000,
-    now: () => now,
-  })
-  await put(chunks, 1, 30 * 1024)
-  now += 10_000
-  const reserve = 64 * 1024 * 1024
-  const diskBytesFree = async (): Promise<number> => reserve + 40 * 1024 - chunks.usage().bytes
-  const room = openSpoolSpace({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
-  assert.equal(await room.bytesFree(), 40 * 1024)
-})
+t(
+  "unreferenced chunks are removed when the disk runs low, even below the spool's size limit",
+  async (ctx) => {
+    const directory = ctx.tmp()
+    let now = Date.now()
+    const chunks = await openSpool(ctx, {
+      directory,
+      bytesMax: 2 ** 40,
+      graceMs: 1_000,
+      now: () => now,
+    })
+    await put(chunks, 1, 30 * 1024)
+    now += 10_000
+    const reserve = 64 * 1024 * 1024
+    const diskBytesFree = async (): Promise<number> => reserve + 40 * 1024 - chunks.usage().bytes
+    const room = openSpoolSpace({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
+    assert.equal(await room.bytesFree(), 40 * 1024)
+  },
+)
 
 t('a daemon shutdown does not wait until the discarded chunks are removed', async (ctx) => {
   let now = Date.now()
@@ -77,37 +80,34 @@ t('a daemon shutdown does not wait until the discarded chunks are removed', asyn
   assert.equal(chunks.usage().chunks, 0)
 })
 
-t(
-  'chunks of unknown jobs and tranches are released, unless a submission may be in progress',
-  async (ctx) => {
-    const chunks = await openSpool(ctx, { bytesMax })
-    const hash = await put(chunks, 1, 10)
-    const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
-    const [tranche, past] = ['1111111111111111', '2222222222222222']
-    const tables: Tables = new Map([
-      [
-        'jobs',
-        new Map<string, unknown>([
-          [open!, { state: { kind: 'open' } }],
-          [over!, { state: { kind: 'ended' } }],
-        ]),
-      ],
-      ['hostTranches', new Map<string, unknown>([[tranche!, {}]])],
-    ])
-    const stay = [
-      `job-${open}`,
-      `job-${over}`,
-      `result-${open}-0`,
-      `result-${over}-7`,
-      `stage-${tranche}`,
-      `out-${tranche}-3`,
-      'somebody.else',
-    ]
-    const go = [`job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
-    for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
-    await releaseOrphans(tables, chunks)
-    assert.equal(new Set(await chunks.owners()), new Set([...stay, ...go]))
-    await releaseOrphans(tables, chunks, Date.now() + chunkGraceMs + 60_000)
-    assert.equal(new Set(await chunks.owners()), new Set(stay))
-  },
-)
+t('chunks of unknown jobs and tranches are released only after a grace period', async (ctx) => {
+  const chunks = await openSpool(ctx, { bytesMax })
+  const hash = await put(chunks, 1, 10)
+  const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
+  const [tranche, past] = ['1111111111111111', '2222222222222222']
+  const tables: Tables = new Map([
+    [
+      'jobs',
+      new Map<string, unknown>([
+        [open!, { state: { kind: 'open' } }],
+        [over!, { state: { kind: 'ended' } }],
+      ]),
+    ],
+    ['hostTranches', new Map<string, unknown>([[tranche!, {}]])],
+  ])
+  const stay = [
+    `job-${open}`,
+    `job-${over}`,
+    `result-${open}-0`,
+    `result-${over}-7`,
+    `stage-${tranche}`,
+    `out-${tranche}-3`,
+    'somebody.else',
+  ]
+  const go = [`job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
+  for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
+  await releaseOrphans(tables, chunks)
+  assert.equal(new Set(await chunks.owners()), new Set([...stay, ...go]))
+  await releaseOrphans(tables, chunks, Date.now() + chunkGraceMs + 60_000)
+  assert.equal(new Set(await chunks.owners()), new Set(stay))
+})

@@ -164,35 +164,38 @@ t(
   },
 )
 
-t('[STREAM-2] users who open their maximum of sessions leave some for other users', async (ctx) => {
-  for (const [site, shares] of [
-    ['host.example', [112, 56, 28, 14, 7]],
-    [home, [224, 112, 56, 28, 14]],
-  ] as const) {
-    const sessions = openSessions({
-      site: site as SiteName,
-      loop: { tables: tablesOf() } as Loop,
-      // A session is counted from the moment of the request to the scheduler.
-      driver: { enter: () => new Promise(() => undefined) },
-    })
-    ctx.after(() => sessions.stop())
-    const isAdmitted = async (user: string, exec: Partial<Exec>): Promise<boolean> => {
-      const [name, task] = [`${++sessionCount}`, sessionCount % 64]
-      const request = { name, user, from: home, tranche, task, signedEpochMs: clock.now(), exec }
-      const started = sessions.start(request as VerifiedRequest, { onOutput() {}, onExit() {} })
-      return Promise.race([started.then(() => false), setImmediate(true)])
+t(
+  '[STREAM-2] each user can open at most half of the remaining sessions, leaving some for other users',
+  async (ctx) => {
+    for (const [site, shares] of [
+      ['host.example', [112, 56, 28, 14, 7]],
+      [home, [224, 112, 56, 28, 14]],
+    ] as const) {
+      const sessions = openSessions({
+        site: site as SiteName,
+        loop: { tables: tablesOf() } as Loop,
+        // A session is counted from the moment of the request to the scheduler.
+        driver: { enter: () => new Promise(() => undefined) },
+      })
+      ctx.after(() => sessions.stop())
+      const isAdmitted = async (user: string, exec: Partial<Exec>): Promise<boolean> => {
+        const [name, task] = [`${++sessionCount}`, sessionCount % 64]
+        const request = { name, user, from: home, tranche, task, signedEpochMs: clock.now(), exec }
+        const started = sessions.start(request as VerifiedRequest, { onOutput() {}, onExit() {} })
+        return Promise.race([started.then(() => false), setImmediate(true)])
+      }
+      for (const [index, share] of shares.entries()) {
+        let count = 0
+        while (await isAdmitted(`user${index}`, { command: [], port: 8888 })) count += 1
+        assert.equal(count, share)
+      }
+      assert.ok(
+        await isAdmitted('user4', { command: ['sh'] }),
+        'forwarded ports leave sessions for commands',
+      )
     }
-    for (const [index, share] of shares.entries()) {
-      let count = 0
-      while (await isAdmitted(`user${index}`, { command: [], port: 8888 })) count += 1
-      assert.equal(count, share)
-    }
-    assert.ok(
-      await isAdmitted('user4', { command: ['sh'] }),
-      'forwarded ports leave sessions for commands',
-    )
-  }
-})
+  },
+)
 
 t('a disconnect terminates a process that reads no input', async (ctx) => {
   const connect = openHost(ctx)

@@ -101,7 +101,7 @@ async function ask(
   return assert.accepted(answer) as Readonly<Record<string, unknown>>
 }
 
-t('another user cannot enter a session by using its name', async (ctx) => {
+t("a user cannot send input to another user's session by reusing the session name", async (ctx) => {
   const door = open(ctx)
   const begun = await ask(door, tasks.ada, noteOf(tasks.ada, { command: ['cat'] }))
   assert.equal(begun['kind'], 'session')

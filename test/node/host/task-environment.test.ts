@@ -77,7 +77,7 @@ t(
 )
 
 t(
-  "[VAR-7] a variable that the script uses to find its directory keeps the submitter's value",
+  "[VAR-7] a variable that the script uses to cd to its submit directory retains the submitter's value",
   () => {
     assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
   },
@@ -130,7 +130,7 @@ t('a command runs without a wrapper script only if it needs no environment setup
 })
 
 t(
-  "the host's login environment passes no secrets to a task, and only site variables to a sandbox",
+  "a task inherits no secrets from the host's login environment, and in a sandbox only site-wide variables",
   async (ctx) => {
     const home = ctx.tmp()
     writeFileSync(

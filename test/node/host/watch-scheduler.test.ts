@@ -98,7 +98,7 @@ t('the poll interval and the capacity interval are configurable', async (ctx) =>
 })
 
 t(
-  'a change notification triggers an immediate poll, and capacity is read twice after a task ends',
+  "a task's end notification triggers an immediate poll and capacity query, and one more of each later",
   async (ctx) => {
     const site = await watching(ctx, 'poll_interval = "10m"\ncapacity_interval = "10m"\n')
     await site.callsIn(7_000)
@@ -121,7 +121,7 @@ t('a steady stream of change notifications does not postpone the poll', async (c
 })
 
 t(
-  'a burst of submissions shares slow scheduler queries instead of causing one each',
+  'a burst of submissions is served by a few shared scheduler queries, not one query each',
   async (ctx) => {
     const { callsIn, cluster, watch } = await watching(ctx, '', 100)
     await callsIn(60)

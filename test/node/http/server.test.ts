@@ -207,7 +207,7 @@ t('rejects a body above its size limit, with or without Content-Length', async (
 })
 
 t(
-  'rejects a body that exceeds the memory limit for all bodies, and accepts a smaller one afterward',
+  'rejects a request body as busy if it exceeds the total buffer limit, then accepts a smaller one',
   async (ctx) => {
     const { ask } = await run(ctx, { bodyBytesTotal: 1_000 })
     assert.match((await ask('POST', '/v1/jobs', 'x'.repeat(5_000))).error, 'busy: ')
@@ -351,22 +351,25 @@ t('limits the number of connections', async (ctx) => {
   await eventually(async () => (await ask('GET', '/v1/info')).status === 200)
 })
 
-t('[GATE-6] the waiting requests of one user leave connections for the others', async (ctx) => {
-  const { begin, ask, server } = await run(ctx, { connectionsMax: 8 }, false)
-  const as = (user: string): object => ({ 'x-gridnode-user': user })
-  const upload = { ...as('ada'), 'content-length': 100 }
-  const held = Array.from({ length: 4 }, () =>
-    begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, upload),
-  )
-  for (const sent of held) sent.on('error', () => {}).write('half')
-  await eventually(() => server.counters()['api_requests'] === held.length)
-  const infoFor = (user: string): Promise<Got> => ask('GET', '/v1/info', undefined, as(user))
-  assert.match((await infoFor('ada')).error, 'busy: too many of your requests')
-  assert.equal((await infoFor('bob')).status, 200)
-  held.pop()!.destroy()
-  await eventually(async () => (await infoFor('ada')).status === 200)
-  for (const sent of held) sent.destroy()
-})
+t(
+  "[GATE-6] one user's stalled requests cannot use up the connections of other users",
+  async (ctx) => {
+    const { begin, ask, server } = await run(ctx, { connectionsMax: 8 }, false)
+    const as = (user: string): object => ({ 'x-gridnode-user': user })
+    const upload = { ...as('ada'), 'content-length': 100 }
+    const held = Array.from({ length: 4 }, () =>
+      begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, upload),
+    )
+    for (const sent of held) sent.on('error', () => {}).write('half')
+    await eventually(() => server.counters()['api_requests'] === held.length)
+    const infoFor = (user: string): Promise<Got> => ask('GET', '/v1/info', undefined, as(user))
+    assert.match((await infoFor('ada')).error, 'busy: too many of your requests')
+    assert.equal((await infoFor('bob')).status, 200)
+    held.pop()!.destroy()
+    await eventually(async () => (await infoFor('ada')).status === 200)
+    for (const sent of held) sent.destroy()
+  },
+)
 
 t('replaces a stale socket, but not a live one', async (ctx) => {
   const { path, server, node } = await run(ctx)
@@ -400,26 +403,29 @@ t('replaces a stale socket, but not a live one', async (ctx) => {
   )
 })
 
-t('a stop aborts streams, completes requests, and closes keep-alive connections', async (ctx) => {
-  const { server, begin, ask, node, path } = await run(ctx, { stopMs: 600_000 })
-  const agent = new Agent({ keepAlive: true })
-  ctx.after(() => agent.destroy())
-  const kept = open({ socketPath: path, path: '/v1/info', agent })
-  const keptGot = answerTo(kept)
-  kept.end()
-  await keptGot
-  const follower = begin('GET', `/v1/jobs/abcd/log?follow=1`)
-  const got = answerTo(follower)
-  follower.end()
-  const upload = begin('PUT', `/v1/chunks/${sha256Hex('x'.repeat(10))}`, { 'content-length': 10 })
-  const uploaded = answerTo(upload)
-  upload.write('x'.repeat(5))
-  await eventually(() => node.streams.length === 1 && server.counters()['api_requests'] === 3)
-  const stopping = server.stop()
-  assert.equal((await got).whole, false)
-  upload.end('x'.repeat(5))
-  const result = await uploaded
-  assert.ok(result.status === 204 || result.error.startsWith('stopping'), result.text)
-  await stopping
-  await assert.rejects(ask('GET', '/v1/info'), /ENOENT/)
-})
+t(
+  'server shutdown aborts streams, completes requests, and closes keep-alive connections',
+  async (ctx) => {
+    const { server, begin, ask, node, path } = await run(ctx, { stopMs: 600_000 })
+    const agent = new Agent({ keepAlive: true })
+    ctx.after(() => agent.destroy())
+    const kept = open({ socketPath: path, path: '/v1/info', agent })
+    const keptGot = answerTo(kept)
+    kept.end()
+    await keptGot
+    const follower = begin('GET', `/v1/jobs/abcd/log?follow=1`)
+    const got = answerTo(follower)
+    follower.end()
+    const upload = begin('PUT', `/v1/chunks/${sha256Hex('x'.repeat(10))}`, { 'content-length': 10 })
+    const uploaded = answerTo(upload)
+    upload.write('x'.repeat(5))
+    await eventually(() => node.streams.length === 1 && server.counters()['api_requests'] === 3)
+    const stopping = server.stop()
+    assert.equal((await got).whole, false)
+    upload.end('x'.repeat(5))
+    const result = await uploaded
+    assert.ok(result.status === 204 || result.error.startsWith('stopping'), result.text)
+    await stopping
+    await assert.rejects(ask('GET', '/v1/info'), /ENOENT/)
+  },
+)

@@ -109,7 +109,7 @@ t("one client's tunnels may use at most half of the allowed WebSockets", async (
 })
 
 t(
-  'an idle stream gets keep-alive empty lines, and revoking the key closes all its streams',
+  'an idle stream is sent empty lines as keep-alives, and revoking a key closes all its streams',
   async (ctx) => {
     const { server, open, watchers } = await start(ctx)
     const socket = connect(server.port, '127.0.0.1').setEncoding('utf8')

@@ -100,7 +100,7 @@ t(
 )
 
 t(
-  'issues a receipt against an older checkpoint of this ledger, but not of another ledger',
+  "issues an inclusion receipt for an older checkpoint of this ledger, but not for another ledger's",
   async (ctx) => {
     const at = founder(5)
     const live = await open(at, ctx.tmp())
@@ -120,7 +120,7 @@ t(
 )
 
 t(
-  'the stored high-water mark is raised before a checkpoint is served, and never decreases',
+  'the published ledger size is saved to disk before a checkpoint is served, and never decreases',
   async (ctx) => {
     const folder = ctx.tmp()
     const path = join(folder, 'ledger.mark')

@@ -93,39 +93,51 @@ function entriesOf(at: TestSite): number {
   return at.tables.get('ledgerEntries')!.size
 }
 
-t('reports the prunable entries in whole bundles, with the affected sites', async (ctx) => {
-  const { own, peer, snapshots, wish } = await world(ctx)
-  const prunable = await examinePrune(readingStore(own), snapshots, wish)
-  assert.equal(prunable, { below: 256, snapshot: snapshots.sizes()[0]!, sites: [peer.name] })
-})
-
-t('each unmet precondition prevents pruning', async (ctx) => {
-  const { own, snapshots, folder, mirrors, wish } = await world(ctx)
-  const store = readingStore(own)
-  const refused = (change: Partial<PruneOptions>, why: RegExp): Promise<unknown> =>
-    assert.rejects(examinePrune(store, snapshots, { ...wish, ...change }), why)
-  await refused({ below: 255 }, /bundles of 256/)
-  await refused({ below: 1_000_000 }, /expected an index/)
-  await refused({ nowEpochMs: start + 9 * day }, /9 days old, but entries are retained for 10 days/)
-  await refused({ mirrors: [mirrors[0]!] }, /expected 2 mirrors/)
-  symlinkSync(mirrors[0]!, join(folder, 'same'))
-  await refused({ mirrors: [mirrors[0]!, join(folder, 'same')] }, /in different directories, got 1/)
-  await refused({ mirrors: [mirrors[0]!, join(folder, 'nowhere')] }, /cannot read mirror/)
-  const bundle = join(mirrors[1]!, 'tile/entries/000')
-  const bytes = readFileSync(bundle)
-  bytes[500] = bytes[500]! ^ 1
-  writeFileSync(bundle, bytes)
-  await refused({}, /do not match this ledger/)
-  rmSync(bundle)
-  await refused({}, /the mirror lacks/)
-  const none = openSnapshotFiles(join(folder, 'none'))
-  await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above entry 256/)
-  await none.write(snapshots.sizes()[0]!, 'gridnode/v1/book\n')
-  await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above/)
-})
+t(
+  'reports how many entries can be pruned, in multiples of 256, and which sites are affected',
+  async (ctx) => {
+    const { own, peer, snapshots, wish } = await world(ctx)
+    const prunable = await examinePrune(readingStore(own), snapshots, wish)
+    assert.equal(prunable, { below: 256, snapshot: snapshots.sizes()[0]!, sites: [peer.name] })
+  },
+)
 
 t(
-  'a pruned ledger verifies from its snapshot, and a mirror made before pruning from the first entry',
+  'pruning is refused within the retention period, or without a snapshot and two intact mirrors',
+  async (ctx) => {
+    const { own, snapshots, folder, mirrors, wish } = await world(ctx)
+    const store = readingStore(own)
+    const refused = (change: Partial<PruneOptions>, why: RegExp): Promise<unknown> =>
+      assert.rejects(examinePrune(store, snapshots, { ...wish, ...change }), why)
+    await refused({ below: 255 }, /bundles of 256/)
+    await refused({ below: 1_000_000 }, /expected an index/)
+    await refused(
+      { nowEpochMs: start + 9 * day },
+      /9 days old, but entries are retained for 10 days/,
+    )
+    await refused({ mirrors: [mirrors[0]!] }, /expected 2 mirrors/)
+    symlinkSync(mirrors[0]!, join(folder, 'same'))
+    await refused(
+      { mirrors: [mirrors[0]!, join(folder, 'same')] },
+      /in different directories, got 1/,
+    )
+    await refused({ mirrors: [mirrors[0]!, join(folder, 'nowhere')] }, /cannot read mirror/)
+    const bundle = join(mirrors[1]!, 'tile/entries/000')
+    const bytes = readFileSync(bundle)
+    bytes[500] = bytes[500]! ^ 1
+    writeFileSync(bundle, bytes)
+    await refused({}, /do not match this ledger/)
+    rmSync(bundle)
+    await refused({}, /the mirror lacks/)
+    const none = openSnapshotFiles(join(folder, 'none'))
+    await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above entry 256/)
+    await none.write(snapshots.sizes()[0]!, 'gridnode/v1/book\n')
+    await assert.rejects(examinePrune(store, none, wish), /no snapshot at or above/)
+  },
+)
+
+t(
+  'a pruned ledger verifies from its snapshot, and a pre-pruning mirror verifies from the first entry',
   async (ctx) => {
     const { own, peer, snapshots, mirrors, folder, exported } = await world(ctx)
     const before = entriesOf(own)
@@ -153,42 +165,45 @@ t(
   },
 )
 
-t('a pruned ledger has proofs of all entries, but not the text of the pruned ones', async (ctx) => {
-  const { own, snapshots } = await world(ctx)
-  const parts = {
-    store: readingStore(own),
-    logKey: own.log,
-    markPath: join(ctx.tmp(), 'mark'),
-    quarantined: () => undefined,
-    snapshots,
-  }
-  const live = await openLiveLog(parts)
-  await live.checkpoint()
-  assert.equal(await live.file('pruned'), undefined)
-  const receipt = await live.receipt(3)
-  await drop(own, 512)
-  for (const tile of tilesFor({ from: 0, size: live.sizeShown() })) {
-    const file = await live.file(tilePath(tile))
-    assert.equal(file === undefined, tile.level === 'entries' && tile.index < 2, tilePath(tile))
-  }
-  assert.equal(await live.receipt(3), receipt)
-  assert.equal(await live.entry(3), undefined)
-  assert.equal((await live.file('pruned'))?.bytes.toString(), '512\n')
-  const size = snapshots.sizes()[0]!
-  assert.equal(
-    (await live.file(`snapshot/${size}`))?.bytes.toString(),
-    readFileSync(snapshots.pathOf(size)!, 'utf8'),
-  )
-  for (const path of [`snapshot/${size + 1}`, 'snapshot/', 'snapshot/../x', 'snapshot/01']) {
-    assert.equal(await live.file(path), undefined)
-  }
-  // A missing entry that was not pruned indicates corruption.
-  own.tables.get('ledgerEntries')!.delete('000000000520')
-  await assert.rejects(live.file(tilePath({ level: 'entries', index: 2, width: 50 })), /missing/)
-})
+t(
+  'a pruned ledger still serves inclusion proofs for pruned entries, but not their text',
+  async (ctx) => {
+    const { own, snapshots } = await world(ctx)
+    const parts = {
+      store: readingStore(own),
+      logKey: own.log,
+      markPath: join(ctx.tmp(), 'mark'),
+      quarantined: () => undefined,
+      snapshots,
+    }
+    const live = await openLiveLog(parts)
+    await live.checkpoint()
+    assert.equal(await live.file('pruned'), undefined)
+    const receipt = await live.receipt(3)
+    await drop(own, 512)
+    for (const tile of tilesFor({ from: 0, size: live.sizeShown() })) {
+      const file = await live.file(tilePath(tile))
+      assert.equal(file === undefined, tile.level === 'entries' && tile.index < 2, tilePath(tile))
+    }
+    assert.equal(await live.receipt(3), receipt)
+    assert.equal(await live.entry(3), undefined)
+    assert.equal((await live.file('pruned'))?.bytes.toString(), '512\n')
+    const size = snapshots.sizes()[0]!
+    assert.equal(
+      (await live.file(`snapshot/${size}`))?.bytes.toString(),
+      readFileSync(snapshots.pathOf(size)!, 'utf8'),
+    )
+    for (const path of [`snapshot/${size + 1}`, 'snapshot/', 'snapshot/../x', 'snapshot/01']) {
+      assert.equal(await live.file(path), undefined)
+    }
+    // A missing entry that was not pruned indicates corruption.
+    own.tables.get('ledgerEntries')!.delete('000000000520')
+    await assert.rejects(live.file(tilePath({ level: 'entries', index: 2, width: 50 })), /missing/)
+  },
+)
 
 t(
-  'a snapshot over 4 MiB is in the tar archive, and a peer download fails with advice to get an export',
+  "a snapshot over 4 MiB is included in the tar export, but a peer's download is refused with advice",
   async (ctx) => {
     const { own, snapshots, folder } = await world(ctx)
     const [size, text] = [snapshots.sizes()[0]!, 'x'.repeat(4 * 2 ** 20 + 1)]

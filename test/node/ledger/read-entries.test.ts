@@ -40,31 +40,34 @@ t(
   },
 )
 
-t('reports two receipts for the same index, and nothing if there is only one', async () => {
-  const [home, host] = federation('home.example', 'host.example')
-  const notes = [5, 6].map((limit) =>
-    tell(home!, host!, {
-      kind: 'credit',
-      to: host!.name,
-      at: start,
-      limit: credits(limit),
-    }),
-  )
-  const keep = (table: string, key: string, value: unknown): void => {
-    if (!home!.tables.has(table)) home!.tables.set(table, new Map())
-    home!.tables.get(table)!.set(key, value)
-  }
-  const place = placeKey('origin/e1', 7)
-  const find = (): ReturnType<typeof readPlaces> =>
-    readPlaces(readingStore(home!), home!.name, [place, place])
-  for (const [at, { sid }] of notes.entries()) {
-    assert.equal(await find(), [])
-    keep('receipts', sid, { peer: host!.name, e: 1, n: at + 1, index: 7, proof: `proof ${at}` })
-    keep('receiptPlaces', `${placeKey('origin/e1', 70)}/${sid}`, 1)
-    keep('receiptPlaces', `${place}/${sid}`, 1)
-  }
-  const found = (await find()).flatMap(({ first, second }) => [first, second])
-  const expected = notes.map(({ note }, at) => ({ leaf: note, proof: `proof ${at}` }))
-  assert.equal(new Set(found.map(({ leaf }) => leaf)), new Set(expected.map(({ leaf }) => leaf)))
-  for (const one of expected) assert.ok(found.some(({ proof }) => proof === one.proof))
-})
+t(
+  'finds conflicting receipts for the same ledger index, and reports nothing for a single receipt',
+  async () => {
+    const [home, host] = federation('home.example', 'host.example')
+    const notes = [5, 6].map((limit) =>
+      tell(home!, host!, {
+        kind: 'credit',
+        to: host!.name,
+        at: start,
+        limit: credits(limit),
+      }),
+    )
+    const keep = (table: string, key: string, value: unknown): void => {
+      if (!home!.tables.has(table)) home!.tables.set(table, new Map())
+      home!.tables.get(table)!.set(key, value)
+    }
+    const place = placeKey('origin/e1', 7)
+    const find = (): ReturnType<typeof readPlaces> =>
+      readPlaces(readingStore(home!), home!.name, [place, place])
+    for (const [at, { sid }] of notes.entries()) {
+      assert.equal(await find(), [])
+      keep('receipts', sid, { peer: host!.name, e: 1, n: at + 1, index: 7, proof: `proof ${at}` })
+      keep('receiptPlaces', `${placeKey('origin/e1', 70)}/${sid}`, 1)
+      keep('receiptPlaces', `${place}/${sid}`, 1)
+    }
+    const found = (await find()).flatMap(({ first, second }) => [first, second])
+    const expected = notes.map(({ note }, at) => ({ leaf: note, proof: `proof ${at}` }))
+    assert.equal(new Set(found.map(({ leaf }) => leaf)), new Set(expected.map(({ leaf }) => leaf)))
+    for (const one of expected) assert.ok(found.some(({ proof }) => proof === one.proof))
+  },
+)

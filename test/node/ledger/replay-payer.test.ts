@@ -37,7 +37,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite("replay of a paying home's ledger")
+const t = suite("verifying a paying home's ledger by replay")
 
 /** Serves the entries of the site that `log` names at that moment. */
 function replaysOf(log: { at: TestSite }, bounds: PayerBounds = payerBounds): PayerReplays {
@@ -74,36 +74,46 @@ function grow(at: TestSite, to: TestSite, entries: number, limit = 1): void {
 
 const never = new AbortController().signal
 
-t('a home that was restored and then diverged is replayed from the start', async () => {
-  const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
-  const [restored, other] = federation('home.example', 'host.example') as [TestSite, TestSite]
-  const log = { at: home }
-  const payers = replaysOf(log)
-  grow(home, host, 300)
-  assert.equal(await payers.upTo(home.name, headOf(home), never), { holds: true, detail: '' })
-  log.at = restored
-  grow(restored, other, 305, 1_000)
-  assert.equal(await payers.upTo(home.name, headOf(restored), never), { holds: true, detail: '' })
-  // The cosigned head differs from the log that the home serves.
-  const wrong = await payers.upTo(home.name, { ...headOf(restored), root: '00'.repeat(32) }, never)
-  assert.equal(wrong.holds, false)
-  assert.match(wrong.detail, /does not match the cosigned checkpoint/)
-})
+t(
+  'a ledger that diverged after a restore from backup is replayed again from its first entry',
+  async () => {
+    const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
+    const [restored, other] = federation('home.example', 'host.example') as [TestSite, TestSite]
+    const log = { at: home }
+    const payers = replaysOf(log)
+    grow(home, host, 300)
+    assert.equal(await payers.upTo(home.name, headOf(home), never), { holds: true, detail: '' })
+    log.at = restored
+    grow(restored, other, 305, 1_000)
+    assert.equal(await payers.upTo(home.name, headOf(restored), never), { holds: true, detail: '' })
+    // The cosigned head differs from the log that the home serves.
+    const wrong = await payers.upTo(
+      home.name,
+      { ...headOf(restored), root: '00'.repeat(32) },
+      never,
+    )
+    assert.equal(wrong.holds, false)
+    assert.match(wrong.detail, /does not match the cosigned checkpoint/)
+  },
+)
 
-t('a ledger that broke a rule is still refused after the home has corrected it', async () => {
-  const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
-  const log = { at: home }
-  const payers = replaysOf(log)
-  grow(home, host, 3)
-  const head = headOf(home)
-  const size = head.size - 1
-  const entries = home.tables.get('ledgerEntries') as Map<string, unknown>
-  const last = entries.get(entryKey(size))
-  entries.set(entryKey(size), entries.get(entryKey(size - 1)))
-  assert.match((await payers.upTo(home.name, head, never)).detail, /already in the log/)
-  entries.set(entryKey(size), last)
-  assert.equal((await payers.upTo(home.name, head, never)).holds, false)
-})
+t(
+  'a ledger that once failed replay is still rejected after the home corrects the invalid entry',
+  async () => {
+    const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
+    const log = { at: home }
+    const payers = replaysOf(log)
+    grow(home, host, 3)
+    const head = headOf(home)
+    const size = head.size - 1
+    const entries = home.tables.get('ledgerEntries') as Map<string, unknown>
+    const last = entries.get(entryKey(size))
+    entries.set(entryKey(size), entries.get(entryKey(size - 1)))
+    assert.match((await payers.upTo(home.name, head, never)).detail, /already in the log/)
+    entries.set(entryKey(size), last)
+    assert.equal((await payers.upTo(home.name, head, never)).holds, false)
+  },
+)
 
 t('a ledger with more open records than the limit is refused, to bound memory use', async () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
@@ -119,7 +129,7 @@ t('a ledger with more open records than the limit is refused, to bound memory us
 })
 
 t(
-  'a restored home cannot pay from an allocation until all peers have closed its old ledger epoch',
+  'a home restored from backup cannot pay from an allocation until all peers close its old ledger epoch',
   async () => {
     const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
       TestSite,

@@ -234,7 +234,7 @@ t('an internal error is logged, and its response has no details', async (ctx) =>
 })
 
 t(
-  "requests above the concurrency limit get 503, and a disconnected client's request keeps its slot",
+  'requests above the concurrency limit get 503, even if the limit is filled by an abandoned request',
   async (ctx) => {
     const waiting: (() => void)[] = []
     const file = (): Promise<undefined> =>

@@ -4,12 +4,12 @@ import { openLanes } from '../../../node/loop/lanes.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('concurrency lanes for background work')
+const t = suite('concurrency limit for background work')
 
 const logger = { error: () => undefined } as unknown as Logger
 
 t(
-  'ignores a work item with a duplicate name, and queues items while all lanes are busy',
+  'ignores a work item with a duplicate name, and queues items while all worker slots are busy',
   async () => {
     const lanes = openLanes(2, logger)
     const ended: (() => void)[] = []
@@ -28,7 +28,7 @@ t(
   },
 )
 
-t('leaves lanes for other peers when all work items of one peer are blocked', async () => {
+t("one peer's blocked work items cannot occupy all worker slots", async () => {
   const lanes = openLanes(4, logger)
   const begun: string[] = []
   const work =
@@ -44,7 +44,7 @@ t('leaves lanes for other peers when all work items of one peer are blocked', as
   await lanes.stop()
 })
 
-t('a cancelled work item is aborted, and its lane is freed when it ends', async () => {
+t('a cancelled work item is aborted, and its worker slot is freed when it ends', async () => {
   const lanes = openLanes(1, logger)
   const happened: string[] = []
   let over = (): void => undefined

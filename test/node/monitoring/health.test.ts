@@ -272,7 +272,7 @@ for (const [check, severity] of Object.entries(healthChecks)) {
   })
 }
 
-t('clock skew is reported against one peer, or against most peers if they all differ', () => {
+t('a clock skew warning names the one peer that differs, or states that most peers differ', () => {
   const [one, most] = [scene(), scene()]
   lateOffers(one, -90_000, 1)
   lateOffers(most, -90_000)
@@ -286,7 +286,7 @@ t('clock skew is reported against one peer, or against most peers if they all di
   )
 })
 
-t('a job that waits for its host is not reported as a problem', () => {
+t('a job that has waited a minute for a host site is not reported as a problem', () => {
   const at = scene()
   submitJob(at.world, at.home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(at.world, 60_000)
@@ -312,15 +312,18 @@ t(
   },
 )
 
-t('a member that is briefly down, or down with a credit limit of zero, is not reported', () => {
-  const at = scene()
-  at.home.tables.get('links')!.delete(at.host.name)
-  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])
-  const key = `${at.home.name}>${at.host.name}`
-  const credit = view(at.home).get('ledgerCredits', key)!
-  at.home.tables.get('ledgerCredits')!.set(key, { ...credit, limit: 0n })
-  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
-})
+t(
+  'a peer is not reported if it is down for under five minutes or has a credit limit of zero',
+  () => {
+    const at = scene()
+    at.home.tables.get('links')!.delete(at.host.name)
+    assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])
+    const key = `${at.home.name}>${at.host.name}`
+    const credit = view(at.home).get('ledgerCredits', key)!
+    at.home.tables.get('ledgerCredits')!.set(key, { ...credit, limit: 0n })
+    assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
+  },
+)
 
 t('a tunnel or proxy error is reported as an unreachable peer, with the error message', () => {
   const at = scene()
@@ -333,31 +336,37 @@ t('a tunnel or proxy error is reported as an unreachable peer, with the error me
   }
 })
 
-t('a missing backup is reported only at a site that has peers and is not new', () => {
-  const checksOf = (at: Scene, ageMs: number): string[] =>
-    healthOf(
-      factsOf(at, {
-        backup: {
-          lastEpochMs: undefined,
-          siteCreatedEpochMs: at.world.nowMs - ageMs,
-          ageSecondsMax: 3_600,
-        },
-      }),
-    ).findings.map(({ check }) => check)
-  assert.equal([checksOf(scene(), hourMs), checksOf(scene(), 2 * hourMs)], [[], ['backup']])
-  const [world, home] = federation(1)
-  assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])
-})
+t(
+  'a missing backup is reported only if the site has peers and is older than the maximum backup age',
+  () => {
+    const checksOf = (at: Scene, ageMs: number): string[] =>
+      healthOf(
+        factsOf(at, {
+          backup: {
+            lastEpochMs: undefined,
+            siteCreatedEpochMs: at.world.nowMs - ageMs,
+            ageSecondsMax: 3_600,
+          },
+        }),
+      ).findings.map(({ check }) => check)
+    assert.equal([checksOf(scene(), hourMs), checksOf(scene(), 2 * hourMs)], [[], ['backup']])
+    const [world, home] = federation(1)
+    assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])
+  },
+)
 
 function observeData(world: World, site: Site, change: Partial<DataCapacity>): undefined {
   const data = { cacheBytesMax: 1, images: 'none', missingDatasets: [], ...change } as const
   dispatch(world, site, { kind: 'capacityObserved', capacity: capacity({ data }) })
 }
 
-t('[RENT-7] a failure of scheduler reservations is a warning of the submissions check', () => {
-  const reservationFault = { text: 'rentals fail', todo: 'grant the right', sinceEpochMs: 1 }
-  const driverFindings = { submissions: reservationFault }
-  assert.equal(healthOf(factsOf(scene(), { driverFindings })).findings, [
-    { check: 'submissions', severity: 'warning', count: 1, ...reservationFault },
-  ])
-})
+t(
+  '[RENT-7] a failure to create scheduler reservations appears as a warning under the submissions check',
+  () => {
+    const reservationFault = { text: 'rentals fail', todo: 'grant the right', sinceEpochMs: 1 }
+    const driverFindings = { submissions: reservationFault }
+    assert.equal(healthOf(factsOf(scene(), { driverFindings })).findings, [
+      { check: 'submissions', severity: 'warning', count: 1, ...reservationFault },
+    ])
+  },
+)

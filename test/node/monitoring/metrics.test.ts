@@ -124,7 +124,7 @@ const task = (id: string, number: number, change: Partial<HomeTask> = {}): Write
   value: { job: id, task: number, host: 'elsewhere', state: 'queued', detail: '', ...change },
 })
 
-t('ten thousand jobs of a thousand users add no series', (ctx) => {
+t('the number of metric series does not grow with 10,000 jobs of 1,000 users', (ctx) => {
   const at = scene(ctx)
   const before = seriesOf(at.made())
   at.write(
@@ -194,7 +194,7 @@ t('job counts and the oldest submission time are updated between scrapes', (ctx)
   assert.equal(scrape(), [0, 0, 0, 1, 0, Infinity])
 })
 
-t('the outcomes of bids and tasks are counted once', (ctx) => {
+t('each bid or task outcome is counted once, even if its record is written again', (ctx) => {
   const { tally, write, site } = scene(ctx)
   const call = (kind: string): Write => ({
     table: 'answeredCalls',

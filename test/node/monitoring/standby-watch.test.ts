@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('failover standby and preconditions')
 
 t(
-  '[FAILOVER-13] the leader reports a standby only while the standby keeps updating its file',
+  '[FAILOVER-13] the active daemon reports a standby only while the standby updates its heartbeat file',
   () => {
     let [nowMs, file] = [0, { machine: 'head1', version: '1', counter: 7 }]
     const clock = { monotonicMs: () => nowMs, every: () => ({ stop: () => undefined }) }
@@ -22,26 +22,29 @@ t(
   },
 )
 
-t('[FAILOVER-14] failover requires isolated tasks, unless the config accepts the risk', () => {
-  const isRefused = (scheduler: string, accounts = '', isSandboxed = false, after = '20s') => {
-    const text =
-      `[site]\nname = "a.example"\n[network]\nlisten = []\n[failover]\nafter = "${after}"\n` +
-      `[scheduler]\n${scheduler}\n[accounts]\n${accounts}\n`
-    const config = parseConfig(text, 'gridnode.toml', localMachine())
-    return whyFailoverUnsafe(config, isSandboxed) !== undefined
-  }
-  const [slurm, embedded] = ['kind = "slurm"', 'kind = "embedded"']
-  assert.equal(
-    [isRefused(slurm), isRefused(slurm, 'shared = false', true), isRefused(embedded)],
-    [true, true, true],
-  )
-  const accepted = [
-    isRefused(slurm, 'shared = true'),
-    isRefused(slurm, 'map = ["* * * = gridjob"]'),
-    isRefused(slurm, '', false, 'off'),
-    isRefused(embedded, '', true),
-    isRefused(`${embedded}\nsandbox = "none"`),
-    isRefused('kind = "none"'),
-  ]
-  assert.equal(accepted.indexOf(true), -1)
-})
+t(
+  '[FAILOVER-14] failover needs a sandbox or separate job accounts, unless the config accepts the risk',
+  () => {
+    const isRefused = (scheduler: string, accounts = '', isSandboxed = false, after = '20s') => {
+      const text =
+        `[site]\nname = "a.example"\n[network]\nlisten = []\n[failover]\nafter = "${after}"\n` +
+        `[scheduler]\n${scheduler}\n[accounts]\n${accounts}\n`
+      const config = parseConfig(text, 'gridnode.toml', localMachine())
+      return whyFailoverUnsafe(config, isSandboxed) !== undefined
+    }
+    const [slurm, embedded] = ['kind = "slurm"', 'kind = "embedded"']
+    assert.equal(
+      [isRefused(slurm), isRefused(slurm, 'shared = false', true), isRefused(embedded)],
+      [true, true, true],
+    )
+    const accepted = [
+      isRefused(slurm, 'shared = true'),
+      isRefused(slurm, 'map = ["* * * = gridjob"]'),
+      isRefused(slurm, '', false, 'off'),
+      isRefused(embedded, '', true),
+      isRefused(`${embedded}\nsandbox = "none"`),
+      isRefused('kind = "none"'),
+    ]
+    assert.equal(accepted.indexOf(true), -1)
+  },
+)

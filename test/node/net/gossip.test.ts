@@ -43,7 +43,7 @@ async function reaches(author: Site, others: readonly Site[], topic: 'offers' | 
 }
 
 t(
-  "a site's gossip on both topics reaches all other sites, but not the site itself",
+  'offers and announcements reach all other sites, but are not delivered back to their author',
   async (ctx) => {
     const sites: Site[] = []
     for (const name of ['a.example', 'b.example', 'c.example'])
@@ -58,49 +58,54 @@ t(
   },
 )
 
-t('a message that is rejected, ignored or only stored is not relayed', async (ctx) => {
-  // b is between a and c, which have no address for each other.
-  const seen: string[] = []
-  const a = await startSite(ctx, 'a.example')
-  const b = await startSite(ctx, 'b.example', {
-    onGossip: (_topic, _from, text) => {
-      seen.push(text)
-      return text === 'bad'
-        ? 'reject'
-        : text === 'late'
-          ? 'ignore'
-          : text === 'kept'
-            ? 'keep'
-            : 'accept'
-    },
-  })
-  const c = await startSite(ctx, 'c.example')
-  const cut = (site: Site) => ({ ...site.member(), addresses: [] })
-  a.network.setMembers([b.member(), cut(c)])
-  c.network.setMembers([b.member(), cut(a)])
-  b.network.setMembers([cut(a), cut(c)])
-  await eventually(() => b.network.peersUp().length === 2)
-  // Publishes slowly enough not to count as a flood before the mesh has formed.
-  let lastMs = -Infinity
-  await eventually(() => {
-    if (performance.now() - lastMs > 1_000) {
-      lastMs = performance.now()
-      a.network.publish('offers', `warm ${seen.length} ${lastMs}`)
-    }
-    return c.gossip.length > 0
-  })
-  a.network.publish('offers', 'bad')
-  a.network.publish('offers', 'late')
-  a.network.publish('offers', 'kept')
-  a.network.publish('offers', 'good')
-  await eventually(() => texts(c).includes('good') && seen.includes('bad') && seen.includes('late'))
-  assert.ok(['bad', 'late', 'kept'].every((text) => !texts(c).includes(text)))
-  assert.ok(
-    c.gossip.every((entry) => entry.from === a.name),
-    'the author, not the relay',
-  )
-  assert.equal(b.network.counters()['gossip.reject'], 1)
-})
+t(
+  'a message is not relayed if the receiving site rejects it, ignores it or only stores it',
+  async (ctx) => {
+    // b is between a and c, which have no address for each other.
+    const seen: string[] = []
+    const a = await startSite(ctx, 'a.example')
+    const b = await startSite(ctx, 'b.example', {
+      onGossip: (_topic, _from, text) => {
+        seen.push(text)
+        return text === 'bad'
+          ? 'reject'
+          : text === 'late'
+            ? 'ignore'
+            : text === 'kept'
+              ? 'keep'
+              : 'accept'
+      },
+    })
+    const c = await startSite(ctx, 'c.example')
+    const cut = (site: Site) => ({ ...site.member(), addresses: [] })
+    a.network.setMembers([b.member(), cut(c)])
+    c.network.setMembers([b.member(), cut(a)])
+    b.network.setMembers([cut(a), cut(c)])
+    await eventually(() => b.network.peersUp().length === 2)
+    // Publishes slowly enough not to count as a flood before the mesh has formed.
+    let lastMs = -Infinity
+    await eventually(() => {
+      if (performance.now() - lastMs > 1_000) {
+        lastMs = performance.now()
+        a.network.publish('offers', `warm ${seen.length} ${lastMs}`)
+      }
+      return c.gossip.length > 0
+    })
+    a.network.publish('offers', 'bad')
+    a.network.publish('offers', 'late')
+    a.network.publish('offers', 'kept')
+    a.network.publish('offers', 'good')
+    await eventually(
+      () => texts(c).includes('good') && seen.includes('bad') && seen.includes('late'),
+    )
+    assert.ok(['bad', 'late', 'kept'].every((text) => !texts(c).includes(text)))
+    assert.ok(
+      c.gossip.every((entry) => entry.from === a.name),
+      'the author, not the relay',
+    )
+    assert.equal(b.network.counters()['gossip.reject'], 1)
+  },
+)
 
 t('a site that joins late receives the messages published after it joined', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
@@ -196,26 +201,23 @@ async function startRogue(ctx: Context, keyName: string, target: Site) {
   return { pubsub, topic }
 }
 
-t(
-  'oversized and malformed messages from a member with other software are rejected',
-  async (ctx) => {
-    const a = await startSite(ctx, 'a.example')
-    const rogue = siteName('rogue.example')
-    a.network.setMembers([{ site: rogue, networkKey: networkKeyOf('rogue'), addresses: [] }])
-    const { pubsub, topic } = await startRogue(ctx, 'rogue', a)
-    await eventually(() => pubsub.getSubscribers(topic).length === 1)
-    await pubsub.publish(topic, new Uint8Array(limits.offerBytes + 1).fill(65))
-    await pubsub.publish(topic, new Uint8Array([0xff, 0xfe]))
-    await pubsub.publish(topic, new TextEncoder().encode('fine'))
-    await eventually(() => texts(a).includes('fine'))
-    await eventually(() => a.network.counters()['gossip.reject'] === 2)
-    assert.equal(a.network.counters()['gossipTooLarge'], 1)
-    assert.equal(
-      a.gossip.map((entry) => entry.from),
-      [rogue],
-    )
-  },
-)
+t('oversized and malformed messages from a misbehaving member are rejected', async (ctx) => {
+  const a = await startSite(ctx, 'a.example')
+  const rogue = siteName('rogue.example')
+  a.network.setMembers([{ site: rogue, networkKey: networkKeyOf('rogue'), addresses: [] }])
+  const { pubsub, topic } = await startRogue(ctx, 'rogue', a)
+  await eventually(() => pubsub.getSubscribers(topic).length === 1)
+  await pubsub.publish(topic, new Uint8Array(limits.offerBytes + 1).fill(65))
+  await pubsub.publish(topic, new Uint8Array([0xff, 0xfe]))
+  await pubsub.publish(topic, new TextEncoder().encode('fine'))
+  await eventually(() => texts(a).includes('fine'))
+  await eventually(() => a.network.counters()['gossip.reject'] === 2)
+  assert.equal(a.network.counters()['gossipTooLarge'], 1)
+  assert.equal(
+    a.gossip.map((entry) => entry.from),
+    [rogue],
+  )
+})
 
 t('a member that floods is disconnected', async (ctx) => {
   const bounds = { gossipBytesPerMinutePerPeer: 200_000 }

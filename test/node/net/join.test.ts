@@ -46,7 +46,7 @@ t('a non-member requests to join and receives the response', async (ctx) => {
   await eventually(() => a.network.counters()['connections'] === 0)
 })
 
-t('a join succeeds if any address of the sponsor responds', async (ctx) => {
+t('a join succeeds if any address of the sponsoring site responds', async (ctx) => {
   const a = await open(ctx)
   const addresses = ['/ip4/127.0.0.1/tcp/1', ...a.member().addresses]
   assert.equal(await joinVia(joining(a, { addresses })), 'welcome, token')
@@ -76,12 +76,15 @@ t('an internal error in the join handler is not disclosed to the non-member', as
   assert.equal(faults, ['secret detail'])
 })
 
-t("no join request is sent to a peer with another key at the sponsor's address", async (ctx) => {
-  const a = await open(ctx)
-  const sponsorKey = networkKeyOf('another site')
-  assert.equal(await codeOfRejection(joinVia(joining(a, { sponsorKey }))), 'down')
-  assert.equal(a.network.counters()['joinsReceived'] ?? 0, 0)
-})
+t(
+  "no join request is sent if the peer at the sponsoring site's address has an unexpected key",
+  async (ctx) => {
+    const a = await open(ctx)
+    const sponsorKey = networkKeyOf('another site')
+    assert.equal(await codeOfRejection(joinVia(joining(a, { sponsorKey }))), 'down')
+    assert.equal(a.network.counters()['joinsReceived'] ?? 0, 0)
+  },
+)
 
 t('an unreachable sponsor fails with "down", and a silent one with "timeout"', async (ctx) => {
   const a = await startSite(ctx, 'a.example', { onJoin: () => new Promise<string>(() => {}) })
@@ -172,15 +175,18 @@ t('join requests above the size limit or the rate limit are rejected', async (ct
   assert.ok((a.network.counters()['joinsRateLimited'] ?? 0) >= 1)
 })
 
-t('a joining site gets a message link only once the sponsor lists it as a member', async (ctx) => {
-  const a = await open(ctx)
-  const b = await startSite(ctx, 'joiner.example', { networkSecret: seedOf('joiner') })
-  assert.equal(await joinVia(joining(a)), 'welcome, token')
-  b.network.setMembers([a.member()])
-  await eventually(() => (b.network.counters()['dialsFailed'] ?? 0) >= 1)
-  a.network.setMembers([{ ...b.member(), site: b.name, networkKey: networkKeyOf('joiner') }])
-  await eventually(() => a.network.isUp(siteName('joiner.example')) && b.network.isUp(a.name))
-})
+t(
+  'a joining site can exchange messages only after the sponsoring site lists it as a member',
+  async (ctx) => {
+    const a = await open(ctx)
+    const b = await startSite(ctx, 'joiner.example', { networkSecret: seedOf('joiner') })
+    assert.equal(await joinVia(joining(a)), 'welcome, token')
+    b.network.setMembers([a.member()])
+    await eventually(() => (b.network.counters()['dialsFailed'] ?? 0) >= 1)
+    a.network.setMembers([{ ...b.member(), site: b.name, networkKey: networkKeyOf('joiner') }])
+    await eventually(() => a.network.isUp(siteName('joiner.example')) && b.network.isUp(a.name))
+  },
+)
 
 t('stalled handshakes from one address do not keep members out', async (ctx) => {
   const a = await startSite(ctx, 'a.example', { bounds: { connectionsPending: 4 } })

@@ -175,7 +175,7 @@ t('an idle link is not declared dead', async (ctx) => {
   assert.ok(a.network.isUp(b.name))
 })
 
-t('[LINK-5] a quiet link is not pinged until a message gets no response', async (ctx) => {
+t('[LINK-5] an idle link sends no pings until a message on it gets no response', async (ctx) => {
   const quiet = { heartbeatMs: 20, quietMsPerLink: 3_600_000, quietMsMax: 3_600_000 }
   const passive = { heartbeatMs: 3_600_000 }
   const a = await startSite(ctx, 'a.example', { bounds: quiet })

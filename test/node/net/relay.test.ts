@@ -183,24 +183,27 @@ t('a relayed link moves to a direct route, but not during a transfer', async (ct
   await eventually(() => count(hub, 'relayConnections') === 0)
 })
 
-t('a site relays only if it is configured to, and only for members that use it', async (ctx) => {
-  const [hub, plain] = [
-    await start(ctx, 'hub.example', { relay: {} }),
-    await start(ctx, 'plain.example'),
-  ]
-  const a = await start(ctx, 'a.example', closed)
-  const b = await start(ctx, 'b.example', { ...closed, via: [] })
-  const reason = (): string => a.network.routeTo(b.name).failure?.message ?? ''
-  for (const [relay, expected] of [
-    [plain, 'plain.example has not set network.relay'],
-    [hub, 'network.via at b.example excludes hub.example'],
-  ] as const) {
-    for (const site of [relay, a, b])
-      site.network.setMembers([asRelay(relay), a.member(), b.member()])
-    await eventually(() => reason().endsWith(expected))
-  }
-  assert.equal([count(a, 'linksRelayed'), count(b, 'relayRequestsSent')], [0, 0])
-})
+t(
+  'a site relays only with network.relay set, and only for members whose network.via allows it',
+  async (ctx) => {
+    const [hub, plain] = [
+      await start(ctx, 'hub.example', { relay: {} }),
+      await start(ctx, 'plain.example'),
+    ]
+    const a = await start(ctx, 'a.example', closed)
+    const b = await start(ctx, 'b.example', { ...closed, via: [] })
+    const reason = (): string => a.network.routeTo(b.name).failure?.message ?? ''
+    for (const [relay, expected] of [
+      [plain, 'plain.example has not set network.relay'],
+      [hub, 'network.via at b.example excludes hub.example'],
+    ] as const) {
+      for (const site of [relay, a, b])
+        site.network.setMembers([asRelay(relay), a.member(), b.member()])
+      await eventually(() => reason().endsWith(expected))
+    }
+    assert.equal([count(a, 'linksRelayed'), count(b, 'relayRequestsSent')], [0, 0])
+  },
+)
 
 t(
   'a relay limits the connections between two sites, and disconnects a former member',

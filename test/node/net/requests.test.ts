@@ -17,14 +17,17 @@ import {
 
 const t = suite('net: requests')
 
-t("a request returns the handler's response for the requesting site", async (ctx) => {
-  const a = await startSite(ctx, 'a.example')
-  const b = await startSite(ctx, 'b.example')
-  await federate([a, b])
-  const answer = await a.network.request(b.name, 'what', { timeoutMs: 600_000 })
-  assert.equal(answer, 'a.example asked what')
-  assert.equal(await a.network.request(b.name, '', { timeoutMs: 600_000 }), 'a.example asked ')
-})
+t(
+  "the remote handler receives the requesting site's name, and its response is returned",
+  async (ctx) => {
+    const a = await startSite(ctx, 'a.example')
+    const b = await startSite(ctx, 'b.example')
+    await federate([a, b])
+    const answer = await a.network.request(b.name, 'what', { timeoutMs: 600_000 })
+    assert.equal(answer, 'a.example asked what')
+    assert.equal(await a.network.request(b.name, '', { timeoutMs: 600_000 }), 'a.example asked ')
+  },
+)
 
 t(
   'concurrent requests up to the stream limit get responses, and further ones fail as busy',

@@ -43,16 +43,19 @@ async function failureOf(stream: Duplex): Promise<string> {
   return codeOf((await once(stream.resume(), 'error'))[0])
 }
 
-t('delivers all bytes after one direction has ended, and then closes', async (ctx) => {
-  const [client, server] = await openPair(ctx)
-  const closed = Promise.all([once(client, 'close'), once(server, 'close')])
-  const sent = Buffer.alloc(5 * frameBytesMax + 1, 'abcdefg')
-  server.pipe(server)
-  client.write(Buffer.alloc(0))
-  client.end(sent)
-  assert.ok(sent.equals(await buffer(client)))
-  await closed
-})
+t(
+  'after a half-close, delivers all remaining bytes in the other direction and then closes',
+  async (ctx) => {
+    const [client, server] = await openPair(ctx)
+    const closed = Promise.all([once(client, 'close'), once(server, 'close')])
+    const sent = Buffer.alloc(5 * frameBytesMax + 1, 'abcdefg')
+    server.pipe(server)
+    client.write(Buffer.alloc(0))
+    client.end(sent)
+    assert.ok(sent.equals(await buffer(client)))
+    await closed
+  },
+)
 
 t('stops reading while nothing consumes the input', async (ctx) => {
   const [client, server] = await openPair(ctx)

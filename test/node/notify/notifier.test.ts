@@ -193,38 +193,41 @@ t(
   },
 )
 
-t("a notification about a spending allowance lists it separately from the job's budget", () => {
-  const told = ended('3f2a', {
-    kind: 'budget',
-    allowance: {
-      name: 'physics',
-      spent: microcredits(90_000_000n),
-      gets: microcredits(100_000_000n),
-      until: '2026-12',
-    },
-  }) as JobNotice
-  const line = JSON.parse(jsonLine(site, told)) as Record<string, unknown>
-  assert.equal(
-    [line['kind'], line['budget'], line['allowance']],
-    [
-      'budget',
-      '10',
-      {
+t(
+  "a notification of a nearly spent allowance reports the allowance separately from the job's budget",
+  () => {
+    const told = ended('3f2a', {
+      kind: 'budget',
+      allowance: {
         name: 'physics',
-        spent: '90000000',
-        gets: '100000000',
+        spent: microcredits(90_000_000n),
+        gets: microcredits(100_000_000n),
         until: '2026-12',
       },
-    ],
-  )
-  assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
-  const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
-  assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly exhausted\n')
-  assert.match(
-    mail,
-    '\nphysics has spent 90.00 cr of an allowance of 100.00 cr for the period ending 2026-12',
-  )
-})
+    }) as JobNotice
+    const line = JSON.parse(jsonLine(site, told)) as Record<string, unknown>
+    assert.equal(
+      [line['kind'], line['budget'], line['allowance']],
+      [
+        'budget',
+        '10',
+        {
+          name: 'physics',
+          spent: '90000000',
+          gets: '100000000',
+          until: '2026-12',
+        },
+      ],
+    )
+    assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
+    const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
+    assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly exhausted\n')
+    assert.match(
+      mail,
+      '\nphysics has spent 90.00 cr of an allowance of 100.00 cr for the period ending 2026-12',
+    )
+  },
+)
 
 t('a mail links to the job in the web console, if the site has a URL for it', () => {
   const envelope = { from: 'grid@uni.example', to: ['ada@uni.example'] }
@@ -298,34 +301,37 @@ t('a notification that cannot be delivered for a day is dropped', async (ctx) =>
   await eventually(() => kept.size === 0)
 })
 
-t('a health problem is reported once it has persisted, and again when it clears', async (ctx) => {
-  const finding: Finding = {
-    check: 'spool',
-    severity: 'warning',
-    count: 1,
-    text: 'it is full',
-    todo: 'free some space',
-  }
-  const answer: HealthResponse = {
-    site,
-    state: 'warning',
-    peersUp: 0,
-    peersKnown: 0,
-    findings: [finding],
-  }
-  let findings = [finding]
-  const { got } = telling(ctx, [], {
-    people: ['ops@uni.example', 'boss@uni.example'],
-    health: () => Promise.resolve({ ...answer, findings }),
-    bounds: { healthEveryMs: 5, healthAfterMs: 20 },
-  })
-  await eventually(() => got('mail').length === 1)
-  assert.match(got('mail')[0]!, /^-i ops@uni\.example boss@uni\.example\n/)
-  findings = []
-  await eventually(() => got('run').length === 2)
-  const states = got('run').map((text) => (JSON.parse(text) as { state: string }).state)
-  assert.equal(states, ['begun', 'over'])
-})
+t(
+  'a health problem triggers one notification after it has persisted, and another when it clears',
+  async (ctx) => {
+    const finding: Finding = {
+      check: 'spool',
+      severity: 'warning',
+      count: 1,
+      text: 'it is full',
+      todo: 'free some space',
+    }
+    const answer: HealthResponse = {
+      site,
+      state: 'warning',
+      peersUp: 0,
+      peersKnown: 0,
+      findings: [finding],
+    }
+    let findings = [finding]
+    const { got } = telling(ctx, [], {
+      people: ['ops@uni.example', 'boss@uni.example'],
+      health: () => Promise.resolve({ ...answer, findings }),
+      bounds: { healthEveryMs: 5, healthAfterMs: 20 },
+    })
+    await eventually(() => got('mail').length === 1)
+    assert.match(got('mail')[0]!, /^-i ops@uni\.example boss@uni\.example\n/)
+    findings = []
+    await eventually(() => got('run').length === 2)
+    const states = got('run').map((text) => (JSON.parse(text) as { state: string }).state)
+    assert.equal(states, ['begun', 'over'])
+  },
+)
 
 const usage: Notice = {
   kind: 'usage',

@@ -148,48 +148,54 @@ t(
   },
 )
 
-t('[GATE-7] only a valid signature or token authenticates, as the user of its key', async (ctx) => {
-  const { get, log } = await start(ctx)
-  const cases: readonly (readonly [Promise<string>, RegExp])[] = [
-    [get(signed('ada')), /^200 "ada, signer undefined"/],
-    [get(signed('portal')), /^200 "bob, signer undefined"/],
-    [get(bearer('portal')), /^200 "bob, signer bob\/gridnode\/user"/],
-    [get(''), /^401 .*no_login.*Authorization: Bearer/],
-    [get(signed('unknown')), /^401 .*no_login/],
-    [get(signed('browser')), /^401 .*no_login/],
-    [get(bearer('unknown')), /^401 .*no_login/],
-    [get(bearer('ada')), /^401 .*expected a token/],
-    [get(bearer('expired')), /^401 .*the token portal expired on 1970/],
-    [get(bearer('portal').replace(/..\r/, '\r')), /^401 .*damaged/],
-    [get(signed('ada', { siteKey: keyOf('other') })), /^403 .*bad_signature/],
-    [get(signed('ada', { url: '/v1/other' })), /^403 .*bad_signature/],
-    [get(signed('ada', { ageMs: 360_000 })), /^403 .*clock/],
-    [get('', `/v1/user?access_token=${tokenOf('portal')}`), /^401 /],
-    [get('', '/v1/login'), /^404 /],
-    [get('', '/'), /^404 /],
-  ]
-  const responses = await Promise.all(cases.map(([response]) => response))
-  for (const [index, [, expected]] of cases.entries()) assert.match(responses[index]!, expected)
-  assert.equal([...responses, log()].join().includes(tokenOf('portal').slice(5, 30)), false)
-})
+t(
+  '[GATE-7] a request needs a valid signature or token, and is attributed to the user who owns the key',
+  async (ctx) => {
+    const { get, log } = await start(ctx)
+    const cases: readonly (readonly [Promise<string>, RegExp])[] = [
+      [get(signed('ada')), /^200 "ada, signer undefined"/],
+      [get(signed('portal')), /^200 "bob, signer undefined"/],
+      [get(bearer('portal')), /^200 "bob, signer bob\/gridnode\/user"/],
+      [get(''), /^401 .*no_login.*Authorization: Bearer/],
+      [get(signed('unknown')), /^401 .*no_login/],
+      [get(signed('browser')), /^401 .*no_login/],
+      [get(bearer('unknown')), /^401 .*no_login/],
+      [get(bearer('ada')), /^401 .*expected a token/],
+      [get(bearer('expired')), /^401 .*the token portal expired on 1970/],
+      [get(bearer('portal').replace(/..\r/, '\r')), /^401 .*damaged/],
+      [get(signed('ada', { siteKey: keyOf('other') })), /^403 .*bad_signature/],
+      [get(signed('ada', { url: '/v1/other' })), /^403 .*bad_signature/],
+      [get(signed('ada', { ageMs: 360_000 })), /^403 .*clock/],
+      [get('', `/v1/user?access_token=${tokenOf('portal')}`), /^401 /],
+      [get('', '/v1/login'), /^404 /],
+      [get('', '/'), /^404 /],
+    ]
+    const responses = await Promise.all(cases.map(([response]) => response))
+    for (const [index, [, expected]] of cases.entries()) assert.match(responses[index]!, expected)
+    assert.equal([...responses, log()].join().includes(tokenOf('portal').slice(5, 30)), false)
+  },
+)
 
-t('[TOKEN-1] the console accepts credentials only with api.remote, and not over plain HTTP', () => {
-  const outcome = (remoteAddress: string | undefined, headers = {}, isEnabled = true) => {
-    const request = {
-      method: 'GET',
-      socket: { remoteAddress },
-      headers: { authorization: `Bearer ${tokenOf('portal')}`, ...headers },
-    } as unknown as IncomingMessage
-    const admitted = proxiedAuthenticator(credentials, isEnabled)(request, '/v1/user')
-    return admitted?.loginRefusal?.reason ?? admitted?.caller.via
-  }
-  assert.equal(outcome(undefined, { 'x-forwarded-proto': 'https' }), 'remote')
-  assert.equal(outcome('::ffff:127.0.0.1'), 'remote')
-  assert.equal(outcome('192.0.2.7', { 'x-forwarded-proto': 'https' }), 'no_login')
-  assert.equal(outcome(undefined, { 'x-forwarded-proto': 'http' }), 'no_login')
-  assert.equal(outcome(undefined, {}, false), 'no_remote')
-  assert.equal(outcome(undefined, { authorization: 'Bearer of-the-web-server' }), undefined)
-})
+t(
+  '[TOKEN-1] the console port accepts API tokens only with api.remote set, and not over remote plain HTTP',
+  () => {
+    const outcome = (remoteAddress: string | undefined, headers = {}, isEnabled = true) => {
+      const request = {
+        method: 'GET',
+        socket: { remoteAddress },
+        headers: { authorization: `Bearer ${tokenOf('portal')}`, ...headers },
+      } as unknown as IncomingMessage
+      const admitted = proxiedAuthenticator(credentials, isEnabled)(request, '/v1/user')
+      return admitted?.loginRefusal?.reason ?? admitted?.caller.via
+    }
+    assert.equal(outcome(undefined, { 'x-forwarded-proto': 'https' }), 'remote')
+    assert.equal(outcome('::ffff:127.0.0.1'), 'remote')
+    assert.equal(outcome('192.0.2.7', { 'x-forwarded-proto': 'https' }), 'no_login')
+    assert.equal(outcome(undefined, { 'x-forwarded-proto': 'http' }), 'no_login')
+    assert.equal(outcome(undefined, {}, false), 'no_remote')
+    assert.equal(outcome(undefined, { authorization: 'Bearer of-the-web-server' }), undefined)
+  },
+)
 
 t('without api.remote, every request is rejected with no_remote', async (ctx) => {
   const { get } = await start(ctx, {}, false)
@@ -222,7 +228,7 @@ t('[GATE-6] an unauthenticated connection is closed after a time limit', async (
 })
 
 t(
-  '[GATE-6] a connection is closed at the byte limit only if it is unauthenticated',
+  '[GATE-6] only unauthenticated connections are closed for sending too many bytes',
   async (ctx) => {
     const { open, gateway } = await start(ctx, { anonymousBytesMax: 8_192, anonymousMs: 3_600_000 })
     const [user, other] = [await open(), await open()]

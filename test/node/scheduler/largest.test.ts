@@ -35,7 +35,7 @@ function seen(queues: readonly QueueCapacity[], walltimeHoursMax = 1_000): unkno
   ])
 }
 
-t('no sizes are listed if one queue has the maximum of every resource', () => {
+t('no per-queue size limits are listed if one queue has the maximum of every resource', () => {
   assert.equal(seen([queue(64, 128, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(8, 16, 24)]), [])
   assert.equal(seen([queue(64, 128, 24), queue(0, 0, 99)]), [], 'its nodes are all down')

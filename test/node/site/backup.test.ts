@@ -58,15 +58,18 @@ t('contains the config, keys and templates, but not the root key or other files'
   assert.equal(readLastBackup(directory)?.target, target)
 })
 
-t("is refused if it would use the reserved free space of the database's disk", async (ctx) => {
-  const disk = ctx.tmp()
-  if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=70m', 'tmpfs', disk]).status !== 0) {
-    ctx.skip('needs root to mount a file system')
-  }
-  ctx.after(() => spawnSync('umount', ['--lazy', disk]))
-  const [directory, target] = [join(disk, 'site'), join(disk, 'backup')]
-  mkdirSync(join(directory, 'db'), { recursive: true })
-  writeFileSync(join(directory, 'db', '000005.ldb'), Buffer.alloc(4 * 2 ** 20))
-  const store = { copyTo: () => Promise.reject(new Error('the copy has started')) }
-  await assert.rejects(backUp({ directory, store, target }), /a backup of 4 MiB would leave less/)
-})
+t(
+  "is refused if it would leave less than the minimum free space on the database's disk",
+  async (ctx) => {
+    const disk = ctx.tmp()
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=70m', 'tmpfs', disk]).status !== 0) {
+      ctx.skip('needs root to mount a file system')
+    }
+    ctx.after(() => spawnSync('umount', ['--lazy', disk]))
+    const [directory, target] = [join(disk, 'site'), join(disk, 'backup')]
+    mkdirSync(join(directory, 'db'), { recursive: true })
+    writeFileSync(join(directory, 'db', '000005.ldb'), Buffer.alloc(4 * 2 ** 20))
+    const store = { copyTo: () => Promise.reject(new Error('the copy has started')) }
+    await assert.rejects(backUp({ directory, store, target }), /a backup of 4 MiB would leave less/)
+  },
+)

@@ -142,43 +142,49 @@ t('init reports whether the scheduler responds', async (ctx) => {
   assert.match(await slurm(), 'is not responding yet (slurm_load_partitions: Unable to contact)')
 })
 
-t("join creates a member that has its sponsor's ledger", async (ctx) => {
-  const sponsor = await startSponsor(ctx, 'site-a.example')
-  const directory = await newSite(ctx, 'site-b.example')
-  const joined = await join_(directory, ` ${sponsor.invite()}\n`)
-  assert.equal(joined, {
-    site: 'site-b.example',
-    federation: sponsor.federation,
-    federationName: 'test',
-    sponsor: 'site-a.example',
-    members: ['site-a.example', 'site-b.example'],
-  })
-  const view = await tablesOf(directory)
-  assert.ok(isMember(view, 'site-a.example' as SiteName))
-  assert.ok(isMember(view, 'site-b.example' as SiteName))
-  assert.ok(isMember(draft<CoreTables>(sponsor.tables), 'site-b.example' as SiteName))
-  assert.equal(view.get('members', 'site-a.example')?.addresses, sponsor.addresses)
-  assert.equal(ledgerHead(view)?.federation, sponsor.federation)
-  assert.ok(!existsSync(join(directory, 'join.pending')))
-  await assert.rejects(
-    join_(directory, sponsor.invite()),
-    /site-b.example is already a member of test .*gridnode start --dir/,
-  )
-  const third = await newSite(ctx, 'site-0.example')
-  assert.equal((await join_(third, sponsor.invite())).members.length, 3)
-})
+t(
+  'a site that joins becomes a member, known both to itself and to the inviting site',
+  async (ctx) => {
+    const sponsor = await startSponsor(ctx, 'site-a.example')
+    const directory = await newSite(ctx, 'site-b.example')
+    const joined = await join_(directory, ` ${sponsor.invite()}\n`)
+    assert.equal(joined, {
+      site: 'site-b.example',
+      federation: sponsor.federation,
+      federationName: 'test',
+      sponsor: 'site-a.example',
+      members: ['site-a.example', 'site-b.example'],
+    })
+    const view = await tablesOf(directory)
+    assert.ok(isMember(view, 'site-a.example' as SiteName))
+    assert.ok(isMember(view, 'site-b.example' as SiteName))
+    assert.ok(isMember(draft<CoreTables>(sponsor.tables), 'site-b.example' as SiteName))
+    assert.equal(view.get('members', 'site-a.example')?.addresses, sponsor.addresses)
+    assert.equal(ledgerHead(view)?.federation, sponsor.federation)
+    assert.ok(!existsSync(join(directory, 'join.pending')))
+    await assert.rejects(
+      join_(directory, sponsor.invite()),
+      /site-b.example is already a member of test .*gridnode start --dir/,
+    )
+    const third = await newSite(ctx, 'site-0.example')
+    assert.equal((await join_(third, sponsor.invite())).members.length, 3)
+  },
+)
 
-t('join can be repeated with the same token if the response was lost', async (ctx) => {
-  const sponsor = await startSponsor(ctx, 'site-a.example')
-  const directory = await newSite(ctx, 'site-b.example')
-  const token = sponsor.invite()
-  sponsor.meddle = () => '{}'
-  await assert.rejects(join_(directory, token), /cannot parse the response from/)
-  await assert.rejects(join_(directory, token), /cannot parse the response from/)
-  sponsor.meddle = undefined
-  assert.equal((await join_(directory, token)).members.length, 2)
-  assert.equal(new Set(sponsor.requests).size, 1, 'the same request each time')
-})
+t(
+  'join can be retried with the same join token after an unusable response from the inviting site',
+  async (ctx) => {
+    const sponsor = await startSponsor(ctx, 'site-a.example')
+    const directory = await newSite(ctx, 'site-b.example')
+    const token = sponsor.invite()
+    sponsor.meddle = () => '{}'
+    await assert.rejects(join_(directory, token), /cannot parse the response from/)
+    await assert.rejects(join_(directory, token), /cannot parse the response from/)
+    sponsor.meddle = undefined
+    assert.equal((await join_(directory, token)).members.length, 2)
+    assert.equal(new Set(sponsor.requests).size, 1, 'the same request each time')
+  },
+)
 
 t('join reports an invalid token before it contacts any site', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
@@ -198,7 +204,7 @@ t('join reports an invalid token before it contacts any site', async (ctx) => {
   assert.equal(sponsor.requests, [])
 })
 
-t("join reports the sponsor's reason for a refusal, and changes nothing", async (ctx) => {
+t("join reports the inviting site's reason for a refusal, and changes nothing", async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const first = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
@@ -222,7 +228,7 @@ t("join reports the sponsor's reason for a refusal, and changes nothing", async 
   assert.equal((await join_(second, sponsor.invite())).members.length, 3)
 })
 
-t('join lists the addresses of a sponsor that does not respond', async (ctx) => {
+t("join lists the inviting site's addresses if that site does not respond", async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()

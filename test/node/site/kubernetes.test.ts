@@ -24,14 +24,17 @@ function kubectlWith(ctx: Context, cases: string): string {
 const detect = (PATH: string, isRequested = false) =>
   detectCluster({ environment: { PATH }, given: {}, isRequested })
 
-t('a kubectl without a context contacts no server, and is not mentioned', async (ctx) => {
-  const bin = kubectlWith(ctx, '*) exit 1 ;;')
-  assert.equal(await detect(bin), { isSelected: false, set: {}, notes: [] })
-  assert.match(readFileSync(join(bin, 'kubectl.log'), 'utf8'), /^config view\n$/)
-})
+t(
+  'if kubectl has no context, detection contacts no server and prints nothing about Kubernetes',
+  async (ctx) => {
+    const bin = kubectlWith(ctx, '*) exit 1 ;;')
+    assert.equal(await detect(bin), { isSelected: false, set: {}, notes: [] })
+    assert.match(readFileSync(join(bin, 'kubectl.log'), 'utf8'), /^config view\n$/)
+  },
+)
 
 t(
-  'a cluster without the gridnode volume claim is selected only with --scheduler kubernetes',
+  'a cluster without a PersistentVolumeClaim named gridnode is selected only with --scheduler kubernetes',
   async (ctx) => {
     const bin = kubectlWith(ctx, hasContext)
     const { isSelected, notes } = await detect(bin)
@@ -72,7 +75,7 @@ t('a denied permission is distinguished from a cluster that does not respond', a
   assert.equal(silent, 'cannot query the Kubernetes cluster: connection refused')
 })
 
-t('the job directories must be on the volume, and the keys must not', () => {
+t("job directories must be on the pods' shared volume, and the site's keys must not be", () => {
   const why = (jobs: string, directory: string): string | undefined =>
     whyMisplaced(configWith({ 'scheduler.volume_path': '"/v"', 'staging.jobs': jobs }), directory)
   assert.equal(why('"/v/jobs"', '/srv/site'), undefined)
@@ -80,7 +83,7 @@ t('the job directories must be on the volume, and the keys must not', () => {
   assert.match(why('"/vault"', '/srv/site') ?? '', /staging.jobs must be on the volume/)
 })
 
-t('rentals and interruptible prices are rejected in the config', () => {
+t('a config that rents out cores or sets a price for interruptible jobs is rejected', () => {
   assert.throws(() => configWith({ 'rentals.cores': '4' }), /Kubernetes cannot rent out cores/)
   assert.throws(
     () => configWith({ 'price.spot.for': '"interruptible"' }),

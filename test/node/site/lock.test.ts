@@ -119,13 +119,16 @@ t('a lock held on another machine is valid while its holder keeps touching the f
   acquireLock(directory).release()
 })
 
-t('recovers from a torn lock file, and reports a directory that cannot be locked', (ctx) => {
-  const directory = ctx.tmp()
-  mkdirSync(join(directory, lockName))
-  writeFileSync(join(directory, lockName, '7'), '')
-  const lock = acquireLock(directory)
-  rmSync(directory, { recursive: true })
-  lock.release()
-  writeFileSync(directory, 'a file')
-  assert.throws(() => acquireLock(directory), /cannot lock .*(ENOTDIR|EEXIST)/)
-})
+t(
+  'an empty lock file does not prevent locking, and a path that is not a directory is reported',
+  (ctx) => {
+    const directory = ctx.tmp()
+    mkdirSync(join(directory, lockName))
+    writeFileSync(join(directory, lockName, '7'), '')
+    const lock = acquireLock(directory)
+    rmSync(directory, { recursive: true })
+    lock.release()
+    writeFileSync(directory, 'a file')
+    assert.throws(() => acquireLock(directory), /cannot lock .*(ENOTDIR|EEXIST)/)
+  },
+)

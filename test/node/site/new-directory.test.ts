@@ -37,7 +37,7 @@ t('a failure leaves nothing behind, even after some files were moved', async (ct
 })
 
 t(
-  'a retry replaces the files of a killed attempt, but refuses to replace other files',
+  'a retry replaces the files left by a killed attempt, but refuses to replace unrelated files',
   async (ctx) => {
     const directory = ctx.tmp()
     for (const path of ['.unfinished/site/db', 'keys/old']) {

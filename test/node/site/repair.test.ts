@@ -61,38 +61,35 @@ async function mark(directory: string): Promise<void> {
   await read(directory, (view) => raiseMark(join(directory, markName), markOf(openHead(view))))
 }
 
-t(
-  'recover starts a new ledger epoch with new keys, updates the high-water mark, and can be repeated',
-  async (ctx) => {
-    const directory = await founded(ctx)
-    await mark(directory)
-    const before = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
-    const done = await recover({ directory })
-    assert.equal([done.epoch, done.entries, done.jobsEnded], [2, 2, 0])
-    const ring = join(directory, 'keys', 'e2')
-    assert.equal(done.keys, ring)
-    for (const name of ['statement.key', 'log.key', 'witness.key', 'renewal']) {
-      assert.equal(statSync(join(ring, name)).mode & 0o777, 0o600, name)
-    }
-    const named = await read(directory, (view) => view.get('ledgerMembers', site)!)
-    assert.equal(named.epoch, 2)
-    assert.equal(named.keys.network, before.network)
-    for (const use of ['statement', 'log', 'witness'] as const) {
-      assert.ok(named.keys[use] !== before[use], use)
-      assert.equal(toHex(readNamedKeys(directory, named.keys)[use].publicKey), named.keys[use])
-    }
-    assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
-    assert.equal((await recover({ directory })).epoch, 3)
-    const renewals = await read(directory, (view) => view.get('members', site)!.renewals)
-    assert.equal(
-      renewals,
-      readRings(directory).map(({ note }) => note),
-    )
-  },
-)
+t('each run of recover starts a new ledger epoch, with new signing keys', async (ctx) => {
+  const directory = await founded(ctx)
+  await mark(directory)
+  const before = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
+  const done = await recover({ directory })
+  assert.equal([done.epoch, done.entries, done.jobsEnded], [2, 2, 0])
+  const ring = join(directory, 'keys', 'e2')
+  assert.equal(done.keys, ring)
+  for (const name of ['statement.key', 'log.key', 'witness.key', 'renewal']) {
+    assert.equal(statSync(join(ring, name)).mode & 0o777, 0o600, name)
+  }
+  const named = await read(directory, (view) => view.get('ledgerMembers', site)!)
+  assert.equal(named.epoch, 2)
+  assert.equal(named.keys.network, before.network)
+  for (const use of ['statement', 'log', 'witness'] as const) {
+    assert.ok(named.keys[use] !== before[use], use)
+    assert.equal(toHex(readNamedKeys(directory, named.keys)[use].publicKey), named.keys[use])
+  }
+  assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
+  assert.equal((await recover({ directory })).epoch, 3)
+  const renewals = await read(directory, (view) => view.get('members', site)!.renewals)
+  assert.equal(
+    renewals,
+    readRings(directory).map(({ note }) => note),
+  )
+})
 
 t(
-  'recover on a restored database imports the epochs started since the backup, and signs none twice',
+  'after a database restore, recover reuses already signed ledger epochs instead of signing them again',
   async (ctx) => {
     const directory = await founded(ctx)
     const db = join(directory, 'db')
@@ -141,17 +138,20 @@ t(
   },
 )
 
-t('a ledger that lacks the newest keys is rejected as outdated', async (ctx) => {
-  const directory = await founded(ctx)
-  const first = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  requireNewestKeys(directory, first)
-  await rotate({ directory })
-  const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  requireNewestKeys(directory, second)
-  assert.throws(() => requireNewestKeys(directory, first), /gridnode ledger recover/)
-  await recover({ directory })
-  assert.throws(() => requireNewestKeys(directory, second), /the database has no record of it/)
-})
+t(
+  'a ledger that has no record of the newest signing keys on disk is rejected as outdated',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const first = await read(directory, (view) => view.get('ledgerMembers', site)!)
+    requireNewestKeys(directory, first)
+    await rotate({ directory })
+    const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
+    requireNewestKeys(directory, second)
+    assert.throws(() => requireNewestKeys(directory, first), /gridnode ledger recover/)
+    await recover({ directory })
+    assert.throws(() => requireNewestKeys(directory, second), /the database has no record of it/)
+  },
+)
 
 t('recover requires the root key, a stopped daemon and a database', async (ctx) => {
   const directory = await founded(ctx)
@@ -200,7 +200,7 @@ t('a lost database is rebuilt from an export', async (ctx) => {
 })
 
 t(
-  'each run of rotate replaces the statement and witness keys without starting a new epoch',
+  'rotate replaces the keys that sign statements and cosign checkpoints, but keeps the ledger epoch',
   async (ctx) => {
     const directory = await founded(ctx)
     const first = await read(directory, (view) => view.get('ledgerMembers', site)!.keys)
@@ -222,19 +222,22 @@ t(
   },
 )
 
-t("rotate fails with advice if it cannot list all of this site's counterparties", async (ctx) => {
-  const directory = await founded(ctx)
-  const store = await openStore(join(directory, 'db'))
-  const view = draft<CoreTables>(await store.loadAll())
-  for (let at = 0; at < 600; at++) {
-    const peer = `site-${at}.example`
-    view.put('members', peer, view.get('members', site)!)
-    view.put('ledgerDirections', `${site}>${peer}`, { e: 1, n: 1, sid: '', at: 0 })
-  }
-  await store.commit(view.writes())
-  await store.close()
-  await assert.rejects(rotate({ directory }), /gridnode ledger recover/)
-})
+t(
+  'rotate fails, and suggests ledger recover, if the site has exchanged statements with too many sites',
+  async (ctx) => {
+    const directory = await founded(ctx)
+    const store = await openStore(join(directory, 'db'))
+    const view = draft<CoreTables>(await store.loadAll())
+    for (let at = 0; at < 600; at++) {
+      const peer = `site-${at}.example`
+      view.put('members', peer, view.get('members', site)!)
+      view.put('ledgerDirections', `${site}>${peer}`, { e: 1, n: 1, sid: '', at: 0 })
+    }
+    await store.commit(view.writes())
+    await store.close()
+    await assert.rejects(rotate({ directory }), /gridnode ledger recover/)
+  },
+)
 
 t(
   'if rotate is interrupted after signing the key change, the next run completes that change',

@@ -57,25 +57,28 @@ async function epochAtStart(directory: string): Promise<number> {
   }
 }
 
-t('fills an empty mount point, fixes modes, and stores no root key', async (ctx) => {
-  const { backup, rootKey } = await backedUp(ctx)
-  chmodSync(keyPath(backup, 'log'), 0o644)
-  const directory = ctx.tmp()
-  chmodSync(directory, 0o755)
-  mkdirSync(join(directory, 'lost+found'))
-  const text = readFileSync(rootKey.path, 'utf8')
-  const done = await restore({ directory, backup, rootKey: { text } })
-  assert.equal([done.epoch, done.keys, done.replaced], [2, join(directory, 'keys/e2'), undefined])
-  assert.equal(await epochAtStart(directory), 2)
-  assert.equal(
-    [directory, keyPath(directory, 'log')].map((path) => statSync(path).mode & 0o777),
-    [0o700, 0o600],
-  )
-  assert.equal([keyPath(directory, 'root'), join(backup, 'keys/e2')].filter(existsSync), [])
-})
+t(
+  'restores into an empty mount point, makes permissions private, and does not store the root key',
+  async (ctx) => {
+    const { backup, rootKey } = await backedUp(ctx)
+    chmodSync(keyPath(backup, 'log'), 0o644)
+    const directory = ctx.tmp()
+    chmodSync(directory, 0o755)
+    mkdirSync(join(directory, 'lost+found'))
+    const text = readFileSync(rootKey.path, 'utf8')
+    const done = await restore({ directory, backup, rootKey: { text } })
+    assert.equal([done.epoch, done.keys, done.replaced], [2, join(directory, 'keys/e2'), undefined])
+    assert.equal(await epochAtStart(directory), 2)
+    assert.equal(
+      [directory, keyPath(directory, 'log')].map((path) => statSync(path).mode & 0o777),
+      [0o700, 0o600],
+    )
+    assert.equal([keyPath(directory, 'root'), join(backup, 'keys/e2')].filter(existsSync), [])
+  },
+)
 
 t(
-  'refuses if the daemon runs, the database is newer, the site differs or the root key is wrong',
+  'is refused if the daemon is running, the backup is outdated or foreign, or the root key is wrong',
   async (ctx) => {
     const [own, other] = [await backedUp(ctx), await backedUp(ctx)]
     const lock = acquireLock(own.directory)
@@ -99,7 +102,7 @@ t(
 )
 
 t(
-  'replaces a damaged database, saves a copy of it, and signs no ledger epoch twice',
+  'replaces a damaged database, saves a copy of it, and starts a ledger epoch with an unused number',
   async (ctx) => {
     const own = await backedUp(ctx)
     const { directory } = own

@@ -119,7 +119,7 @@ t('detects, removes and replaces corrupt chunks', async (ctx) => {
   assert.equal(store.usage().corrupt, 2)
 })
 
-t('detects a change in a large chunk that was just verified', async (ctx) => {
+t('a read detects corruption of a large chunk even if the chunk was just verified', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx, directory)
   const bytes = randomBytes(MiB)
@@ -257,31 +257,34 @@ t(
   },
 )
 
-t('adds files of every size, with the executable bit', async (ctx) => {
-  const directory = ctx.tmp()
-  const store = await open(ctx, ctx.tmp())
-  for (const size of [
-    0,
-    1,
-    65_536,
-    limits.chunkBytes - 1,
-    limits.chunkBytes,
-    limits.chunkBytes + 1,
-  ]) {
-    const bytes = randomBytes(size)
-    const path = join(directory, String(size))
-    writeFileSync(path, bytes)
-    chmodSync(path, size % 2 === 0 ? 0o755 : 0o644)
-    const file = await store.addFile(path, `in/${size}`)
-    assert.equal(
-      [file.path, file.sizeBytes, file.executable],
-      [`in/${size}`, size, size % 2 === 0 ? 1 : 0],
-    )
-    const parts: Uint8Array[] = []
-    for (const hash of file.chunks) parts.push((await store.read(hash)) ?? new Uint8Array(0))
-    assert.ok(Buffer.concat(parts).equals(bytes))
-  }
-})
+t(
+  'splits files of boundary sizes into chunks without loss, and records the executable bit',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const store = await open(ctx, ctx.tmp())
+    for (const size of [
+      0,
+      1,
+      65_536,
+      limits.chunkBytes - 1,
+      limits.chunkBytes,
+      limits.chunkBytes + 1,
+    ]) {
+      const bytes = randomBytes(size)
+      const path = join(directory, String(size))
+      writeFileSync(path, bytes)
+      chmodSync(path, size % 2 === 0 ? 0o755 : 0o644)
+      const file = await store.addFile(path, `in/${size}`)
+      assert.equal(
+        [file.path, file.sizeBytes, file.executable],
+        [`in/${size}`, size, size % 2 === 0 ? 1 : 0],
+      )
+      const parts: Uint8Array[] = []
+      for (const hash of file.chunks) parts.push((await store.read(hash)) ?? new Uint8Array(0))
+      assert.ok(Buffer.concat(parts).equals(bytes))
+    }
+  },
+)
 
 t('rejects links, FIFOs and directories', async (ctx) => {
   const directory = ctx.tmp()
@@ -307,21 +310,24 @@ t('a full disk is reported as SPOOL_FULL', () => {
   )
 })
 
-t('concurrent writes leave the reserve of a small disk free, and no partial file', async (ctx) => {
-  const directory = mountSmallDisk(ctx)
-  const store = await open(ctx, directory, { freeBytesMin: 3 * MiB })
-  const source = join(ctx.tmp(), 'big')
-  writeFileSync(source, randomBytes(20 * MiB))
-  const error = await assert.rejects(store.addFile(source, 'big'), /less a reserve of 3 MiB/)
-  await Promise.allSettled(Array.from({ length: 200 }, () => put(store, randomBytes(65_536))))
-  const { bavail, bsize } = statfsSync(directory)
-  assert.ok(bavail * bsize >= 2.9 * MiB && bavail * bsize < 4 * MiB, `${bavail} blocks are free`)
-  assert.equal(codeOf(error), 'SPOOL_FULL')
-  assert.equal(filesIn(join(directory, 'partial')), [])
-  for (const name of filesIn(join(directory, 'chunks'))) {
-    assert.equal(sha256Hex(readFileSync(chunkFile(directory, name as Hash))), name)
-  }
-})
+t(
+  'concurrent writes preserve the minimum free space on a small disk, and leave no partial file',
+  async (ctx) => {
+    const directory = mountSmallDisk(ctx)
+    const store = await open(ctx, directory, { freeBytesMin: 3 * MiB })
+    const source = join(ctx.tmp(), 'big')
+    writeFileSync(source, randomBytes(20 * MiB))
+    const error = await assert.rejects(store.addFile(source, 'big'), /less a reserve of 3 MiB/)
+    await Promise.allSettled(Array.from({ length: 200 }, () => put(store, randomBytes(65_536))))
+    const { bavail, bsize } = statfsSync(directory)
+    assert.ok(bavail * bsize >= 2.9 * MiB && bavail * bsize < 4 * MiB, `${bavail} blocks are free`)
+    assert.equal(codeOf(error), 'SPOOL_FULL')
+    assert.equal(filesIn(join(directory, 'partial')), [])
+    for (const name of filesIn(join(directory, 'chunks'))) {
+      assert.equal(sha256Hex(readFileSync(chunkFile(directory, name as Hash))), name)
+    }
+  },
+)
 
 /** Mounts a tmpfs of 10 MiB, if the machine permits it. */
 function mountSmallDisk(ctx: Context): string {

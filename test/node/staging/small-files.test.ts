@@ -82,38 +82,41 @@ t('collects the same output tree as the main thread', async (ctx) => {
   }
 })
 
-t('leaves directories with large or special files to the main thread', (ctx) => {
-  const { root, spool } = spoolIn(ctx)
-  const planted: ((directory: string) => void)[] = [
-    (at) => symlinkSync('/etc/passwd', join(at, 'link')),
-    (at) => execFileSync('mkfifo', [join(at, 'fifo')]),
-    (at) => writeFileSync(Buffer.concat([Buffer.from(`${at}/`), Buffer.from([0xff])]), 'x'),
-    (at) => writeFileSync(join(at, 'large'), Buffer.alloc(MiB)),
-    (at) => writeFileSync(join(at, 'more than it may leave'), Buffer.alloc(5_000)),
-    (at) =>
-      plant(
-        at,
-        Object.fromEntries(
-          Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, '']),
+t(
+  'declines a directory with large or special files, so that the main thread collects it',
+  (ctx) => {
+    const { root, spool } = spoolIn(ctx)
+    const planted: ((directory: string) => void)[] = [
+      (at) => symlinkSync('/etc/passwd', join(at, 'link')),
+      (at) => execFileSync('mkfifo', [join(at, 'fifo')]),
+      (at) => writeFileSync(Buffer.concat([Buffer.from(`${at}/`), Buffer.from([0xff])]), 'x'),
+      (at) => writeFileSync(join(at, 'large'), Buffer.alloc(MiB)),
+      (at) => writeFileSync(join(at, 'more than it may leave'), Buffer.alloc(5_000)),
+      (at) =>
+        plant(
+          at,
+          Object.fromEntries(
+            Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, '']),
+          ),
         ),
-      ),
-  ]
-  for (const [task, change] of planted.entries()) {
-    const directory = join(spool, tranche, String(task))
-    plant(directory, streams)
-    change(directory)
-    const request = { tranche, task, patterns: ['**'], bytesMax: 4_096 }
-    assert.equal(collectSmall(root, request), undefined, change.toString())
-  }
-  plant(join(spool, tranche, '90'), {})
-  mkdirSync(join(spool, tranche, '90'))
-  symlinkSync(join(spool, tranche, '0/.gridnode'), join(spool, tranche, '90/.gridnode'))
-  plant(join(spool, tranche, '91'), { '.gridnode/stderr': '' })
-  symlinkSync('/etc/passwd', join(spool, tranche, '91/.gridnode/stdout'))
-  for (const task of [90, 91, 92]) {
-    assert.equal(collectSmall(root, { tranche, task, patterns: [], bytesMax: MiB }), undefined)
-  }
-})
+    ]
+    for (const [task, change] of planted.entries()) {
+      const directory = join(spool, tranche, String(task))
+      plant(directory, streams)
+      change(directory)
+      const request = { tranche, task, patterns: ['**'], bytesMax: 4_096 }
+      assert.equal(collectSmall(root, request), undefined, change.toString())
+    }
+    plant(join(spool, tranche, '90'), {})
+    mkdirSync(join(spool, tranche, '90'))
+    symlinkSync(join(spool, tranche, '0/.gridnode'), join(spool, tranche, '90/.gridnode'))
+    plant(join(spool, tranche, '91'), { '.gridnode/stderr': '' })
+    symlinkSync('/etc/passwd', join(spool, tranche, '91/.gridnode/stdout'))
+    for (const task of [90, 91, 92]) {
+      assert.equal(collectSmall(root, { tranche, task, patterns: [], bytesMax: MiB }), undefined)
+    }
+  },
+)
 
 t("populates only task directories that do not exist yet, each with that task's files", (ctx) => {
   const { root, spool } = spoolIn(ctx)
@@ -198,7 +201,7 @@ t('every request to the worker thread completes, even if the thread has exited',
 })
 
 t(
-  'a few chunk reads do not start the thread, but use it once other work has started it',
+  'a few chunk reads do not start the worker thread, but reads use it once it is running',
   async (ctx) => {
     const { root, spool } = spoolIn(ctx)
     const small = openSmallFiles(root, (cause) => assert.equal(cause, undefined))

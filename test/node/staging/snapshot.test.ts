@@ -26,48 +26,54 @@ function paths(manifest: Manifest): string[] {
   return manifest.files.map((file) => file.path)
 }
 
-t('files and directories keep their paths relative to the base', async (ctx) => {
-  const [site, base, elsewhere] = [await openSite(ctx), ctx.tmp(), ctx.tmp()]
-  plant(base, {
-    'data/a b': '1',
-    'data/ü 名': '2',
-    'data/deep/none': null,
-    'run.sh': '#!',
-    other: '',
-  })
-  plant(elsewhere, { 'lib/x': 'x' })
-  chmodSync(join(base, 'run.sh'), 0o755)
-  const manifest = await take(site, base, [
-    { from: 'data' },
-    { from: './run.sh' },
-    { from: join(elsewhere, 'lib') },
-    { from: 'other', to: 'put/here' },
-    { from: 'data/a b' },
-  ])
-  assert.equal(paths(manifest), ['data/a b', 'data/ü 名', 'lib/x', 'put/here', 'run.sh'])
-  assert.equal(manifest.directories, ['data/deep/none'])
-  assert.equal(
-    manifest.files.filter((file) => file.executable === 1).map((file) => file.path),
-    ['run.sh'],
-  )
-  assert.equal((await take(site, base, [])).files, [])
-  assert.equal(paths(await take(site, base, [{ from: 'data', to: '' }])), ['a b', 'ü 名'])
-})
+t(
+  "input files and directories keep their paths relative to the job's base directory",
+  async (ctx) => {
+    const [site, base, elsewhere] = [await openSite(ctx), ctx.tmp(), ctx.tmp()]
+    plant(base, {
+      'data/a b': '1',
+      'data/ü 名': '2',
+      'data/deep/none': null,
+      'run.sh': '#!',
+      other: '',
+    })
+    plant(elsewhere, { 'lib/x': 'x' })
+    chmodSync(join(base, 'run.sh'), 0o755)
+    const manifest = await take(site, base, [
+      { from: 'data' },
+      { from: './run.sh' },
+      { from: join(elsewhere, 'lib') },
+      { from: 'other', to: 'put/here' },
+      { from: 'data/a b' },
+    ])
+    assert.equal(paths(manifest), ['data/a b', 'data/ü 名', 'lib/x', 'put/here', 'run.sh'])
+    assert.equal(manifest.directories, ['data/deep/none'])
+    assert.equal(
+      manifest.files.filter((file) => file.executable === 1).map((file) => file.path),
+      ['run.sh'],
+    )
+    assert.equal((await take(site, base, [])).files, [])
+    assert.equal(paths(await take(site, base, [{ from: 'data', to: '' }])), ['a b', 'ü 名'])
+  },
+)
 
-t('links within an input directory are replaced by their content', async (ctx) => {
-  const [site, base] = [await openSite(ctx), ctx.tmp()]
-  plant(base, { 'd/real/f': 'content', 'd/sub/x': 'x' })
-  symlinkSync('../real/f', join(base, 'd/sub/relative'))
-  symlinkSync(join(base, 'd/real'), join(base, 'd/absolute'))
-  symlinkSync('d', join(base, 'named'))
-  const manifest = await take(site, base, [{ from: 'named' }])
-  const names = ['absolute/f', 'real/f', 'sub/relative', 'sub/x']
-  assert.equal(
-    paths(manifest),
-    names.map((name) => `named/${name}`),
-  )
-  assert.equal(manifest.files.filter((file) => file.chunks[0] === sha256Hex('content')).length, 3)
-})
+t(
+  'symbolic links within an input directory are replaced by the content of their targets',
+  async (ctx) => {
+    const [site, base] = [await openSite(ctx), ctx.tmp()]
+    plant(base, { 'd/real/f': 'content', 'd/sub/x': 'x' })
+    symlinkSync('../real/f', join(base, 'd/sub/relative'))
+    symlinkSync(join(base, 'd/real'), join(base, 'd/absolute'))
+    symlinkSync('d', join(base, 'named'))
+    const manifest = await take(site, base, [{ from: 'named' }])
+    const names = ['absolute/f', 'real/f', 'sub/relative', 'sub/x']
+    assert.equal(
+      paths(manifest),
+      names.map((name) => `named/${name}`),
+    )
+    assert.equal(manifest.files.filter((file) => file.chunks[0] === sha256Hex('content')).length, 3)
+  },
+)
 
 t('all paths that cannot be inputs are reported in one error', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]

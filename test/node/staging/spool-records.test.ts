@@ -94,23 +94,26 @@ t('concurrent retain and release calls keep the same chunks as a reference model
   }
 })
 
-t('trimming removes discarded chunks and the oldest cached ones', async (ctx) => {
-  const directory = ctx.tmp()
-  const { store, put, later } = await open(ctx, { directory })
-  const oldest = await put('oldest')
-  later()
-  const [cached, purged, shared] = [await put('a'), await put('b', 5_000), await put('c')]
-  await store.retain('result-1', [purged, shared])
-  await store.retain('result-2', [shared])
-  await store.release('result-1', { discard: true })
-  await store.trim(10)
-  assert.equal(store.usage().chunks, 4, 'the grace period applies')
-  await later().trim(10)
-  assert.equal([store.usage().chunks, filesIn(join(directory, 'chunks'))], [3, []])
-  await store.trim(1)
-  const found = await Promise.all([oldest, cached, shared].map((hash) => store.has(hash)))
-  assert.equal(found, [false, true, true])
-})
+t(
+  'trimming the cache deletes chunks marked for deletion, and then the oldest unreferenced ones',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const { store, put, later } = await open(ctx, { directory })
+    const oldest = await put('oldest')
+    later()
+    const [cached, purged, shared] = [await put('a'), await put('b', 5_000), await put('c')]
+    await store.retain('result-1', [purged, shared])
+    await store.retain('result-2', [shared])
+    await store.release('result-1', { discard: true })
+    await store.trim(10)
+    assert.equal(store.usage().chunks, 4, 'the grace period applies')
+    await later().trim(10)
+    assert.equal([store.usage().chunks, filesIn(join(directory, 'chunks'))], [3, []])
+    await store.trim(1)
+    const found = await Promise.all([oldest, cached, shared].map((hash) => store.has(hash)))
+    assert.equal(found, [false, true, true])
+  },
+)
 
 t('a chunk marked for deletion stays cached if a later lookup finds it', async (ctx) => {
   const { store, put, later } = await open(ctx)
@@ -151,12 +154,15 @@ t(
   },
 )
 
-t('the paged scan of chunk owners visits every owner and then starts over', async (ctx) => {
-  const { store, put } = await open(ctx)
-  for (const owner of 'abc') await store.retain(owner, [await put('x')])
-  const next = () => store.owners(2)
-  assert.equal([await next(), await next(), await next()], [['a', 'b'], ['c'], ['a', 'b']])
-})
+t(
+  'paging through the owners that retain chunks lists each once, and then starts over',
+  async (ctx) => {
+    const { store, put } = await open(ctx)
+    for (const owner of 'abc') await store.retain(owner, [await put('x')])
+    const next = () => store.owners(2)
+    assert.equal([await next(), await next(), await next()], [['a', 'b'], ['c'], ['a', 'b']])
+  },
+)
 
 t(
   'after a database restore, the disk usage is recomputed from the existing chunk files',
@@ -208,7 +214,7 @@ t(
 )
 
 t(
-  'the spool of an older gridnode version is imported, even after a crash at any commit',
+  'a chunk store written by an older gridnode version is imported, even after a crash at any commit',
   async (ctx) => {
     const original = ctx.tmp()
     const write = (text: string): Hash => {

@@ -314,20 +314,23 @@ t('the abort signal ends a fetch whose source hangs', async (ctx) => {
   await fetchTree(into(host, tree, wireTo(home.store)))
 })
 
-t('a tree larger than the spool is refused before its first chunk', async (ctx) => {
-  const [home, host] = [await openSite(ctx), await openSite(ctx, { bytesMax: 4 * MiB })]
-  const tree = await snapshotOf(ctx, home, { f: randomBytes(5 * MiB) })
-  const wire = wireTo(home.store)
-  const error = await assert.rejects(
-    fetchTree(into(host, tree, wire)),
-    /the spool .* is full: another 5 MiB/,
-  )
-  assert.equal(codeOf(error), 'SPOOL_FULL')
-  assert.equal(wire.asked.length, 2, 'root and manifest')
-  await host.store.release(tranche)
-  const small = await snapshotOf(ctx, home, { f: randomBytes(MiB) })
-  await fetchTree(into(host, small, wireTo(home.store)))
-})
+t(
+  "a file tree larger than the chunk store's quota is refused before any file data is fetched",
+  async (ctx) => {
+    const [home, host] = [await openSite(ctx), await openSite(ctx, { bytesMax: 4 * MiB })]
+    const tree = await snapshotOf(ctx, home, { f: randomBytes(5 * MiB) })
+    const wire = wireTo(home.store)
+    const error = await assert.rejects(
+      fetchTree(into(host, tree, wire)),
+      /the spool .* is full: another 5 MiB/,
+    )
+    assert.equal(codeOf(error), 'SPOOL_FULL')
+    assert.equal(wire.asked.length, 2, 'root and manifest')
+    await host.store.release(tranche)
+    const small = await snapshotOf(ctx, home, { f: randomBytes(MiB) })
+    await fetchTree(into(host, small, wireTo(home.store)))
+  },
+)
 
 t('requests that are not canonical, empty, too long or repeat a chunk are refused', async (ctx) => {
   const home = await openSite(ctx)

@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('cache of verified chunks')
 const file = { ino: 7, mtimeMs: 1_000, ctimeMs: 1_001 }
 
-t('a chunk counts as verified for ten minutes, while its file is unchanged', () => {
+t("a chunk's verification stays valid for ten minutes, unless its file changes", () => {
   let nowMs = 5_000
   const checked = openCheckedChunks(() => nowMs)
   const hash = sha256Hex('a')

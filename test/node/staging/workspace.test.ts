@@ -181,7 +181,7 @@ t(
   },
 )
 
-t('a hostile job cannot have files outside its directory collected', async (ctx) => {
+t('output collection skips symbolic links that point outside the task directory', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { secret: 'secret' })
@@ -220,7 +220,7 @@ t('a hostile job cannot have files outside its directory collected', async (ctx)
   assert.equal([filesOf(one), one.missing], [[], ['absolute']])
 })
 
-t('a link into another mount namespace does not collect what is mounted there', async (ctx) => {
+t('output collection does not follow a symbolic link into another mount namespace', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { secret: 'secret' })
@@ -293,7 +293,7 @@ t(
   },
 )
 
-t('removes everything that a job has created, and nothing else', async (ctx) => {
+t('removing a task directory deletes all of its contents, and no file outside it', async (ctx) => {
   const site = await openSite(ctx)
   const outside = ctx.tmp()
   plant(outside, { 'keep/me': 'kept' })

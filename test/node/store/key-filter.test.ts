@@ -9,7 +9,7 @@ import { pointReads } from '../../../node/store/point-reads.ts'
 import { sealRecord } from '../../../node/store/sealed-record.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
-const t = suite('database filter for absent keys')
+const t = suite('in-memory filter for absent database keys')
 
 function keysFrom(first: number, count: number) {
   return Array.from({ length: count }, (_, at) => `jobs/${String(first + at).padStart(8, '0')}`)
@@ -34,7 +34,7 @@ function filterOver(stored: Set<string>, capacity: number) {
 }
 
 t(
-  'each failed lookup scans one page of keys, and no key is reported absent until the scan completes',
+  'each database miss loads one page of keys, and the filter rules out no key until all are loaded',
   async () => {
     const stored = new Set(keysFrom(10, 5_000))
     const { filter, commit, counts, falsePositives } = filterOver(stored, 5_010)
@@ -50,32 +50,38 @@ t(
   },
 )
 
-t('a full filter is rebuilt without deleted keys, and never omits a stored key', async () => {
-  const stored = new Set<string>()
-  const { filter, commit, falsePositives } = filterOver(stored, 500)
-  for (let round = 0; round < 200; round++) {
-    const scan = filter.missed()
-    commit(keysFrom(round * 100, 100), round < 10 ? [] : keysFrom((round - 10) * 100, 100))
-    assert.ok([...stored].every(filter.mayHave), `round ${round}, during the scan`)
-    await scan
-    assert.ok([...stored].every(filter.mayHave), `round ${round}`)
-  }
-  await filter.missed()
-  assert.ok(falsePositives() < 100, `${falsePositives()} false positives`)
-})
+t(
+  'a filter that reaches its capacity is rebuilt without deleted keys, and never omits a stored key',
+  async () => {
+    const stored = new Set<string>()
+    const { filter, commit, falsePositives } = filterOver(stored, 500)
+    for (let round = 0; round < 200; round++) {
+      const scan = filter.missed()
+      commit(keysFrom(round * 100, 100), round < 10 ? [] : keysFrom((round - 10) * 100, 100))
+      assert.ok([...stored].every(filter.mayHave), `round ${round}, during the scan`)
+      await scan
+      assert.ok([...stored].every(filter.mayHave), `round ${round}`)
+    }
+    await filter.missed()
+    assert.ok(falsePositives() < 100, `${falsePositives()} false positives`)
+  },
+)
 
-t('a failed scan leaves all reads to the database, and the next miss resumes it', async () => {
-  let isBroken = true
-  const filter = keyFilter(async () => {
-    if (isBroken) throw new Error('I/O error')
-    return []
-  })
-  await filter.missed()
-  assert.ok(filter.mayHave('a'))
-  isBroken = false
-  await filter.missed()
-  assert.ok(!filter.mayHave('a'))
-})
+t(
+  'if loading the keys fails, all reads use the database, and the next miss resumes the loading',
+  async () => {
+    let isBroken = true
+    const filter = keyFilter(async () => {
+      if (isBroken) throw new Error('I/O error')
+      return []
+    })
+    await filter.missed()
+    assert.ok(filter.mayHave('a'))
+    isBroken = false
+    await filter.missed()
+    assert.ok(!filter.mayHave('a'))
+  },
+)
 
 t('reads of absent keys stop reaching LevelDB, and all stored records are found', async (ctx) => {
   const database = new Level(join(ctx.tmp(), 'db'))

@@ -28,7 +28,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
-const t = suite('ledger on disk')
+const t = suite('ledger storage and export')
 
 /**
  * Creates a founder whose ledger is in a real database, with `count` more entries in commits of
@@ -124,7 +124,7 @@ t('an export never replaces an existing directory, and leaves no partial result'
 })
 
 t(
-  'an earlier export of the same ledger is extended in place, and is consistent at every moment',
+  'exporting over a previous export of the same ledger extends it, and keeps it consistent throughout',
   async (ctx) => {
     const folder = ctx.tmp()
     const target = join(folder, 'export')
@@ -234,7 +234,7 @@ t('a leftover of an interrupted export is replaced', async (ctx) => {
 })
 
 t(
-  "a database behind the ledger's high-water mark is quarantined, and one at or beyond it is accepted",
+  'a database that lacks ledger entries recorded in the high-water mark file is quarantined',
   async (ctx) => {
     const folder = ctx.tmp()
     const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) =>

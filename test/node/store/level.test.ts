@@ -25,7 +25,7 @@ function put(table: string, key: string, value: unknown): Write {
   return { table, key, value }
 }
 
-t('commits survive a restart, and cold tables are not loaded into memory', async (ctx) => {
+t('commits survive a restart, and disk-only tables are not loaded into memory', async (ctx) => {
   const directory = join(ctx.tmp(), 'store')
   const first = await openStore(directory)
   await first.commit([

@@ -18,13 +18,16 @@ t('runs every item, with at most the given number in progress', async () => {
   assert.equal([done, peak], [[1, 2, 3, 4, 5], 2])
 })
 
-t('reports the error of the earliest item, and starts no item after an error', async () => {
-  const started: string[] = []
-  const work = inParallel(['slow', 'fast', 'last'], 2, async (item) => {
-    started.push(item)
-    if (item === 'slow') await nextTurn()
-    throw new Error(item)
-  })
-  await assert.rejects(work, /slow/)
-  assert.equal(started, ['slow', 'fast'])
-})
+t(
+  'if several items fail, throws the error of the first in input order, and starts no further item',
+  async () => {
+    const started: string[] = []
+    const work = inParallel(['slow', 'fast', 'last'], 2, async (item) => {
+      started.push(item)
+      if (item === 'slow') await nextTurn()
+      throw new Error(item)
+    })
+    await assert.rejects(work, /slow/)
+    assert.equal(started, ['slow', 'fast'])
+  },
+)

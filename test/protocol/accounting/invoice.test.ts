@@ -56,7 +56,7 @@ function world(): Walk {
   return walk
 }
 
-t('each accepted usage claim becomes an invoice line that shows its usage', () => {
+t('each accepted usage charge becomes an invoice line that shows the usage', () => {
   const { lines, settlements, runs, owedToUs, owedByUs, ...rest } = invoiceOf(world(), all)
   assert.equal(
     lines.map(({ creditor, amount, used, final, accepted, usage }) => [
@@ -111,26 +111,32 @@ t("the other site's invoice has the same amounts with opposite signs", () => {
   assert.equal([there.owedToUs, there.owedByUs], [here.owedByUs, here.owedToUs])
 })
 
-t('an amount that an allocation paid appears in the lines, but not in the balance', () => {
-  const walk = walkOf(us)
-  const hold = walk.hold(them, us, 1_000, { grant: hashOf('grant') })
-  walk.held(hold)
-  walk.accept(hold, walk.usage(hold, 300, { final: 1 }), 300, { final: 1 })
-  const { owedToUs, closingBalance, lines } = invoiceOf(walk, all)
-  assert.equal(
-    [lines.length, owedToUs.amount, owedToUs.granted, closingBalance],
-    [1, 300n, 300n, 0n],
-  )
-})
+t(
+  'usage paid from a granted allocation is listed on the invoice, but does not change the balance',
+  () => {
+    const walk = walkOf(us)
+    const hold = walk.hold(them, us, 1_000, { grant: hashOf('grant') })
+    walk.held(hold)
+    walk.accept(hold, walk.usage(hold, 300, { final: 1 }), 300, { final: 1 })
+    const { owedToUs, closingBalance, lines } = invoiceOf(walk, all)
+    assert.equal(
+      [lines.length, owedToUs.amount, owedToUs.granted, closingBalance],
+      [1, 300n, 300n, 0n],
+    )
+  },
+)
 
-t('usage claims that are not yet accepted are listed, but excluded from the balance', () => {
-  const walk = walkOf(us)
-  const hold = walk.hold(them, us, 1_000)
-  walk.held(hold)
-  walk.usage(hold, 300, { final: 1 })
-  const { open, closingBalance } = invoiceOf(walk, all)
-  assert.equal([open.map(({ claimed }) => claimed), closingBalance], [[300n], 0n])
-})
+t(
+  'usage charges that the home has not yet accepted are listed, but excluded from the balance',
+  () => {
+    const walk = walkOf(us)
+    const hold = walk.hold(them, us, 1_000)
+    walk.held(hold)
+    walk.usage(hold, 300, { final: 1 })
+    const { open, closingBalance } = invoiceOf(walk, all)
+    assert.equal([open.map(({ claimed }) => claimed), closingBalance], [[300n], 0n])
+  },
+)
 
 t('an invoice with too many items has one line for each day and direction', () => {
   const walk = world()

@@ -70,29 +70,39 @@ t('a month without usage has a row of zeros for each group', () => {
   ])
 })
 
-t('stored spellings of one project are merged into one row, spelled as in the config', () => {
-  const records = ['tg-abc', 'TG-Abc', 'Label', 'label'].map((project) => used({ project }))
-  const byProject = { by: ['project'], projects: ['TG-ABC'] } as const
-  assert.equal(rowsOf(records, byProject), [
-    ['Label', 2, 10n],
-    ['TG-ABC', 2, 10n],
-  ])
-  assert.equal(rowsOf(records, { ...byProject, only: { project: 'tG-abC' } }), [['TG-ABC', 2, 10n]])
-})
+t(
+  'project names that differ only in case are merged into one row, spelled as in the config',
+  () => {
+    const records = ['tg-abc', 'TG-Abc', 'Label', 'label'].map((project) => used({ project }))
+    const byProject = { by: ['project'], projects: ['TG-ABC'] } as const
+    assert.equal(rowsOf(records, byProject), [
+      ['Label', 2, 10n],
+      ['TG-ABC', 2, 10n],
+    ])
+    assert.equal(rowsOf(records, { ...byProject, only: { project: 'tG-abC' } }), [
+      ['TG-ABC', 2, 10n],
+    ])
+  },
+)
 
-t("includes all of the ledger's months, even before the first usage and after the last", () => {
-  const known = { from: '2025-12', until: '2026-04' }
-  const records = [used({ month: '2026-02' })]
-  assert.equal(rowsOf(records, { known }), [
-    ['2026-01', 0, 0n],
-    ['2026-02', 1, 5n],
-    ['2026-03', 0, 0n],
-    ['2026-04', 0, 0n],
-  ])
-  assert.equal(rowsOf(records, { known, from: '2026-04', until: '2026-04' }), [['2026-04', 0, 0n]])
-  assert.equal(rowsOf(records, { known, from: '2026-05' }), [], 'these months are in the future')
-  assert.equal(rowsOf(records, { known, by: ['site'] }), [['b', 1, 5n]])
-})
+t(
+  'a monthly report has rows of zeros for ledger months before the first usage and after the last',
+  () => {
+    const known = { from: '2025-12', until: '2026-04' }
+    const records = [used({ month: '2026-02' })]
+    assert.equal(rowsOf(records, { known }), [
+      ['2026-01', 0, 0n],
+      ['2026-02', 1, 5n],
+      ['2026-03', 0, 0n],
+      ['2026-04', 0, 0n],
+    ])
+    assert.equal(rowsOf(records, { known, from: '2026-04', until: '2026-04' }), [
+      ['2026-04', 0, 0n],
+    ])
+    assert.equal(rowsOf(records, { known, from: '2026-05' }), [], 'these months are in the future')
+    assert.equal(rowsOf(records, { known, by: ['site'] }), [['b', 1, 5n]])
+  },
+)
 
 t('job counts are summed, and a usage record without a job count adds zero', () => {
   const records = [used({ jobs: 2 }), used({}), used({ jobs: 1, month: '2026-02' })]
@@ -138,22 +148,25 @@ t('usage that the per-job rows do not cover is reported as a remainder', () => {
   assert.equal([restOf(part, part), restOf(part, all)], [undefined, undefined])
 })
 
-t('the scopes own, others and here select the right usage, and filters match exactly', () => {
-  const records = [
-    used({ amount: 1n }),
-    used({ site: 'a', amount: 2n }),
-    used({ home: 'b', site: 'a', user: '', amount: 4n }),
-    used({ month: '2025-12', amount: 8n }),
-  ]
-  const sum = (change: Partial<ReportQuery>): bigint =>
-    must(reportOf(records, { ...asked, ...change })).total.amount
-  assert.equal(sum({ scope: 'own' }), 3n)
-  assert.equal(sum({ scope: 'others' }), 4n)
-  assert.equal(sum({ scope: 'here' }), 6n)
-  assert.equal(sum({ only: { site: 'a' } }), 2n)
-  assert.equal(sum({ only: { user: 'ad' } }), 0n)
-  assert.equal(sum({ from: '2025-12' }), 11n)
-})
+t(
+  'usage can be selected for own jobs, guest jobs or all jobs run here, and filters match exactly',
+  () => {
+    const records = [
+      used({ amount: 1n }),
+      used({ site: 'a', amount: 2n }),
+      used({ home: 'b', site: 'a', user: '', amount: 4n }),
+      used({ month: '2025-12', amount: 8n }),
+    ]
+    const sum = (change: Partial<ReportQuery>): bigint =>
+      must(reportOf(records, { ...asked, ...change })).total.amount
+    assert.equal(sum({ scope: 'own' }), 3n)
+    assert.equal(sum({ scope: 'others' }), 4n)
+    assert.equal(sum({ scope: 'here' }), 6n)
+    assert.equal(sum({ only: { site: 'a' } }), 2n)
+    assert.equal(sum({ only: { user: 'ad' } }), 0n)
+    assert.equal(sum({ from: '2025-12' }), 11n)
+  },
+)
 
 t('the rows sum to the total, for any choice of columns', () => {
   const word = fc.constantFrom('a', 'b', 'c')

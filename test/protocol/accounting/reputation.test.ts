@@ -47,7 +47,7 @@ function finalUsage(walk: Walk): { hold: Sid; usage: Sid } {
 const onTime = start + 3_600_000
 const late = onTime + 1
 
-t('a timely payment is a positive outcome for both sites, a late one only for the host', () => {
+t("accepted work is recorded in the host's favor, and the home's payment as timely or late", () => {
   for (const [at, expected] of [
     [onTime, ['host delivered 600', 'home paid 600']],
     [late, ['host delivered 600', 'home paid_late 600']],
@@ -59,22 +59,25 @@ t('a timely payment is a positive outcome for both sites, a late one only for th
   }
 })
 
-t('a claim counts as unpaid only once the home has issued a statement after the due date', () => {
-  const walk = walkOf(host)
-  const { hold, usage } = finalUsage(walk)
-  walk.say(host, home, { kind: 'credit', limit: credits(1) }, late + day)
-  assert.equal(outcomes(walk), [], 'only the host has issued a statement')
-  walk.say(home, host, { kind: 'credit', limit: credits(1) }, onTime)
-  assert.equal(outcomes(walk), [], "the home's last statement precedes the deadline")
-  walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
-  assert.equal(outcomes(walk), ['home unpaid 600'])
-  const [unpaid] = unpaidOutcomes(walk.history)
-  assert.equal([unpaid?.sid, unpaid?.endedEpochMs, unpaid?.site], [usage, onTime, home])
-  walk.accept(hold, usage, 600, { final: 1, at: late })
-  assert.equal(outcomes(walk), ['host delivered 600', 'home paid_late 600'], 'made good')
-})
+t(
+  'a bill is rated as unpaid only once the home has issued a ledger statement after the due date',
+  () => {
+    const walk = walkOf(host)
+    const { hold, usage } = finalUsage(walk)
+    walk.say(host, home, { kind: 'credit', limit: credits(1) }, late + day)
+    assert.equal(outcomes(walk), [], 'only the host has issued a statement')
+    walk.say(home, host, { kind: 'credit', limit: credits(1) }, onTime)
+    assert.equal(outcomes(walk), [], "the home's last statement precedes the deadline")
+    walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
+    assert.equal(outcomes(walk), ['home unpaid 600'])
+    const [unpaid] = unpaidOutcomes(walk.history)
+    assert.equal([unpaid?.sid, unpaid?.endedEpochMs, unpaid?.site], [usage, onTime, home])
+    walk.accept(hold, usage, 600, { final: 1, at: late })
+    assert.equal(outcomes(walk), ['host delivered 600', 'home paid_late 600'], 'made good')
+  },
+)
 
-t('if the home accepts only part of a claim in time, the rest counts as unpaid', () => {
+t('if the home accepts only part of a bill in time, the rest is rated as unpaid', () => {
   const walk = walkOf(host)
   const { hold, usage } = finalUsage(walk)
   walk.accept(hold, usage, 1, { at: start })
@@ -82,54 +85,60 @@ t('if the home accepts only part of a claim in time, the rest counts as unpaid',
   assert.equal(outcomes(walk), ['home unpaid 599'])
 })
 
-t('an open dispute penalizes neither site, and a ruling penalizes each by what it lost', () => {
-  for (const [ruling, expected] of [
-    [undefined, []],
-    [400, ['host delivered 400', 'home paid 350', 'host overruled 200', 'home overruled 50']],
-    [600, ['host delivered 600', 'home paid 350', 'home overruled 250']],
-    [350, ['host delivered 350', 'home paid 350', 'host overruled 250']],
-  ] as const) {
+t(
+  'an open billing dispute penalizes neither site, and a ruling penalizes each by the amount it lost',
+  () => {
+    for (const [ruling, expected] of [
+      [undefined, []],
+      [400, ['host delivered 400', 'home paid 350', 'host overruled 200', 'home overruled 50']],
+      [600, ['host delivered 600', 'home paid 350', 'home overruled 250']],
+      [350, ['host delivered 350', 'home paid 350', 'host overruled 250']],
+    ] as const) {
+      const walk = walkOf(home)
+      const { hold, usage } = finalUsage(walk)
+      const contested = credits(250)
+      walk.say(home, host, { kind: 'dispute', hold, usage, contested, reason: '', doc: '' })
+      walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
+      if (ruling !== undefined) {
+        walk.say(
+          host,
+          home,
+          {
+            kind: 'resolve',
+            side: 'ruling',
+            hold,
+            amount: credits(ruling),
+            note: '',
+          },
+          late,
+        )
+      }
+      assert.equal(outcomes(walk), expected)
+    }
+  },
+)
+
+t(
+  'neither a dispute settled by agreement nor a voided credit reservation penalizes either site',
+  () => {
     const walk = walkOf(home)
     const { hold, usage } = finalUsage(walk)
-    const contested = credits(250)
+    const contested = credits(600)
     walk.say(home, host, { kind: 'dispute', hold, usage, contested, reason: '', doc: '' })
-    walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
-    if (ruling !== undefined) {
-      walk.say(
-        host,
-        home,
-        {
-          kind: 'resolve',
-          side: 'ruling',
-          hold,
-          amount: credits(ruling),
-          note: '',
-        },
-        late,
-      )
-    }
-    assert.equal(outcomes(walk), expected)
-  }
-})
+    const offer = { kind: 'resolve', side: 'offer', hold, amount: credits(100) }
+    const resolve = walk.say(home, host, offer)
+    walk.say(host, home, { kind: 'resolve', side: 'agree', resolve })
+    assert.equal(outcomes(walk), ['host delivered 100', 'home paid 100'])
+    const other = walkOf(home)
+    const given = other.hold(home, host, 1_000)
+    other.held(given)
+    other.say(host, home, { kind: 'void', hold: given, reason: 'lapsed' })
+    assert.equal(outcomes(other), ['host given_up 1000'])
+    assert.equal(countsAs('given_up'), 'neither')
+  },
+)
 
-t('a dispute settled by agreement penalizes neither site, nor does a voided credit hold', () => {
-  const walk = walkOf(home)
-  const { hold, usage } = finalUsage(walk)
-  const contested = credits(600)
-  walk.say(home, host, { kind: 'dispute', hold, usage, contested, reason: '', doc: '' })
-  const offer = { kind: 'resolve', side: 'offer', hold, amount: credits(100) }
-  const resolve = walk.say(home, host, offer)
-  walk.say(host, home, { kind: 'resolve', side: 'agree', resolve })
-  assert.equal(outcomes(walk), ['host delivered 100', 'home paid 100'])
-  const other = walkOf(home)
-  const given = other.hold(home, host, 1_000)
-  other.held(given)
-  other.say(host, home, { kind: 'void', hold: given, reason: 'lapsed' })
-  assert.equal(outcomes(other), ['host given_up 1000'])
-  assert.equal(countsAs('given_up'), 'neither')
-})
-
-t("a claim that the host waives before the home responds does not affect the home's score", () => {
+t("a bill that the host waives before the home responds does not affect the home's score", () => {
   const walk = walkOf(host)
   const { hold } = finalUsage(walk)
   walk.say(host, home, { kind: 'resolve', side: 'forgive', hold, amount: credits(0) }, late)
@@ -144,22 +153,25 @@ t("a site's work for itself does not affect its score", () => {
   assert.equal(outcomes(walk), [])
 })
 
-t("an outcome's weight halves every 90 days, with linear interpolation", () => {
-  assert.equal(weighByAge(1_000n, 0), 1_000n)
-  assert.equal(weighByAge(1_000n, halfLifeMs / 2), 750n)
-  assert.equal(weighByAge(1_000n, halfLifeMs), 500n)
-  assert.equal(weighByAge(1_000n, halfLifeMs * 1.5), 375n)
-  assert.equal(weighByAge(1_000n, 2 * halfLifeMs), 250n)
-  assert.equal(weighByAge(1_000n, halfLifeMs - 1), 500n)
-  assert.equal(weighByAge((1n << 63n) - 1n, 63 * halfLifeMs), 0n)
-  assert.equal(weighByAge((1n << 63n) - 1n, Number.MAX_SAFE_INTEGER), 0n)
-  let before = weighByAge(123_456_789n, 0)
-  for (let age = 0; age < 400 * day; age += 7 * day + 1_234_567) {
-    const now = weighByAge(123_456_789n, age)
-    assert.ok(now <= before && now >= 0n, `weight at ${age}`)
-    before = now
-  }
-})
+t(
+  'the weight of a past transaction in the score halves every 90 days, with linear interpolation',
+  () => {
+    assert.equal(weighByAge(1_000n, 0), 1_000n)
+    assert.equal(weighByAge(1_000n, halfLifeMs / 2), 750n)
+    assert.equal(weighByAge(1_000n, halfLifeMs), 500n)
+    assert.equal(weighByAge(1_000n, halfLifeMs * 1.5), 375n)
+    assert.equal(weighByAge(1_000n, 2 * halfLifeMs), 250n)
+    assert.equal(weighByAge(1_000n, halfLifeMs - 1), 500n)
+    assert.equal(weighByAge((1n << 63n) - 1n, 63 * halfLifeMs), 0n)
+    assert.equal(weighByAge((1n << 63n) - 1n, Number.MAX_SAFE_INTEGER), 0n)
+    let before = weighByAge(123_456_789n, 0)
+    for (let age = 0; age < 400 * day; age += 7 * day + 1_234_567) {
+      const now = weighByAge(123_456_789n, age)
+      assert.ok(now <= before && now >= 0n, `weight at ${age}`)
+      before = now
+    }
+  },
+)
 
 const subject = site('subject.example')
 const observer = site('observer.example')
@@ -204,14 +216,17 @@ function scored(
   return score.result({ challenged: options.challenged ?? false })
 }
 
-t('an unknown site scores 500 and a proven cheater 0, and an open challenge halves a score', () => {
-  assert.equal(scored([]).scorePermille, 500)
-  const good = [outcome(observer, 'delivered', 10_000_000n)]
-  assert.equal(scored(good).scorePermille, 666)
-  assert.equal(scored(good, {}, { challenged: true }).scorePermille, 333)
-  assert.equal(scored(good, {}, { accused: true }).scorePermille, 0)
-  assert.equal(scored([outcome(observer, 'overruled', 10_000_000n)]).scorePermille, 333)
-})
+t(
+  'a site scores 500 without history, 0 if proven to cheat, and half while its ledger is challenged',
+  () => {
+    assert.equal(scored([]).scorePermille, 500)
+    const good = [outcome(observer, 'delivered', 10_000_000n)]
+    assert.equal(scored(good).scorePermille, 666)
+    assert.equal(scored(good, {}, { challenged: true }).scorePermille, 333)
+    assert.equal(scored(good, {}, { accused: true }).scorePermille, 0)
+    assert.equal(scored([outcome(observer, 'overruled', 10_000_000n)]).scorePermille, 333)
+  },
+)
 
 t('the score matches its formula for all small sums', () => {
   const m = priorMicrocredits
@@ -224,7 +239,7 @@ t('the score matches its formula for all small sums', () => {
   }
 })
 
-t('the weight of one credit hold in the score is capped, regardless of its amount', () => {
+t('the weight of one credit reservation in the score is capped, regardless of its amount', () => {
   const huge = outcome(observer, 'delivered', 1_000_000_000_000n)
   assert.equal(scored([huge]).total, { kept: credits(holdWeightMax), failed: credits(0) })
   const { hold } = huge
@@ -236,27 +251,30 @@ t('the weight of one credit hold in the score is capped, regardless of its amoun
   assert.equal(scored(parts).total, { kept: credits(holdWeightMax), failed: credits(50) })
 })
 
-t('outcomes with a third site are weighted only up to the credit limit granted to it', () => {
-  const found = [
-    outcome('friend.example', 'delivered', 3_000_000n),
-    outcome('friend.example', 'unpaid', 5_000_000n),
-    outcome('other.example', 'delivered', 4_000_000n),
-  ]
-  assert.equal(scored(found).total, { kept: credits(0), failed: credits(0) })
-  assert.equal(scored(found, { 'friend.example': 4_000_000n }).total, {
-    kept: credits(3_000_000),
-    failed: credits(4_000_000),
-  })
-  assert.equal(
-    scored(found, { 'friend.example': 4_000_000n, 'other.example': 1n }).counterparties.map(
-      ({ site: name, credit, counted }) => [name, credit, counted.kept],
-    ),
-    [
-      ['friend.example', 4_000_000n, 3_000_000n],
-      ['other.example', 1n, 1n],
-    ],
-  )
-})
+t(
+  "transactions with a third site are weighted only up to the scoring site's credit limit for that site",
+  () => {
+    const found = [
+      outcome('friend.example', 'delivered', 3_000_000n),
+      outcome('friend.example', 'unpaid', 5_000_000n),
+      outcome('other.example', 'delivered', 4_000_000n),
+    ]
+    assert.equal(scored(found).total, { kept: credits(0), failed: credits(0) })
+    assert.equal(scored(found, { 'friend.example': 4_000_000n }).total, {
+      kept: credits(3_000_000),
+      failed: credits(4_000_000),
+    })
+    assert.equal(
+      scored(found, { 'friend.example': 4_000_000n, 'other.example': 1n }).counterparties.map(
+        ({ site: name, credit, counted }) => [name, credit, counted.kept],
+      ),
+      [
+        ['friend.example', 4_000_000n, 3_000_000n],
+        ['other.example', 1n, 1n],
+      ],
+    )
+  },
+)
 
 t('a thousand Sybil sites that the scoring site grants no credit do not change a score', () => {
   const honest = [
@@ -272,15 +290,18 @@ t('a thousand Sybil sites that the scoring site grants no credit do not change a
   assert.equal([after.scorePermille, after.total], [before.scorePermille, before.total])
 })
 
-t('the combined weight of many sites is capped at the sum of their credit limits', () => {
-  const sybils = Array.from({ length: 100 }, (_, at) =>
-    outcome(`sybil-${at}.example`, 'delivered', 10_000_000n),
-  )
-  const limits = Object.fromEntries(sybils.map(({ counterparty }) => [counterparty, 1_000n]))
-  assert.equal(scored(sybils, limits).total.kept, 100_000n)
-})
+t(
+  'the total weight of transactions with many third sites is capped at the sum of their credit limits',
+  () => {
+    const sybils = Array.from({ length: 100 }, (_, at) =>
+      outcome(`sybil-${at}.example`, 'delivered', 10_000_000n),
+    )
+    const limits = Object.fromEntries(sybils.map(({ counterparty }) => [counterparty, 1_000n]))
+    assert.equal(scored(sybils, limits).total.kept, 100_000n)
+  },
+)
 
-t("ignores outcomes about other sites, and the scored site's outcomes about itself", () => {
+t("ignores ratings of other sites, and the scored site's transactions with itself", () => {
   const found = [
     outcome(observer, 'delivered', 1n, { site: observer }),
     outcome(subject, 'delivered', 1n),
@@ -288,7 +309,7 @@ t("ignores outcomes about other sites, and the scored site's outcomes about itse
   assert.equal([scored(found).entries, scored(found).counterparties], [[], []])
 })
 
-t('lists only the newest outcomes, and reports how many are omitted', () => {
+t('lists only the newest rated transactions, and reports how many are omitted', () => {
   const many = Array.from({ length: 3 * reputationEntriesMax }, (_, index) =>
     outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }),
   )
@@ -300,7 +321,7 @@ t('lists only the newest outcomes, and reports how many are omitted', () => {
   )
 })
 
-t("a date in the future does not increase an outcome's weight", () => {
+t("a date in the future does not increase a transaction's weight in the score", () => {
   const later = outcome(observer, 'delivered', 500n, { endedEpochMs: start + 1_000 * day })
   assert.equal(scored([later]).total.kept, 500n)
 })

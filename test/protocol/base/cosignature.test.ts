@@ -146,7 +146,7 @@ t('ignores unknown witnesses, plain signatures and truncated cosignatures', () =
   assert.equal(openCosignatures(opened([stranger, plain, short, renamed]), witnesses), [])
 })
 
-t("only a witness's first cosignature counts, even if its key has several names", () => {
+t('only the first cosignature by a witness key is used, even if the key has several names', () => {
   const [signer] = signers as [Signer]
   const twice = opened([cosign(checkpoint, signer, 7), cosign(checkpoint, signer, 9)])
   assert.equal(
@@ -187,34 +187,39 @@ t("a quorum requires the configured number of the policy's distinct witnesses", 
   assert.equal(quorumTime([...cosignatures, ...cosignatures], rule).cosigned, 2)
 })
 
-t('a tolerated minority of lying witnesses cannot push time bounds past honest timestamps', () => {
-  always(
-    fc.property(
-      fc.integer({ min: 1, max: 13 }),
-      fc.array(fc.nat(1_000), { minLength: 13, maxLength: 13 }),
-      fc.array(fc.nat(1_000_000), { minLength: 4, maxLength: 4 }),
-      (n, honest, lies) => {
-        const f = Math.floor((n - 1) / 3)
-        const rule = {
-          witnesses: Array.from({ length: n }, (_, at) => ({
-            name: `w${at}`,
-            publicKey: sha256(String(at)),
-          })),
-          quorum: Math.floor((2 * n) / 3) + 1,
-        }
-        const seconds = rule.witnesses.map((_, at) => 1 + (at < f ? lies[at]! : 500 + honest[at]!))
-        const told = seconds.slice(f)
-        const found = quorumTime(
-          rule.witnesses.map((one, at) => ({ ...one, seconds: seconds[at]! })),
-          rule,
-        )
-        assert.ok(found.met)
-        assert.ok(found.existedBySeconds! >= Math.min(...told))
-        assert.ok(found.notBeforeSeconds! <= Math.max(...told))
-      },
-    ),
-  )
-})
+t(
+  'false timestamps from under a third of the witnesses cannot push time bounds past honest timestamps',
+  () => {
+    always(
+      fc.property(
+        fc.integer({ min: 1, max: 13 }),
+        fc.array(fc.nat(1_000), { minLength: 13, maxLength: 13 }),
+        fc.array(fc.nat(1_000_000), { minLength: 4, maxLength: 4 }),
+        (n, honest, lies) => {
+          const f = Math.floor((n - 1) / 3)
+          const rule = {
+            witnesses: Array.from({ length: n }, (_, at) => ({
+              name: `w${at}`,
+              publicKey: sha256(String(at)),
+            })),
+            quorum: Math.floor((2 * n) / 3) + 1,
+          }
+          const seconds = rule.witnesses.map(
+            (_, at) => 1 + (at < f ? lies[at]! : 500 + honest[at]!),
+          )
+          const told = seconds.slice(f)
+          const found = quorumTime(
+            rule.witnesses.map((one, at) => ({ ...one, seconds: seconds[at]! })),
+            rule,
+          )
+          assert.ok(found.met)
+          assert.ok(found.existedBySeconds! >= Math.min(...told))
+          assert.ok(found.notBeforeSeconds! <= Math.max(...told))
+        },
+      ),
+    )
+  },
+)
 
 t('appending signatures to a signed note skips duplicates, and stops at sixteen', () => {
   const log = signerOf(vectors.log.origin)

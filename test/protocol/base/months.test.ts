@@ -29,6 +29,6 @@ t('months are capped at the year 9999', () => {
   assert.equal(monthAfter('2026-01', -1), '2025-12')
 })
 
-t('a timestamp just before 1970 is formatted with the time of the previous day', () => {
+t('the millisecond before 1970 is formatted as 1969-12-31T23:59:59.999Z', () => {
   assert.equal(dateTimeText(-1), '1969-12-31T23:59:59.999Z')
 })

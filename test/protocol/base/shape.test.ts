@@ -54,7 +54,7 @@ const good = {
 
 const t = suite('schema validation of decoded values')
 
-t('returns typed values: ids, bigints, and absent optional members', () => {
+t('decodes ids and bigints to their types, and leaves absent optional fields unset', () => {
   const value: Order = assert.accepted(shaped(order, good))
   const price: Microcredits = value.price
   const site: SiteName = value.site

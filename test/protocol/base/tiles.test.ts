@@ -106,7 +106,7 @@ t('a tree of 70,000 entries has the tile counts of the specification', () => {
   assert.equal(tilesFor({ from: 0, size: 0 }), [])
 })
 
-t('growing a tree writes exactly the missing files', () => {
+t('growing a Merkle tree requires exactly the tile files that the smaller tree lacked', () => {
   const sizes = [
     0, 1, 2, 255, 256, 257, 511, 512, 65_535, 65_536, 65_537, 65_792, 131_071, 131_072, 140_000,
   ]

@@ -25,7 +25,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('task adoption after an outage')
+const t = suite('reclaiming tasks after a home-host outage')
 const [minute, hour] = [60_000, 3_600_000]
 const leaseMs = minute
 
@@ -145,7 +145,7 @@ function assertFinishedOnce(
 }
 
 t(
-  '[LAW-8] [ADOPT-3] a running, finished or failed task is adopted after a six-lease outage',
+  '[LAW-8] [ADOPT-3] the home reclaims a running, finished or failed task after six lease periods offline',
   () => {
     for (const down of ['link', 'host', 'home'] as const) {
       for (const exitCode of [undefined, 0, 3]) {
@@ -183,7 +183,7 @@ t('[ADOPT-3] a result billed just before an outage is delivered afterward and pa
 })
 
 t(
-  '[ADOPT-1] the home waits a quarter of the runtime for a host, longer if the job is not rerunnable',
+  '[ADOPT-1] the home waits for a silent host a quarter of the elapsed runtime, longer if reruns are barred',
   () => {
     for (const [fields, ranMs, waitMs] of [
       [{}, hour, 15 * minute],
@@ -200,65 +200,80 @@ t(
   },
 )
 
-t("[ADOPT-2] the home waits out a host's announced downtime, unless withdrawn or too long", () => {
-  for (const isWithdrawn of [false, true]) {
-    const { world, host, drain, cut, skip, state } = open()
-    assert.match(drain(host, { drain: true, untilEpochMs: world.nowMs + 8 * 24 * hour }), 'refused')
-    assert.match(drain(host, { drain: true, untilEpochMs: world.nowMs + 20 * minute }), 'wait for')
-    if (isWithdrawn) drain(host, { drain: false })
-    cut()
-    skip(20 * minute)
-    assert.equal(state(), isWithdrawn ? 'lapsed' : 'live')
-    skip(2 * minute)
-    assert.equal(state(), 'lapsed')
-  }
-  const { world, home, host } = open()
-  tell(world, host, home, { kind: 'pulse', at: 0, leased: sha256Hex(''), down_until_ms: 2 ** 50 })
-  assert.equal(homeTranches(home)[0]!.downUntilEpochMs, world.nowMs + 7 * 24 * hour)
-})
-
-t('[ADOPT-4] when the host returns, a rerun still queued elsewhere is recalled at no cost', () => {
-  const outage = open()
-  const { world, home, host, spare, cut, openSpare, submit, task, end } = outage
-  cut()
-  pass(world, 2 * leaseMs)
-  openSpare()
-  const tranche = submit(spare)
-  meet(world, home, host)
-  const now = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs }
-  for (const [n, status] of [
-    [1, { kind: 'queued', held: true }],
-    [2, { kind: 'ended', how: 'cancelled', exitCode: -1, ...now }],
-  ] as const) {
-    assert.equal(task().host, spare.name)
-    dispatch(world, spare, { kind: 'commandDone', tranche, n, words: '' })
-    dispatch(world, spare, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
-    carry(world)
-  }
-  assert.equal([task().host, task().state, task().attempts], [host.name, 'running', 1])
-  end(0)
-  pass(world, 30_000)
-  takeAll(world, home)
-  assert.equal([task().state, outage.paid(), outage.wasCancelled()], ['done', [1], false])
-})
-
-t('[ADOPT-5] a reconnected host is not awarded its task again while its report is awaited', () => {
-  const { world, home, host, cut, task } = open()
-  cut()
-  pass(world, 2 * leaseMs)
-  dispatch(world, home, { kind: 'peerCameUp', site: host.name })
-  dispatch(world, host, { kind: 'peerCameUp', site: home.name })
-  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 7 }) })
-  const isReport = ({ kind }: Message): boolean => kind === 'reports'
-  pass(world, leaseMs / 2, isReport)
-  assert.ok(homeTranches(home)[0]!.adoption?.offeredEpochMs)
-  assert.equal(homeTranches(home).length, 1)
-  pass(world, 3 * leaseMs, isReport)
-  assert.ok(homeTranches(home).length > 1 && task().tranche !== homeTranches(home)[0]!.id)
-})
+t(
+  "[ADOPT-2] the home waits through a host's announced downtime, unless it is withdrawn or exceeds a week",
+  () => {
+    for (const isWithdrawn of [false, true]) {
+      const { world, host, drain, cut, skip, state } = open()
+      assert.match(
+        drain(host, { drain: true, untilEpochMs: world.nowMs + 8 * 24 * hour }),
+        'refused',
+      )
+      assert.match(
+        drain(host, { drain: true, untilEpochMs: world.nowMs + 20 * minute }),
+        'wait for',
+      )
+      if (isWithdrawn) drain(host, { drain: false })
+      cut()
+      skip(20 * minute)
+      assert.equal(state(), isWithdrawn ? 'lapsed' : 'live')
+      skip(2 * minute)
+      assert.equal(state(), 'lapsed')
+    }
+    const { world, home, host } = open()
+    tell(world, host, home, { kind: 'pulse', at: 0, leased: sha256Hex(''), down_until_ms: 2 ** 50 })
+    assert.equal(homeTranches(home)[0]!.downUntilEpochMs, world.nowMs + 7 * 24 * hour)
+  },
+)
 
 t(
-  '[ADOPT-7] [ADOPT-8] a run superseded by a rerun is not paid, and both sites record the loss',
+  '[ADOPT-4] when the original host reconnects, a rerun still queued elsewhere is recalled at no cost',
+  () => {
+    const outage = open()
+    const { world, home, host, spare, cut, openSpare, submit, task, end } = outage
+    cut()
+    pass(world, 2 * leaseMs)
+    openSpare()
+    const tranche = submit(spare)
+    meet(world, home, host)
+    const now = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs }
+    for (const [n, status] of [
+      [1, { kind: 'queued', held: true }],
+      [2, { kind: 'ended', how: 'cancelled', exitCode: -1, ...now }],
+    ] as const) {
+      assert.equal(task().host, spare.name)
+      dispatch(world, spare, { kind: 'commandDone', tranche, n, words: '' })
+      dispatch(world, spare, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
+      carry(world)
+    }
+    assert.equal([task().host, task().state, task().attempts], [host.name, 'running', 1])
+    end(0)
+    pass(world, 30_000)
+    takeAll(world, home)
+    assert.equal([task().state, outage.paid(), outage.wasCancelled()], ['done', [1], false])
+  },
+)
+
+t(
+  "[ADOPT-5] the home awaits a reconnected host's task report before it places the task again",
+  () => {
+    const { world, home, host, cut, task } = open()
+    cut()
+    pass(world, 2 * leaseMs)
+    dispatch(world, home, { kind: 'peerCameUp', site: host.name })
+    dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+    dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 7 }) })
+    const isReport = ({ kind }: Message): boolean => kind === 'reports'
+    pass(world, leaseMs / 2, isReport)
+    assert.ok(homeTranches(home)[0]!.adoption?.offeredEpochMs)
+    assert.equal(homeTranches(home).length, 1)
+    pass(world, 3 * leaseMs, isReport)
+    assert.ok(homeTranches(home).length > 1 && task().tranche !== homeTranches(home)[0]!.id)
+  },
+)
+
+t(
+  '[ADOPT-7] [ADOPT-8] a run superseded by a rerun is not paid, and both sites record the lost core time',
   () => {
     for (const hasEnded of [false, true]) {
       const outage = open({ cores: 2 })
@@ -304,33 +319,36 @@ function withOneReplaced(): Outage {
   return outage
 }
 
-t('[ADOPT-6] the host continues adopted tasks, and cancels superseded ones without billing', () => {
-  const { world, home, host, id, end, task, paid, wasCancelled } = withOneReplaced()
-  dispatch(world, home, { kind: 'peerCameUp', site: host.name })
-  dispatch(world, host, { kind: 'peerCameUp', site: home.name })
-  // A heartbeat must not give the host a lease before it knows what was dropped.
-  pass(world, 30_000, ({ kind }) => kind === 'acks')
-  assert.equal([task(2).state, task(2).host], ['running', host.name])
-  assert.equal(
-    view(host)
-      .get('hostOrders', id)!
-      .open.map(({ verb, tasks }) => [verb, tasks]),
-    [['cancel', '1']],
-  )
-  pass(world, 30_000)
-  assert.equal(formatRanges(hostTranches(host)[0]!.unpaid!), '1')
-  end(1, 'cancelled')
-  end(2)
-  pass(world, 30_000)
-  takeAll(world, home)
-  assert.equal(
-    [task(1).state, task(2).state, paid(), wasCancelled()],
-    ['running', 'done', [1], false],
-  )
-})
+t(
+  '[ADOPT-6] the host continues tasks that the home reclaims, and cancels those rerun elsewhere, unbilled',
+  () => {
+    const { world, home, host, id, end, task, paid, wasCancelled } = withOneReplaced()
+    dispatch(world, home, { kind: 'peerCameUp', site: host.name })
+    dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+    // A heartbeat must not give the host a lease before it knows what was dropped.
+    pass(world, 30_000, ({ kind }) => kind === 'acks')
+    assert.equal([task(2).state, task(2).host], ['running', host.name])
+    assert.equal(
+      view(host)
+        .get('hostOrders', id)!
+        .open.map(({ verb, tasks }) => [verb, tasks]),
+      [['cancel', '1']],
+    )
+    pass(world, 30_000)
+    assert.equal(formatRanges(hostTranches(host)[0]!.unpaid!), '1')
+    end(1, 'cancelled')
+    end(2)
+    pass(world, 30_000)
+    takeAll(world, home)
+    assert.equal(
+      [task(1).state, task(2).state, paid(), wasCancelled()],
+      ['running', 'done', [1], false],
+    )
+  },
+)
 
 t(
-  '[ADOPT-6] a host on an older gridnode version loses a whole tranche if one task was rerun',
+  '[ADOPT-6] if one task was rerun and the host runs an older gridnode version, the whole tranche is lost',
   () => {
     const { world, home, host, id, state, record } = withOneReplaced()
     const report = { tranche: id, revision: 99, phase: 'running', tasks: [] } as const
@@ -342,24 +360,30 @@ t(
   },
 )
 
-t('[ADOPT-6] the host still bills tasks that the home drops while the lease is valid', () => {
-  const { world, home, host, id, end } = open()
-  const ack = { tranche: id, revision: 0, directive: 'go', lease_seconds: 60, taken: '' } as const
-  tell(world, home, host, { kind: 'acks', acks: [{ ...ack, dropped: '0' }] })
-  pass(world, 5_000)
-  end(0)
-  assert.equal([...view(host).entries('ledgerHolds')][0]![1].used.tasks, 1)
-})
+t(
+  "[ADOPT-6] the host still bills a task that the home abandons before the tranche's lease has expired",
+  () => {
+    const { world, home, host, id, end } = open()
+    const ack = { tranche: id, revision: 0, directive: 'go', lease_seconds: 60, taken: '' } as const
+    tell(world, home, host, { kind: 'acks', acks: [{ ...ack, dropped: '0' }] })
+    pass(world, 5_000)
+    end(0)
+    assert.equal([...view(host).entries('ledgerHolds')][0]![1].used.tasks, 1)
+  },
+)
 
-t('[ADOPT-1] a task at its own home site is not given up when the clock jumps forward', () => {
-  const [world, home] = federation(2)
-  const job = jobWith({ place: 'home', inputs: '', inputs_bytes: 0, walltime_seconds: 20_000 })
-  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
-  carry(world)
-  world.nowMs += hour
-  pass(world, 3 * leaseMs)
-  assert.equal(
-    homeTranches(home!).map(({ state }) => state.kind),
-    ['live'],
-  )
-})
+t(
+  '[ADOPT-1] a task placed at its home site is not declared lost when the clock jumps forward',
+  () => {
+    const [world, home] = federation(2)
+    const job = jobWith({ place: 'home', inputs: '', inputs_bytes: 0, walltime_seconds: 20_000 })
+    dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+    carry(world)
+    world.nowMs += hour
+    pass(world, 3 * leaseMs)
+    assert.equal(
+      homeTranches(home!).map(({ state }) => state.kind),
+      ['live'],
+    )
+  },
+)

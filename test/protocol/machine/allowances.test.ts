@@ -80,7 +80,7 @@ function spendings(world: Parameters<typeof within>[0], home: Site): readonly un
 }
 
 t(
-  '[ALLOW-2] as many tasks are placed as the allowance covers, and the rest when credit is free',
+  '[ALLOW-2] only as many tasks as the allowance covers are placed, and more once unused credit is released',
   () => {
     const [world, home, host] = federation(2, withPeople(allowance(cap * 2n + 1n)))
     const job = away({ tasks: '1-3', array: 1 })
@@ -125,7 +125,7 @@ function responseTo(world: World, home: Site, event: Parameters<typeof dispatch>
 }
 
 t(
-  '[ALLOW-10] [ALLOW-9] a task costing more than the whole allowance is rejected until a top-up',
+  '[ALLOW-10] [ALLOW-9] a job is rejected if one task exceeds the whole allowance, until that is raised',
   () => {
     const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
     const job = away()
@@ -181,7 +181,7 @@ t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => 
   )
 })
 
-t('a job does not wait forever for an allowance that can never cover its task', () => {
+t('a pending job ends if the allowance is lowered below the cost of one task', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const job = away({ start_within_seconds: 60 })
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
@@ -206,15 +206,18 @@ t('a job does not wait forever for an allowance that can never cover its task', 
   assert.equal(view(home!).get('jobs', job.id)!.state.kind, 'ended')
 })
 
-t('[ALLOW-1] a project pays for the jobs that name it, with a limit for each user', () => {
-  const physics = { people: ['ada'], allowance: allowance(cap * 10n), each: cap }
-  const rules = withPeople(allowance(0n), { projects: new Map([['physics', physics]]) })
-  const [world, home] = federation(2, rules)
-  const [own, ofProject] = [away(), away({ project: 'physics', tasks: '1-2', array: 1 })]
-  submitJob(world, home!, own)
-  submitJob(world, home!, ofProject)
-  assert.equal([placed(home!, own), placed(home!, ofProject)], [0, 1])
-})
+t(
+  "[ALLOW-1] a job that names a project uses the project's allowance, up to the per-user limit",
+  () => {
+    const physics = { people: ['ada'], allowance: allowance(cap * 10n), each: cap }
+    const rules = withPeople(allowance(0n), { projects: new Map([['physics', physics]]) })
+    const [world, home] = federation(2, rules)
+    const [own, ofProject] = [away(), away({ project: 'physics', tasks: '1-2', array: 1 })]
+    submitJob(world, home!, own)
+    submitJob(world, home!, ofProject)
+    assert.equal([placed(home!, own), placed(home!, ofProject)], [0, 1])
+  },
+)
 
 t('[ALLOW-1] jobs that spell a project in different case share one allowance', () => {
   const project = { people: ['ada'], allowance: allowance(cap * 2n) }
@@ -230,66 +233,81 @@ t('[ALLOW-1] jobs that spell a project in different case share one allowance', (
   assert.equal(kept, counted)
 })
 
-t("[SLICE-4] a site's share of a project allowance is matched case-insensitively", () => {
-  const own = { people: ['ada@site-b.example'], allowance: allowance(cap * 30n) }
-  const sliced = { people: [], of: 'site-a.example' as SiteName }
-  const [world, authority, home, host] = federation(3, [
-    ...withPeople(allowance(0n), { projects: new Map([['Climate', own]]) }),
-    ...withPeople(allowance(0n), { projects: new Map([['CLIMATE', sliced]]) }),
-  ])
-  makeAuthority(world, authority!, host)
-  dispatch(world, authority!, {
-    kind: 'sliceRequested',
-    request: 's',
-    project: 'Climate',
-    grantee: home!.name,
-    wanted: cap,
-  })
-  carry(world)
-  assert.equal(
-    [...view(home!).entries('ledgerGrants')].map(([, { name }]) => name),
-    ['climate'],
-  )
-  const job = away({ project: 'cliMate' })
-  submitJob(world, home!, job)
-  assert.equal(placed(home!, job), 1)
-})
-
-t("[ALLOW-4] jobs run at the home charge a fraction of the price to the user's allowance", () => {
-  const world = (gets: bigint) =>
-    federation(
-      1,
-      withPeople(allowance(gets), {
-        ownWorkPermille: 500,
-      }),
+t(
+  '[SLICE-4] a job can spend project credit granted by another site even if the name differs in case',
+  () => {
+    const own = { people: ['ada@site-b.example'], allowance: allowance(cap * 30n) }
+    const sliced = { people: [], of: 'site-a.example' as SiteName }
+    const [world, authority, home, host] = federation(3, [
+      ...withPeople(allowance(0n), { projects: new Map([['Climate', own]]) }),
+      ...withPeople(allowance(0n), { projects: new Map([['CLIMATE', sliced]]) }),
+    ])
+    makeAuthority(world, authority!, host)
+    dispatch(world, authority!, {
+      kind: 'sliceRequested',
+      request: 's',
+      project: 'Climate',
+      grantee: home!.name,
+      wanted: cap,
+    })
+    carry(world)
+    assert.equal(
+      [...view(home!).entries('ledgerGrants')].map(([, { name }]) => name),
+      ['climate'],
     )
-  const job = jobWith({ inputs: '', inputs_bytes: 0, tasks: '1-2', array: 1, walltime_seconds: 60 })
-  const ownCap = (1_000n + 60_000n) / 2n
-  const [now, home] = world(ownCap * 2n - 1n)
-  submitJob(now, home!, job)
-  assert.equal([placed(home!, job), homeTranches(home!)[0]!.cap], [1, ownCap])
-  const [held, heldAnew] = spendings(now, home!)
-  assert.equal(held, heldAnew)
-  runAll(now, home!, 10_000)
-  takeAll(now, home!)
-  const paid = (1_000n + 10_000n) / 2n
-  assert.equal(view(home!).get('jobs', job.id)!.spent, paid)
-  const [kept, counted] = spendings(now, home!)
-  assert.equal(kept, counted)
-  const sums = [...view(home!).entries('usageMonths')].map(([, { user, amount }]) => [user, amount])
-  assert.equal(sums, [[job.document.user, paid]])
-  pass(now, 120_000)
-  assert.equal(placed(home!, job), 2, 'the unused credit is available again')
+    const job = away({ project: 'cliMate' })
+    submitJob(world, home!, job)
+    assert.equal(placed(home!, job), 1)
+  },
+)
 
-  const [, poor] = world(ownCap - 1n)
-  assert.match(
-    responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
-    '0.0305 cr for one task; ada is allowed 0.030499 cr per month',
-  )
-  const [later, free] = federation(1, [{ people: undefined }])
-  submitJob(later, free!, job)
-  assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])
-})
+t(
+  "[ALLOW-4] a job run at its home is charged to the user's allowance at a configured fraction of the price",
+  () => {
+    const world = (gets: bigint) =>
+      federation(
+        1,
+        withPeople(allowance(gets), {
+          ownWorkPermille: 500,
+        }),
+      )
+    const job = jobWith({
+      inputs: '',
+      inputs_bytes: 0,
+      tasks: '1-2',
+      array: 1,
+      walltime_seconds: 60,
+    })
+    const ownCap = (1_000n + 60_000n) / 2n
+    const [now, home] = world(ownCap * 2n - 1n)
+    submitJob(now, home!, job)
+    assert.equal([placed(home!, job), homeTranches(home!)[0]!.cap], [1, ownCap])
+    const [held, heldAnew] = spendings(now, home!)
+    assert.equal(held, heldAnew)
+    runAll(now, home!, 10_000)
+    takeAll(now, home!)
+    const paid = (1_000n + 10_000n) / 2n
+    assert.equal(view(home!).get('jobs', job.id)!.spent, paid)
+    const [kept, counted] = spendings(now, home!)
+    assert.equal(kept, counted)
+    const sums = [...view(home!).entries('usageMonths')].map(([, { user, amount }]) => [
+      user,
+      amount,
+    ])
+    assert.equal(sums, [[job.document.user, paid]])
+    pass(now, 120_000)
+    assert.equal(placed(home!, job), 2, 'the unused credit is available again')
+
+    const [, poor] = world(ownCap - 1n)
+    assert.match(
+      responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
+      '0.0305 cr for one task; ada is allowed 0.030499 cr per month',
+    )
+    const [later, free] = federation(1, [{ people: undefined }])
+    submitJob(later, free!, job)
+    assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])
+  },
+)
 
 t(
   '[ALLOW-4] a job run at the home is charged to the allowance despite a restart mid-auction',
@@ -316,7 +334,7 @@ t(
 )
 
 t(
-  '[ALLOW-3] spending is tracked per user beyond the usage record limit, and old records merge',
+  '[ALLOW-3] per-user spending stays correct when the usage table is full, and purging merges old records',
   () => {
     const [world, home] = federation(1, withPeople(allowance(1_000_000n)))
     const record: UsageMonth = {
@@ -359,24 +377,27 @@ t(
   },
 )
 
-t('[ALLOW-6] [ALLOW-7] "slow" permits a limited overrun, and "warn" does not stop jobs', () => {
-  const none = { spent: microcredits(0n), held: microcredits(0n) }
-  const used = (spent: bigint) => ({ ...none, spent: microcredits(spent) })
-  const payer = (beyond: OverrunPolicy) => ({
-    name: 'ada',
-    isProject: false,
-    allowance: allowance(100n, beyond, 10n),
-  })
-  assert.equal(
-    [
-      allowanceStatusOf(payer('slow'), used(99n)).isSlow,
-      allowanceStatusOf(payer('slow'), used(100n)),
-    ],
-    [false, { ...used(100n), left: 10n, isSlow: true }],
-  )
-  assert.equal(allowanceStatusOf(payer('warn'), used(500n)).left, undefined)
-  assert.equal(allowanceStatusOf(payer('stop'), used(120n)).left, 0n)
-})
+t(
+  '[ALLOW-6] [ALLOW-7] the overrun policy slow permits limited overspending, and warn sets no limit',
+  () => {
+    const none = { spent: microcredits(0n), held: microcredits(0n) }
+    const used = (spent: bigint) => ({ ...none, spent: microcredits(spent) })
+    const payer = (beyond: OverrunPolicy) => ({
+      name: 'ada',
+      isProject: false,
+      allowance: allowance(100n, beyond, 10n),
+    })
+    assert.equal(
+      [
+        allowanceStatusOf(payer('slow'), used(99n)).isSlow,
+        allowanceStatusOf(payer('slow'), used(100n)),
+      ],
+      [false, { ...used(100n), left: 10n, isSlow: true }],
+    )
+    assert.equal(allowanceStatusOf(payer('warn'), used(500n)).left, undefined)
+    assert.equal(allowanceStatusOf(payer('stop'), used(120n)).left, 0n)
+  },
+)
 
 t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it", () => {
   const of = (spent: bigint) => ({ spent: microcredits(spent), held: microcredits(50n) })
@@ -390,7 +411,7 @@ t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it"
 })
 
 t(
-  '[ALLOW-5] [ALLOW-6] a user over the allowance is placed last, or waits without blocking others',
+  '[ALLOW-5] [ALLOW-6] jobs of a user over the allowance get lowest priority or wait, blocking no others',
   () => {
     const rules = withPeople(allowance(0n), {
       people: new Map([
@@ -419,7 +440,7 @@ t(
   },
 )
 
-t('allowance periods follow the calendar', () => {
+t('monthly, quarterly and yearly allowance periods align with the calendar', () => {
   assert.equal(monthsOfPeriod('month', startMs), ['2025-06'])
   assert.equal(monthsOfPeriod('quarter', startMs), ['2025-04', '2025-05', '2025-06'])
   assert.equal(
@@ -432,49 +453,52 @@ t('allowance periods follow the calendar', () => {
   }
 })
 
-t("[SLICE-2] [SLICE-3] the shares granted to sites never exceed the project's allowance", () => {
-  const people = ['ada@a.example', 'bob@b.example']
-  const project = { people, allowance: allowance(900n) }
-  const [a, b] = ['a.example', 'b.example'] as SiteName[]
-  const slices: Slice[] = []
-  let nowMs = startMs
-  const ask = (grantee: SiteName, wanted: bigint): bigint => {
-    const used = slices.reduce((sum, { amount }) => sum + amount, 0n)
-    const next = nextSlice(project, {
-      slices,
-      used,
-      grantee,
-      wanted: microcredits(wanted),
-      nowMs,
-    })
-    if (next) slices.push({ grantee, amount: next.amount, startsEpochMs: nowMs })
-    return next?.amount ?? 0n
-  }
-  assert.equal(
-    [ask(a!, 10n), ask(b!, 10n), ask(a!, 10n)],
-    [300n, 200n, 0n],
-    'at most one slice per hour',
-  )
-  nowMs += 3_600_001
-  assert.equal(
-    [ask(a!, 350n), ask(b!, 350n)],
-    [350n, 0n],
-    'a slice covers one task, if enough credit remains',
-  )
-  nowMs += 3_600_001
-  assert.equal([ask(a!, 49n), ask(b!, 1n)], [49n, 1n])
-  const first = nextSlice(
-    { people, allowance: allowance(1_000_000_000n) },
-    {
-      slices: [],
-      used: 0n,
-      grantee: a!,
-      wanted: microcredits(1n),
-      nowMs,
-    },
-  )
-  assert.equal(first?.amount, 333_330_000n, 'the amount is rounded')
-})
+t(
+  "[SLICE-2] [SLICE-3] project credit granted to other sites never exceeds the project's allowance",
+  () => {
+    const people = ['ada@a.example', 'bob@b.example']
+    const project = { people, allowance: allowance(900n) }
+    const [a, b] = ['a.example', 'b.example'] as SiteName[]
+    const slices: Slice[] = []
+    let nowMs = startMs
+    const ask = (grantee: SiteName, wanted: bigint): bigint => {
+      const used = slices.reduce((sum, { amount }) => sum + amount, 0n)
+      const next = nextSlice(project, {
+        slices,
+        used,
+        grantee,
+        wanted: microcredits(wanted),
+        nowMs,
+      })
+      if (next) slices.push({ grantee, amount: next.amount, startsEpochMs: nowMs })
+      return next?.amount ?? 0n
+    }
+    assert.equal(
+      [ask(a!, 10n), ask(b!, 10n), ask(a!, 10n)],
+      [300n, 200n, 0n],
+      'at most one slice per hour',
+    )
+    nowMs += 3_600_001
+    assert.equal(
+      [ask(a!, 350n), ask(b!, 350n)],
+      [350n, 0n],
+      'a slice covers one task, if enough credit remains',
+    )
+    nowMs += 3_600_001
+    assert.equal([ask(a!, 49n), ask(b!, 1n)], [49n, 1n])
+    const first = nextSlice(
+      { people, allowance: allowance(1_000_000_000n) },
+      {
+        slices: [],
+        used: 0n,
+        grantee: a!,
+        wanted: microcredits(1n),
+        nowMs,
+      },
+    )
+    assert.equal(first?.amount, 333_330_000n, 'the amount is rounded')
+  },
+)
 
 function makeAuthority(world: World, site: Site, witness = site): void {
   pass(world, untilHeardMs)
@@ -487,7 +511,7 @@ function makeAuthority(world: World, site: Site, witness = site): void {
 }
 
 t(
-  '[SLICE-1] the site that owns a project sets its per-user limit and deprioritization elsewhere',
+  '[SLICE-1] a site applies the per-user limit and low priority set by the site that owns the project',
   () => {
     const climate = { people: [], of: 'site-a.example' as SiteName }
     const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
@@ -533,51 +557,57 @@ t(
   },
 )
 
-t("[SLICE-1] a task that costs more than the project's allowance does not wait forever", () => {
-  const climate = { people: [], of: 'site-a.example' as SiteName }
-  const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
-  const endOf = (most: bigint): string => {
-    const [world, , home] = federation(2, [{}, rules])
-    pass(world, untilHeardMs)
-    dispatch(world, home!, {
-      kind: 'projectReceived',
-      project: 'climate',
-      heard: { people: [], most: microcredits(most) },
-    })
-    const job = away({ project: 'climate', start_within_seconds: 60 })
-    submitJob(world, home!, job)
-    pass(world, 600_000)
-    return view(home!).get('jobs', job.id)!.state.kind
-  }
-  assert.equal([endOf(cap), endOf(cap - 1n)], ['open', 'ended'])
-})
+t(
+  '[SLICE-1] a job ends if one task costs more than the allowance of a project owned by another site',
+  () => {
+    const climate = { people: [], of: 'site-a.example' as SiteName }
+    const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!
+    const endOf = (most: bigint): string => {
+      const [world, , home] = federation(2, [{}, rules])
+      pass(world, untilHeardMs)
+      dispatch(world, home!, {
+        kind: 'projectReceived',
+        project: 'climate',
+        heard: { people: [], most: microcredits(most) },
+      })
+      const job = away({ project: 'climate', start_within_seconds: 60 })
+      submitJob(world, home!, job)
+      pass(world, 600_000)
+      return view(home!).get('jobs', job.id)!.state.kind
+    }
+    assert.equal([endOf(cap), endOf(cap - 1n)], ['open', 'ended'])
+  },
+)
 
-t('[SLICE-3] a share granted to a site excludes credit that local jobs reserved meanwhile', () => {
-  const gets = cap * 3n
-  const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
-  const [world, authority, grantee] = federation(
-    2,
-    withPeople(allowance(0n), {
-      projects: new Map([['climate', climate]]),
-    }),
-  )
-  makeAuthority(world, authority!)
-  const ask = (wanted: bigint): bigint => {
-    dispatch(world, authority!, {
-      kind: 'sliceRequested',
-      request: 's',
-      project: 'climate',
-      grantee: grantee!.name,
-      wanted: microcredits(wanted),
-    })
-    return [...view(authority!).entries('ledgerGrants')].reduce(
-      (sum, [, { amount }]) => sum + amount,
-      0n,
+t(
+  '[SLICE-3] project credit that local jobs have just reserved is not granted to another site',
+  () => {
+    const gets = cap * 3n
+    const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
+    const [world, authority, grantee] = federation(
+      2,
+      withPeople(allowance(0n), {
+        projects: new Map([['climate', climate]]),
+      }),
     )
-  }
-  submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
-  assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first request predates the tasks')
-  const late = away({ project: 'climate' })
-  submitJob(world, authority!, late)
-  assert.equal(placed(authority!, late), 0)
-})
+    makeAuthority(world, authority!)
+    const ask = (wanted: bigint): bigint => {
+      dispatch(world, authority!, {
+        kind: 'sliceRequested',
+        request: 's',
+        project: 'climate',
+        grantee: grantee!.name,
+        wanted: microcredits(wanted),
+      })
+      return [...view(authority!).entries('ledgerGrants')].reduce(
+        (sum, [, { amount }]) => sum + amount,
+        0n,
+      )
+    }
+    submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
+    assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first request predates the tasks')
+    const late = away({ project: 'climate' })
+    submitJob(world, authority!, late)
+    assert.equal(placed(authority!, late), 0)
+  },
+)

@@ -117,15 +117,18 @@ t('[ARCHIVE-2] a finished job is not archived while another job depends on it', 
   assert.equal(where(earlier), 'archived')
 })
 
-t('[ARCHIVE-2] a large array is archived although few jobs have finished', () => {
-  const { world, attempt, ask, where } = scene({ finishedJobsResident: 2 })
-  const { id } = attempt({ tasks: '1-100', array: 1, hold: 1 })
-  ask(id, 'cancel')
-  pair.pass(world, 200_000)
-  assert.equal(where(id), 'resident')
-  pair.pass(world, 200_000)
-  assert.equal(where(id), 'archived')
-})
+t(
+  '[ARCHIVE-2] a finished large array is archived even if the limit on jobs in memory is not reached',
+  () => {
+    const { world, attempt, ask, where } = scene({ finishedJobsResident: 2 })
+    const { id } = attempt({ tasks: '1-100', array: 1, hold: 1 })
+    ask(id, 'cancel')
+    pair.pass(world, 200_000)
+    assert.equal(where(id), 'resident')
+    pair.pass(world, 200_000)
+    assert.equal(where(id), 'archived')
+  },
+)
 
 t('[ARCHIVE-3] a change of the retention period applies to existing jobs', () => {
   const { world, home, run, where } = scene({ finishedJobsResident: 1, keepResultsSeconds: 60 })

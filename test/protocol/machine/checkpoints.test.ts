@@ -88,21 +88,24 @@ function open(fields: Partial<JobDocument> = {}, checkpoint = ['state']) {
   return { world, home, host, response, next, interrupt, save, record, task, lost }
 }
 
-t('[RUN-14] a task stopped with a checkpoint uses no attempt, even if the home restarts', () => {
-  const { world, home, host, next, interrupt, save, record } = open()
-  for (let run = 1; run <= limits.taskAttempts + 1; run++) {
-    save(interrupt('stopped').ids)
-    home.effects.length = 0
-    restart(world, home)
-    meet(world, home, host)
-    takeAll(world, home)
-    assert.equal([next().restarts, next().inputs?.tree], [run, tree])
-  }
-  assert.equal([record().failed, record().lostCheckpoints], [0, undefined])
-  assert.ok(record().spent > 0n)
-})
+t(
+  "[RUN-14] a stop with a saved checkpoint does not use up a task's retries, even if the home restarts",
+  () => {
+    const { world, home, host, next, interrupt, save, record } = open()
+    for (let run = 1; run <= limits.taskAttempts + 1; run++) {
+      save(interrupt('stopped').ids)
+      home.effects.length = 0
+      restart(world, home)
+      meet(world, home, host)
+      takeAll(world, home)
+      assert.equal([next().restarts, next().inputs?.tree], [run, tree])
+    }
+    assert.equal([record().failed, record().lostCheckpoints], [0, undefined])
+    assert.ok(record().spent > 0n)
+  },
+)
 
-t('[RUN-14] a lost task keeps its checkpoint, is not charged, and uses an attempt', () => {
+t('[RUN-14] a lost task keeps its checkpoint and is not charged, but uses up one retry', () => {
   const { world, home, next, interrupt, save, record, task } = open()
   for (const ranMs of [0, 1_000]) {
     const { ids, collects } = interrupt('lost', ranMs)
@@ -113,25 +116,28 @@ t('[RUN-14] a lost task keeps its checkpoint, is not charged, and uses an attemp
   assert.equal([next().restarts, task().attempts, record().spent], [2, 3, 0n])
 })
 
-t('[RUN-14] the credit hold of a lost task ends whether or not its checkpoint arrives', () => {
-  for (const arrives of [true, false]) {
-    const { world, home, interrupt, save, record } = open()
-    const { ids } = interrupt('lost')
-    save(ids)
-    const state = () => view(home).get('homeTranches', ids.tranche)?.state.kind ?? 'settled'
-    assert.equal(state(), 'live')
-    // The acknowledgment is lost.
-    if (arrives) takeAll(world, home, () => true)
-    for (let tries = 0; !arrives && tries < 12; tries++) {
-      dispatch(world, home, { kind: 'resultFailed', job: record().id, ...ids, detail: 'EIO' })
+t(
+  "[RUN-14] a lost task's tranche is settled whether or not its checkpoint reaches the home",
+  () => {
+    for (const arrives of [true, false]) {
+      const { world, home, interrupt, save, record } = open()
+      const { ids } = interrupt('lost')
+      save(ids)
+      const state = () => view(home).get('homeTranches', ids.tranche)?.state.kind ?? 'settled'
+      assert.equal(state(), 'live')
+      // The acknowledgment is lost.
+      if (arrives) takeAll(world, home, () => true)
+      for (let tries = 0; !arrives && tries < 12; tries++) {
+        dispatch(world, home, { kind: 'resultFailed', job: record().id, ...ids, detail: 'EIO' })
+      }
+      home.out.length = 0
+      pass(world, 31_000)
+      assert.equal([state(), record().lostCheckpoints?.count], ['settled', arrives ? undefined : 1])
     }
-    home.out.length = 0
-    pass(world, 31_000)
-    assert.equal([state(), record().lostCheckpoints?.count], ['settled', arrives ? undefined : 1])
-  }
-})
+  },
+)
 
-t('[RUN-15] each interrupted run with a missing or incomplete checkpoint is recorded', () => {
+t('[RUN-15] the job records each interrupted run whose checkpoint is missing or incomplete', () => {
   const { world, home, host, next, interrupt, save, lost } = open()
   // A host of a released version does not support the patterns.
   const { checkpoint: _, ...older } = next()
@@ -164,28 +170,31 @@ t('[RUN-14] a job whose checkpoint file patterns cannot take effect is rejected'
   assert.match(open({}, ['../state']).response, 'bad_wish')
 })
 
-t('[RUN-14] checkpoint files replace the matching inputs, which remain if none was saved', () => {
-  const treeOf = (files: Record<string, string>, directories: string[] = []): Manifest => ({
-    files: Object.entries(files).map(([path, text]) => ({
-      path,
-      executable: 0,
-      sizeBytes: text.length,
-      chunks: [sha256Hex(text)],
-    })),
-    directories,
-  })
-  const patterns = parseOutputPatterns(['state/', 'work/*.ckpt'])
-  assert.ok(patterns.ok)
-  const inputs = treeOf({ in: 'i', 'state/1': 'one', stdout: 'old', work: 'a file' })
-  const after = (saved: Manifest) => {
-    const { isNew, manifest } = checkpointOf(patterns.value, { inputs, saved })
-    return [isNew, manifest.ok && manifest.value]
-  }
-  assert.equal(after(treeOf({ 'state/2': 'two', stdout: 'new', 'work/a.ckpt': 'a' })), [
-    true,
-    treeOf({ in: 'i', 'state/2': 'two', stdout: 'new', 'work/a.ckpt': 'a' }),
-  ])
-  const kept = [false, treeOf({ in: 'i', 'state/1': 'one', stdout: 'new', work: 'a file' })]
-  assert.equal(after(treeOf({ stdout: 'new' }, ['state'])), kept)
-  assert.equal(after(treeOf({ 'state/1': 'one', stdout: 'new' })), kept)
-})
+t(
+  '[RUN-14] saved checkpoint files replace the matching inputs, which are kept if none was saved',
+  () => {
+    const treeOf = (files: Record<string, string>, directories: string[] = []): Manifest => ({
+      files: Object.entries(files).map(([path, text]) => ({
+        path,
+        executable: 0,
+        sizeBytes: text.length,
+        chunks: [sha256Hex(text)],
+      })),
+      directories,
+    })
+    const patterns = parseOutputPatterns(['state/', 'work/*.ckpt'])
+    assert.ok(patterns.ok)
+    const inputs = treeOf({ in: 'i', 'state/1': 'one', stdout: 'old', work: 'a file' })
+    const after = (saved: Manifest) => {
+      const { isNew, manifest } = checkpointOf(patterns.value, { inputs, saved })
+      return [isNew, manifest.ok && manifest.value]
+    }
+    assert.equal(after(treeOf({ 'state/2': 'two', stdout: 'new', 'work/a.ckpt': 'a' })), [
+      true,
+      treeOf({ in: 'i', 'state/2': 'two', stdout: 'new', 'work/a.ckpt': 'a' }),
+    ])
+    const kept = [false, treeOf({ in: 'i', 'state/1': 'one', stdout: 'new', work: 'a file' })]
+    assert.equal(after(treeOf({ stdout: 'new' }, ['state'])), kept)
+    assert.equal(after(treeOf({ 'state/1': 'one', stdout: 'new' })), kept)
+  },
+)

@@ -100,7 +100,7 @@ t('[CHILD-1] a --may-submit job requires --sites, and runs only at hosts that su
 })
 
 t(
-  '[CHILD-1] [TOKEN-7] child jobs without budget wait until it is raised or the parent ends',
+  '[CHILD-1] [TOKEN-7] a child job over the --may-submit budget waits for a raise, or ends with its parent',
   () => {
     const { world, home, host, other, parent, submit, ask, add } = open()
     add(portal)
@@ -139,7 +139,7 @@ t(
 )
 
 t(
-  "[CHILD-2] only a task's host is issued the submission token, and always the same one",
+  "[CHILD-2] the token for submitting child jobs is issued only to the task's host, and is the same on retry",
   async () => {
     const { world, home, host, other, send, submit, activeTokens } = open()
     let last: ReturnType<typeof send>

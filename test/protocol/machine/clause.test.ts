@@ -77,26 +77,29 @@ function cosigns(world: World, witness: Site, host: Site, seconds: number): void
 
 const clauseOf = (host: Site) => [...view(host).entries('ledgerHolds')][0]?.[1].clause
 
-t('[CLAUSE-4] payment is due once a witness quorum attests the deadline, ignoring outliers', () => {
-  const [world, sites] = four({ autoPermille: 500 })
-  const [, host, third, fourth] = sites
-  setPolicy(world, sites)
-  claimed(world, sites)
-  const at = Math.floor(world.nowMs / 1_000)
-  // One witness gives false times at both ends, so it counts for neither.
-  cosigns(world, third!, host!, at - 10 * accept_s)
-  cosigns(world, third!, host!, at + 10 * accept_s)
-  assert.equal(clauseOf(host!), 0n)
-  cosigns(world, sites[0]!, host!, at)
-  cosigns(world, fourth!, host!, at + 1)
-  cosigns(world, fourth!, host!, at + accept_s - 1)
-  assert.equal(clauseOf(host!), 0n)
-  cosigns(world, fourth!, host!, at + accept_s)
-  const hold = [...view(host!).entries('ledgerHolds')][0]![1]
-  assert.equal(hold.clause, hold.claimed < hold.amount / 2n ? hold.claimed : hold.amount / 2n)
-  assert.equal(view(sites[0]!).get('ledgerHolds', hold.sid)?.clause, hold.clause)
-  assert.equal([...view(host!).entries('clauseWatch')].length, 0)
-})
+t(
+  '[CLAUSE-4] the host is owed payment once a quorum of witness sites attests that the deadline has passed',
+  () => {
+    const [world, sites] = four({ autoPermille: 500 })
+    const [, host, third, fourth] = sites
+    setPolicy(world, sites)
+    claimed(world, sites)
+    const at = Math.floor(world.nowMs / 1_000)
+    // One witness gives false times at both ends, so it counts for neither.
+    cosigns(world, third!, host!, at - 10 * accept_s)
+    cosigns(world, third!, host!, at + 10 * accept_s)
+    assert.equal(clauseOf(host!), 0n)
+    cosigns(world, sites[0]!, host!, at)
+    cosigns(world, fourth!, host!, at + 1)
+    cosigns(world, fourth!, host!, at + accept_s - 1)
+    assert.equal(clauseOf(host!), 0n)
+    cosigns(world, fourth!, host!, at + accept_s)
+    const hold = [...view(host!).entries('ledgerHolds')][0]![1]
+    assert.equal(hold.clause, hold.claimed < hold.amount / 2n ? hold.claimed : hold.amount / 2n)
+    assert.equal(view(sites[0]!).get('ledgerHolds', hold.sid)?.clause, hold.clause)
+    assert.equal([...view(host!).entries('clauseWatch')].length, 0)
+  },
+)
 
 t('witness timestamps trigger no payment without an agreed clause or a witness policy', () => {
   for (const [change, policy] of [

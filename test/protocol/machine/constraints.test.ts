@@ -110,21 +110,24 @@ t('[JOB-13] a job with an invalid constraint is rejected', () => {
   }
 })
 
-t('[AWARD-7] a bid above a price ceiling gets no task, and the job shows the price', () => {
-  const { tariff } = selfOf({} as never, '' as never)
-  const dear = { tariff: { ...tariff, coreHour: microcredits(5_000_000n) } }
-  const [world, home, cheap, other] = federation(3, [{}, {}, dear])
-  const job = away({ policy: 'soonest', tasks: '1-16' })
-  submit(world, home!, job, { at_most: { core_hour: microcredits(4_000_000n) } })
-  assert.equal([...new Set(homeTranches(home!).map(({ host }) => host))], [cheap!.name])
-  const poor = away({ nonce: '11'.repeat(16), sites: [other!.name] })
-  submit(world, home!, poor, { at_most: { core_hour: microcredits(4_000_000n) } })
-  assert.match(
-    view(home!).get('jobs', poor.id)!.note,
-    `1 site is too expensive (${other!.name}: charges 5.00 per core-hour); will retry`,
-  )
-  assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
-})
+t(
+  "[AWARD-7] a bid above the job's price ceiling wins no task, and the job's status shows the bid's price",
+  () => {
+    const { tariff } = selfOf({} as never, '' as never)
+    const dear = { tariff: { ...tariff, coreHour: microcredits(5_000_000n) } }
+    const [world, home, cheap, other] = federation(3, [{}, {}, dear])
+    const job = away({ policy: 'soonest', tasks: '1-16' })
+    submit(world, home!, job, { at_most: { core_hour: microcredits(4_000_000n) } })
+    assert.equal([...new Set(homeTranches(home!).map(({ host }) => host))], [cheap!.name])
+    const poor = away({ nonce: '11'.repeat(16), sites: [other!.name] })
+    submit(world, home!, poor, { at_most: { core_hour: microcredits(4_000_000n) } })
+    assert.match(
+      view(home!).get('jobs', poor.id)!.note,
+      `1 site is too expensive (${other!.name}: charges 5.00 per core-hour); will retry`,
+    )
+    assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
+  },
+)
 
 t("[AWARD-8] a job runs at no more sites at a time than its owner's limit", () => {
   const { tariff } = selfOf({} as never, '' as never)

@@ -117,7 +117,7 @@ function failSources(world: World, task?: number): string[] {
   return failedAt
 }
 
-t('[DATA-3] a job that fits no site shows the reason of the site that has its data set', () => {
+t('[DATA-3] a job that fits no site shows why the site that has its data set cannot run it', () => {
   const [world, home, first, second] = dataFederation(3)
   observe(world, first, { missingDatasets: ['genomes'] })
   pass(world, untilHeardMs)
@@ -207,7 +207,7 @@ function isCall({ kind }: Message): boolean {
 }
 
 t(
-  '[DATA-3] a host refuses jobs from homes that a data set does not allow, including its own',
+  '[DATA-3] a job is refused, even at its own home, if its data set is restricted to other homes',
   () => {
     const [world, home, host] = dataFederation(2)
     const datasets = [{ ...rules.datasets[0]!, homes: [host.name] }]
@@ -224,7 +224,7 @@ t(
 )
 
 t(
-  '[DATA-3] [PRICE-9] a host rejects an awarded job that violates its config or the call for bids',
+  "[DATA-3] [PRICE-9] a host rejects an awarded job that violates the host's config or the call for bids",
   () => {
     const alterations: readonly (readonly [(host: Site) => void, string])[] = [
       [
@@ -280,21 +280,24 @@ t('[DATA-4] a tranche has at most 4 GiB of per-task inputs, or one task', () => 
   }
 })
 
-t('[DATA-6] a task whose URL input fails is retried at one other host, then fails alone', () => {
-  const [world, home, ...hosts] = dataFederation(4)
-  const job = dataJob({}, { tasks: '1-3', array: 1 })
-  submitJob(world, home, job)
-  const failedAt = failSources(world, 2)
-  assert.equal([failedAt.length, new Set(failedAt).size], [2, 2])
-  assert.equal(taskStates(home), ['queued 1', 'source_failed 0', 'queued 1'])
-  const { spent, refusedBy } = view(home).get('jobs', job.id)!
-  assert.equal([spent, refusedBy], [0n, []])
-  const ledgers = JSON.stringify(
-    hosts.map((host) => [...host.cold.values()]),
-    (_, value: unknown) => (typeof value === 'bigint' ? '' : value),
-  )
-  assert.ok(ledgers.includes('source_other') && !ledgers.includes('ref.fa'), 'no path is public')
-})
+t(
+  '[DATA-6] a task whose URL input fails is retried at one other host, then fails without affecting others',
+  () => {
+    const [world, home, ...hosts] = dataFederation(4)
+    const job = dataJob({}, { tasks: '1-3', array: 1 })
+    submitJob(world, home, job)
+    const failedAt = failSources(world, 2)
+    assert.equal([failedAt.length, new Set(failedAt).size], [2, 2])
+    assert.equal(taskStates(home), ['queued 1', 'source_failed 0', 'queued 1'])
+    const { spent, refusedBy } = view(home).get('jobs', job.id)!
+    assert.equal([spent, refusedBy], [0n, []])
+    const ledgers = JSON.stringify(
+      hosts.map((host) => [...host.cold.values()]),
+      (_, value: unknown) => (typeof value === 'bigint' ? '' : value),
+    )
+    assert.ok(ledgers.includes('source_other') && !ledgers.includes('ref.fa'), 'no path is public')
+  },
+)
 
 t(
   '[DATA-6] a failing URL input common to all tasks fails a large array without placing each task',
@@ -316,7 +319,7 @@ t(
 )
 
 t(
-  '[PRICE-9] a bytes_min price row applies to large inputs, and is hidden from older gridnode versions',
+  '[PRICE-9] a price with bytes_min applies only to large inputs, and is hidden from older gridnode versions',
   () => {
     const free = microcredits(0n)
     const heavy = {

@@ -147,7 +147,7 @@ t(
 )
 
 t(
-  '[LATE-1] tasks queued too long at a host are held and recalled, and running ones continue',
+  '[LATE-1] queued tasks about to miss the deadline are recalled from their host, and running ones continue',
   () => {
     const [world, home, fast] = sites()
     const job = away({ sites: [fast.name] })

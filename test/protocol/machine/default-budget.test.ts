@@ -67,10 +67,13 @@ t('[JOB-15] an expensive site raises the budget only for jobs that must run ther
   assert.equal(of({ requirements: `site == "${hosts[1]!.name}"` }), [4_000, 4_000])
 })
 
-t('[JOB-15] a cheap site that gives no credit does not lower the budget', () => {
-  const closed = selling(1, { credit: { defaultLimit: cr(0), limits: new Map() } })
-  assert.equal(budgetsAmong(limited, closed, selling(3)).of(), [600, 600])
-})
+t(
+  '[JOB-15] the low prices of a site that extends no credit to the home do not lower the budget',
+  () => {
+    const closed = selling(1, { credit: { defaultLimit: cr(0), limits: new Map() } })
+    assert.equal(budgetsAmong(limited, closed, selling(3)).of(), [600, 600])
+  },
+)
 
 t('[JOB-15] the budget covers the most expensive hour of the week', () => {
   const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
@@ -98,14 +101,17 @@ t(
   },
 )
 
-t("[JOB-15] before the home's first offer, the budget covers both queue and default prices", () => {
-  const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
-  const budgets = [1, 7].map((credits) => {
-    const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]
-    const own = selling(2, { ...limited, prices: { offset_minutes: 0, rows } })
-    const { of, home } = budgetsAmong(own, selling(1))
-    home.tables.get('offers')!.clear()
-    return of()[0]
-  })
-  assert.equal(budgets, [400, 700])
-})
+t(
+  "[JOB-15] before the home's first offer, the budget uses the higher of its queue and default prices",
+  () => {
+    const rates = { task: cr(0), gib_hour: cr(0), gpu_hour: cr(0), factor_permille_max: 1_000 }
+    const budgets = [1, 7].map((credits) => {
+      const rows = [{ name: 'short', queue: 'short', core_hour: cr(credits), ...rates }]
+      const own = selling(2, { ...limited, prices: { offset_minutes: 0, rows } })
+      const { of, home } = budgetsAmong(own, selling(1))
+      home.tables.get('offers')!.clear()
+      return of()[0]
+    })
+    assert.equal(budgets, [400, 700])
+  },
+)

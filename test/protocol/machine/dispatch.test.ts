@@ -208,7 +208,7 @@ t("[QUEUE-7] a job that has waited past its queue's urgency threshold is placed 
 })
 
 t(
-  '[QUEUE-8] a job that fits nowhere blocks no other, and narrow jobs do not overtake a wide one',
+  '[QUEUE-8] a job that fits nowhere blocks no other, and a later small job does not overtake a large one',
   () => {
     const [world, home, host] = federation(2, [fair])
     setFree(world, host!, 0)
@@ -258,7 +258,7 @@ t('[QUEUE-10] an array that has used all its slots at a host asks that host for 
   assert.equal(placements(home, array), [`${host.name} 1`, `${host.name} 2-3`])
 })
 
-t("[QUEUE-11] a user's share of a host's queue shrinks while another user has jobs", () => {
+t('[QUEUE-11] a user may queue fewer tasks at a busy host while another user also has jobs', () => {
   const queuedWith = (others: number): number => {
     const [world, home, host] = federation(2, [fair])
     // The host's own long tasks fill it, so the home sees no other workload there.
@@ -274,26 +274,29 @@ t("[QUEUE-11] a user's share of a host's queue shrinks while another user has jo
   assert.equal([queuedWith(0), queuedWith(1)], [8, 1])
 })
 
-t("[BID-13] a home that fills a host yields the host's queue to a home with few tasks", () => {
-  const load = (running: number, waiting: number) => ({ running, waiting })
-  assert.equal(
-    [
-      isOverShare(load(8, 1), [load(0, 1)], 8),
-      isOverShare(load(8, 0), [load(0, 1)], 8),
-      isOverShare(load(8, 4), [load(0, 0)], 8),
-      isOverShare(load(5, 1), [load(3, 1)], 8),
-    ],
-    [true, false, false, false],
-  )
-  const [world, first, second, host] = federation(3)
-  const there = { sites: [host!.name] }
-  submitted(world, first!, { ...there, tasks: '1-100', array: 1 })
-  const array = submitted(world, second!, { ...there, tasks: '1-100', array: 1 })
-  assert.equal(placements(second!, array)[0], `${host!.name} 1-2`)
-  const shareOf = ({ name }: Site) =>
-    within(world, host!, (turn) => queueShareOf(turn, name, undefined))
-  assert.equal([shareOf(first!).isExceeded, shareOf(second!).isExceeded], [true, false])
-})
+t(
+  '[BID-13] a home that fills a host exceeds its queue share once a home with few tasks is waiting',
+  () => {
+    const load = (running: number, waiting: number) => ({ running, waiting })
+    assert.equal(
+      [
+        isOverShare(load(8, 1), [load(0, 1)], 8),
+        isOverShare(load(8, 0), [load(0, 1)], 8),
+        isOverShare(load(8, 4), [load(0, 0)], 8),
+        isOverShare(load(5, 1), [load(3, 1)], 8),
+      ],
+      [true, false, false, false],
+    )
+    const [world, first, second, host] = federation(3)
+    const there = { sites: [host!.name] }
+    submitted(world, first!, { ...there, tasks: '1-100', array: 1 })
+    const array = submitted(world, second!, { ...there, tasks: '1-100', array: 1 })
+    assert.equal(placements(second!, array)[0], `${host!.name} 1-2`)
+    const shareOf = ({ name }: Site) =>
+      within(world, host!, (turn) => queueShareOf(turn, name, undefined))
+    assert.equal([shareOf(first!).isExceeded, shareOf(second!).isExceeded], [true, false])
+  },
+)
 
 /** Queues a job at the first host, whose scheduler does not start it. The second host is idle. */
 function withStuckTask(change: Parameters<typeof jobWith>[0] = {}) {
@@ -334,16 +337,19 @@ t('[RECALL-4] a task that starts during its recall keeps running, and is not pla
   assert.equal([commandsAt(stuck, tranche), placements(home, job)], [[], [`${stuck.name} 0`]])
 })
 
-t('[RECALL-4] a recall releases its job hold if the host never reports the task as held', () => {
-  const { world, stuck, tranche } = withStuckTask()
-  pass(world, 125_000)
-  finishCommand(world, stuck, tranche)
-  pass(world, 60_000)
-  assert.equal(commandsAt(stuck, tranche)[0], 'release 0')
-})
+t(
+  '[RECALL-4] tasks put on hold for a recall are released if the host never reports them as held',
+  () => {
+    const { world, stuck, tranche } = withStuckTask()
+    pass(world, 125_000)
+    finishCommand(world, stuck, tranche)
+    pass(world, 60_000)
+    assert.equal(commandsAt(stuck, tranche)[0], 'release 0')
+  },
+)
 
 t(
-  '[RECALL-2] a task overdue to start stays at its host unless another bids a much earlier start',
+  '[RECALL-2] a task that is late to start is not recalled unless another host bids a much earlier start',
   () => {
     const { world, stuck, idle, tranche } = withStuckTask()
     setFree(world, idle, 0)
@@ -365,13 +371,16 @@ t("[RECALL-3] one user's many queued tasks are recalled in favor of a higher-pri
   assert.equal([jobOf(home!, flood).cancelled, rangesSize(homeTranches(home!)[0]!.open)], [0, 0])
 })
 
-t('[QUEUE-7] an array at its own task limit does not block other users as an urgent job', () => {
-  const queues = [{ ...queueOf(rules, {})!, name: 'normal', urgentAfterSeconds: 5 }]
-  const [world, home] = federation(2, [{ queues: { ...rules, queues } }])
-  submitted(world, home!, { tasks: '1-9', array: 1, tasks_at_once: 1 })
-  pass(world, 10_000)
-  assert.equal(placements(home!, submitted(world, home!, { user: 'bob' })).length, 1)
-})
+t(
+  "[QUEUE-7] an overdue array that is at its limit on concurrent tasks does not block other users' jobs",
+  () => {
+    const queues = [{ ...queueOf(rules, {})!, name: 'normal', urgentAfterSeconds: 5 }]
+    const [world, home] = federation(2, [{ queues: { ...rules, queues } }])
+    submitted(world, home!, { tasks: '1-9', array: 1, tasks_at_once: 1 })
+    pass(world, 10_000)
+    assert.equal(placements(home!, submitted(world, home!, { user: 'bob' })).length, 1)
+  },
+)
 
 t('[JOB-7] jobs waiting behind other jobs do not expire after a config reload or a restart', () => {
   const [world, home, host] = federation(2, [fair])
@@ -402,7 +411,7 @@ t('[QUEUE-9] a pending job moved to an idle site no longer waits behind similar 
 })
 
 t(
-  '[RECALL-1] tasks overdue to start move to another host even if the array is at its task limit',
+  '[RECALL-1] tasks late to start move to another host even if the array is at its concurrency limit',
   () => {
     const [world, home, stuck, idle] = federation(3)
     const job = submitted(world, home!, { tasks: '1-10', array: 1, tasks_at_once: 2 })
@@ -428,41 +437,44 @@ t('[JOB-7] an array whose awards always fail backs off, and expires', () => {
   assert.ok(round <= 12, `${round} rounds`)
 })
 
-t('[AWARD-11] [RECALL-1] a task avoids, and later leaves, a queue that is much longer', () => {
-  const withQueues = (policy: 'balanced' | 'cheapest') => {
-    const [world, home, host] = federation(2)
-    for (const [site, seconds] of [
-      [home!, 86_400],
-      [host!, 600],
-    ] as const) {
-      submitted(world, site, { place: 'home', cores: 8, walltime_seconds: seconds })
-      const [own] = submitAll(world, site)
-      observe(world, site, own!, { kind: 'running', startedEpochMs: world.nowMs })
-      setFree(world, site, 0)
+t(
+  '[AWARD-11] [RECALL-1] the balanced policy places, or later moves, a task to a site with a far shorter wait',
+  () => {
+    const withQueues = (policy: 'balanced' | 'cheapest') => {
+      const [world, home, host] = federation(2)
+      for (const [site, seconds] of [
+        [home!, 86_400],
+        [host!, 600],
+      ] as const) {
+        submitted(world, site, { place: 'home', cores: 8, walltime_seconds: seconds })
+        const [own] = submitAll(world, site)
+        observe(world, site, own!, { kind: 'running', startedEpochMs: world.nowMs })
+        setFree(world, site, 0)
+      }
+      return { world, home: home!, host: host!, request: { policy, place: 'anywhere' } as const }
     }
-    return { world, home: home!, host: host!, request: { policy, place: 'anywhere' } as const }
-  }
-  const hostFor = (policy: 'balanced' | 'cheapest'): string[] => {
-    const { world, home, request } = withQueues(policy)
-    return placements(home, submitted(world, home, request))
-  }
-  assert.equal(
-    [hostFor('balanced'), hostFor('cheapest')],
-    [['site-b.example 0'], ['site-a.example 0']],
-  )
-  const { world, home, host, request } = withQueues('balanced')
-  const drain = (drain: boolean) => {
-    dispatch(world, host, { kind: 'drainRequested', request: 'd', drain, reason: '' })
-    setFree(world, host, 0)
-  }
-  drain(true)
-  const job = submitted(world, home, request)
-  const [queued] = submitAll(world, home)
-  drain(false)
-  pass(world, 605_000)
-  obeyRecall(world, home, queued!)
-  assert.equal(placements(home, job), [`${home.name} 0`, `${host.name} 0`])
-})
+    const hostFor = (policy: 'balanced' | 'cheapest'): string[] => {
+      const { world, home, request } = withQueues(policy)
+      return placements(home, submitted(world, home, request))
+    }
+    assert.equal(
+      [hostFor('balanced'), hostFor('cheapest')],
+      [['site-b.example 0'], ['site-a.example 0']],
+    )
+    const { world, home, host, request } = withQueues('balanced')
+    const drain = (drain: boolean) => {
+      dispatch(world, host, { kind: 'drainRequested', request: 'd', drain, reason: '' })
+      setFree(world, host, 0)
+    }
+    drain(true)
+    const job = submitted(world, home, request)
+    const [queued] = submitAll(world, home)
+    drain(false)
+    pass(world, 605_000)
+    obeyRecall(world, home, queued!)
+    assert.equal(placements(home, job), [`${home.name} 0`, `${host.name} 0`])
+  },
+)
 
 t('[JOB-17] a job restricted to a retired site expires, and a new such job is rejected', () => {
   const [world, home, host] = withFullHost()

@@ -31,7 +31,7 @@ import {
 
 const t = suite('resource exhaustion by member sites')
 
-t("a member's key rotations beyond the limit are not written to the ledger", () => {
+t("a member's key rotations beyond the maximum number are not written to the ledger", () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const { genesis, policy, addresses } = view(a).get('members', b.name) as MemberRecord
   const all = renewals(b, renewalsMax + 72)
@@ -68,7 +68,7 @@ function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site):
   })
 }
 
-t('a joining site gets a response, even if two members have huge records', () => {
+t('a joining site receives the member list even if two members have huge key histories', () => {
   const [world, a, b, c] = federation(3) as [World, Site, Site, Site]
   const draft = view(a)
   for (const { name } of [b, c]) {
@@ -80,40 +80,46 @@ t('a joining site gets a response, even if two members have huge records', () =>
   assert.equal(toldTo(identityOf(7), world, a).length, 4)
 })
 
-t('[PEER-5] a member list truncated for a joining site still has its chain of admissions', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  const draft = view(b)
-  for (let at = 0; at < limits.sitesMax - 3; at++) {
-    const site = `a${at}.example` as SiteName
-    const genesis = '-'.repeat(1_000)
-    draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
-  }
-  openRoster(draft)
-  commit(b, draft.writes())
-  const newcomer = identityOf(7)
-  const told = toldTo(newcomer, world, b)
-  assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
-  assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
-  assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
-})
+t(
+  '[PEER-5] a truncated member list sent to a joining site includes the founder and the inviting site',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    const draft = view(b)
+    for (let at = 0; at < limits.sitesMax - 3; at++) {
+      const site = `a${at}.example` as SiteName
+      const genesis = '-'.repeat(1_000)
+      draft.put('members', site, { site, genesis, policy: '', addresses: [], renewals: [] })
+    }
+    openRoster(draft)
+    commit(b, draft.writes())
+    const newcomer = identityOf(7)
+    const told = toldTo(newcomer, world, b)
+    assert.equal(told.slice(0, 3), [a.name, b.name, newcomer.site])
+    assert.ok(told.length > 1_000 && told.length < limits.sitesMax, `${told.length} members told`)
+    assert.throws(() => toldTo(identityOf(8), world, b), /"code":"full"/)
+  },
+)
 
-t('a host that grants the maximum credit twice does not crash the home by overflow', () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  state(world, b, a, { kind: 'credit', to: a.name, limit: microcredits(microcreditsMax) })
-  for (const amount of [microcreditsMax - 5n, 5n]) {
-    state(world, b, a, {
-      kind: 'settle',
-      to: a.name,
-      side: 'forgive',
-      amount: microcredits(amount),
-      reference: '-',
-    })
-  }
-  assert.equal(
-    within(world, a, (turn) => creditLeft(turn, b.name)),
-    microcreditsMax,
-  )
-})
+t(
+  'a host that grants the maximum credit limit and forgives as much debt causes no overflow at the home',
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    state(world, b, a, { kind: 'credit', to: a.name, limit: microcredits(microcreditsMax) })
+    for (const amount of [microcreditsMax - 5n, 5n]) {
+      state(world, b, a, {
+        kind: 'settle',
+        to: a.name,
+        side: 'forgive',
+        amount: microcredits(amount),
+        reference: '-',
+      })
+    }
+    assert.equal(
+      within(world, a, (turn) => creditLeft(turn, b.name)),
+      microcreditsMax,
+    )
+  },
+)
 
 function headOf(of: Site, epoch: number, size: number) {
   const origin = logOrigin(of.name, openHead(view(of)).federation, epoch)

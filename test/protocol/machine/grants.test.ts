@@ -51,27 +51,30 @@ function funded(): [World, Site, Site] {
   return [world, home!, host!]
 }
 
-t('[DELIVER-8] a site refuses to issue a policy just after a restart, or in quarantine', () => {
-  const [world, founder, other] = federation(2)
-  const ask = (): string => {
-    const effects = dispatch(world, founder!, {
-      kind: 'policyRequested',
-      request: 'p',
-      policy: { witnesses: [other!.name], quorum: 1, authorities: [] },
-    })
-    const told = effects.find((effect) => effect.kind === 'answer')?.answer
-    return told?.kind === 'refused' ? told.code : (told?.kind ?? '')
-  }
-  assert.equal(ask(), 'done')
-  restart(world, founder!)
-  meet(world, founder!, other!)
-  assert.equal(ask(), 'not_heard')
-  pass(world, untilHeardMs)
-  assert.equal(ask(), 'done')
-  const why = { peer: other!.name, detail: '', epochMs: world.nowMs }
-  founder!.tables.set('quarantine', new Map([['own', why]]))
-  assert.equal(ask(), 'quarantine')
-})
+t(
+  '[DELIVER-8] a site refuses to issue a federation policy just after a restart, or in quarantine',
+  () => {
+    const [world, founder, other] = federation(2)
+    const ask = (): string => {
+      const effects = dispatch(world, founder!, {
+        kind: 'policyRequested',
+        request: 'p',
+        policy: { witnesses: [other!.name], quorum: 1, authorities: [] },
+      })
+      const told = effects.find((effect) => effect.kind === 'answer')?.answer
+      return told?.kind === 'refused' ? told.code : (told?.kind ?? '')
+    }
+    assert.equal(ask(), 'done')
+    restart(world, founder!)
+    meet(world, founder!, other!)
+    assert.equal(ask(), 'not_heard')
+    pass(world, untilHeardMs)
+    assert.equal(ask(), 'done')
+    const why = { peer: other!.name, detail: '', epochMs: world.nowMs }
+    founder!.tables.set('quarantine', new Map([['own', why]]))
+    assert.equal(ask(), 'quarantine')
+  },
+)
 
 const proofTimers = (site: Site): string[] =>
   [...view(site).entries('timers')]
@@ -82,7 +85,7 @@ const asked = (site: Site): number =>
   site.effects.splice(0).filter(({ kind }) => kind === 'showHeads').length
 
 t(
-  '[GRANT-1] the home requests witness proof of a credit hold only while the award is pending',
+  '[GRANT-1] the home stops requesting witness cosignatures for reserved credit once the award expires',
   () => {
     const [world, home, host] = funded()
     submitJob(
@@ -112,21 +115,24 @@ t(
   },
 )
 
-t('[GRANT-4] a payer that is a witness needs one cosignature fewer, but at least one', () => {
-  const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((letter) => `${letter}.example` as SiteName)
-  const four = { witnesses: [a!, b!, c!, d!], quorum: 3 }
-  assert.equal(
-    [cosignaturesNeeded(four, a!), cosignaturesNeeded(four, 'e.example' as SiteName)],
-    [2, 3],
-  )
-  assert.equal(cosignaturesNeeded({ witnesses: [a!], quorum: 1 }, a!), 1)
-  for (const away of four.witnesses) {
-    for (const payer of four.witnesses.filter((one) => one !== away)) {
-      const there = four.witnesses.filter((one) => one !== away && one !== payer)
-      assert.ok(there.length >= cosignaturesNeeded(four, payer), `${payer} pays without ${away}`)
+t(
+  '[GRANT-4] a paying site that is itself a witness needs one cosignature fewer, but at least one',
+  () => {
+    const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((letter) => `${letter}.example` as SiteName)
+    const four = { witnesses: [a!, b!, c!, d!], quorum: 3 }
+    assert.equal(
+      [cosignaturesNeeded(four, a!), cosignaturesNeeded(four, 'e.example' as SiteName)],
+      [2, 3],
+    )
+    assert.equal(cosignaturesNeeded({ witnesses: [a!], quorum: 1 }, a!), 1)
+    for (const away of four.witnesses) {
+      for (const payer of four.witnesses.filter((one) => one !== away)) {
+        const there = four.witnesses.filter((one) => one !== away && one !== payer)
+        assert.ok(there.length >= cosignaturesNeeded(four, payer), `${payer} pays without ${away}`)
+      }
     }
-  }
-})
+  },
+)
 
 t(
   '[GRANT-4] a payer that forks its ledger cannot collect enough cosignatures for both forks',
@@ -144,7 +150,7 @@ t(
 )
 
 t(
-  '[CONTRACT-6] a credit hold awaiting witness proof keeps its slots after the contract closes',
+  '[CONTRACT-6] a host accepts a tranche whose witness cosignatures arrive after its contract has closed',
   () => {
     const [world, home, host] = funded()
     submitJob(

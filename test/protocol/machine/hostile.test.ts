@@ -138,7 +138,7 @@ function hold(
   })
 }
 
-t('an honest job is awarded and staged', () => {
+t('control case: a job between honest sites is awarded and staged', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   assert.equal(
@@ -151,7 +151,7 @@ t('an honest job is awarded and staged', () => {
   )
 })
 
-t('a credit hold that does not cover the cost of its tasks is declined', () => {
+t('a host declines a credit reservation that does not cover the cost of its tasks', () => {
   const [world, home, host] = federation(2)
   const job = remote()
   const of = contract(world, home!, host!, job, call(world, home!, host!))
@@ -162,7 +162,7 @@ t('a credit hold that does not cover the cost of its tasks is declined', () => {
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t('a credit hold for more tasks than one tranche can have is declined', () => {
+t('a host declines a credit reservation for more tasks than one tranche can have', () => {
   const [world, home, host] = federation(2)
   const large = {
     coresTotal: 4_000,
@@ -195,28 +195,31 @@ t('an open bid is not replaced when another home reuses its auction id', () => {
   assert.equal(hostTranches(host!).length, 1)
 })
 
-t('records of one home are not replaced by statements that share their short id', () => {
-  const [world, home, host, thief] = federation(3)
-  const mine = contract(world, home!, host!, remote(), call(world, home!, host!))
-  const held = hold(world, home!, host!, mine)
-  const kept = view(host!).get('hostContracts', mine.slice(0, 16))!
-  const tranche = view(host!).get('hostTranches', held.slice(0, 16))!
-  const theirs = call(world, thief!, host!)
-  // Simulates a collision that 2^64 attempts would find: the attacker's next statements have the
-  // ids of existing records.
-  const next = contract(world, clone(thief!), clone(host!), remote(), theirs)
-  host!.tables.get('hostContracts')!.set(next.slice(0, 16), { ...kept, sid: next })
-  assert.equal(contract(world, thief!, host!, remote(), theirs), next)
-  assert.equal(view(host!).get('hostContracts', next.slice(0, 16))?.home, home!.name)
+t(
+  "a home cannot overwrite another home's contract or tranche at a host by using a colliding id",
+  () => {
+    const [world, home, host, thief] = federation(3)
+    const mine = contract(world, home!, host!, remote(), call(world, home!, host!))
+    const held = hold(world, home!, host!, mine)
+    const kept = view(host!).get('hostContracts', mine.slice(0, 16))!
+    const tranche = view(host!).get('hostTranches', held.slice(0, 16))!
+    const theirs = call(world, thief!, host!)
+    // Simulates a collision that 2^64 attempts would find: the attacker's next statements have the
+    // ids of existing records.
+    const next = contract(world, clone(thief!), clone(host!), remote(), theirs)
+    host!.tables.get('hostContracts')!.set(next.slice(0, 16), { ...kept, sid: next })
+    assert.equal(contract(world, thief!, host!, remote(), theirs), next)
+    assert.equal(view(host!).get('hostContracts', next.slice(0, 16))?.home, home!.name)
 
-  const other = call(world, thief!, host!, { auction: 'cd'.repeat(8) })
-  const of = contract(world, thief!, host!, remote(), other)
-  const nextHold = hold(world, clone(thief!), clone(host!), of)
-  const id = nextHold.slice(0, 16)
-  host!.tables.get('hostTranches')!.set(id, { ...tranche, id })
-  assert.equal(hold(world, thief!, host!, of), nextHold)
-  assert.equal(view(host!).get('hostTranches', nextHold.slice(0, 16))?.home, home!.name)
-})
+    const other = call(world, thief!, host!, { auction: 'cd'.repeat(8) })
+    const of = contract(world, thief!, host!, remote(), other)
+    const nextHold = hold(world, clone(thief!), clone(host!), of)
+    const id = nextHold.slice(0, 16)
+    host!.tables.get('hostTranches')!.set(id, { ...tranche, id })
+    assert.equal(hold(world, thief!, host!, of), nextHold)
+    assert.equal(view(host!).get('hostTranches', nextHold.slice(0, 16))?.home, home!.name)
+  },
+)
 
 /** Returns a copy of the site for experiments. */
 function clone(site: Site): Site {
@@ -255,7 +258,7 @@ function hear(at: Site, from: Site, notes: readonly string[]): void {
   applyWrites(at.tables, trial.writes(), coldTables)
 }
 
-t('an honest usage claim is paid', () => {
+t("control case: an honest host's bill is paid", () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   runAll(world, host!)
@@ -286,7 +289,7 @@ function claim(world: World, host: Site, home: Site, used: { core_s: number }): 
   })
 }
 
-t("a usage claim that exceeds the host's task reports is not paid, and is flagged", () => {
+t("a bill that exceeds the usage in the host's task reports is not paid, and is flagged", () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
   const liar = clone(host!)
@@ -362,18 +365,21 @@ function take(world: World, home: Site, host: Site, tasks = 1, onHeld = () => {}
   })
 }
 
-t('slots are released if a home keeps acknowledging but never sends the job', () => {
-  const [world, home, host] = federation(2)
-  const of = contract(world, home!, host!, remote(), call(world, home!, host!))
-  hold(world, home!, host!, of)
-  wait(world, host!, 700, () => ack(world, home!, host!, { directive: 'go' }))
-  assert.equal(
-    hostTranches(host!).filter(({ phase }) => phase !== 'settled'),
-    [],
-  )
-})
+t(
+  'a host frees its reserved slots if a home keeps renewing the lease but never sends the job',
+  () => {
+    const [world, home, host] = federation(2)
+    const of = contract(world, home!, host!, remote(), call(world, home!, host!))
+    hold(world, home!, host!, of)
+    wait(world, host!, 700, () => ack(world, home!, host!, { directive: 'go' }))
+    assert.equal(
+      hostTranches(host!).filter(({ phase }) => phase !== 'settled'),
+      [],
+    )
+  },
+)
 
-t('a contract that uses one of its eight slots releases the other seven', () => {
+t('a host frees the other seven slots if a home contracts for eight but uses only one', () => {
   const [world, home, host, other] = federation(3)
   take(world, home!, host!, 8)
   ack(world, home!, host!, { directive: 'go' })
@@ -583,37 +589,43 @@ t('statements are not resent endlessly to a peer that never acknowledges them', 
   assert.equal(view(site!).get('timers', `deliver/${deaf!.name}`), undefined)
 })
 
-t('[CONTRACT-2] [BID-14] a host limits the size of the jobs that it stores for a home', () => {
-  const [world, home, host, other] = federation(3)
-  const jobs = () => [...view(host!).entries('hostJobs')].map(([, { note }]) => note.length)
-  const stored = () => view(host!).get('hostJobCharacters', home!.name)
-  const setStored = (value: number) =>
-    commit(host!, [{ table: 'hostJobCharacters', key: home!.name, value }])
-  take(world, home!, host!)
-  host!.tables.delete('hostJobCharacters')
-  take(world, home!, host!)
-  assert.equal(stored(), jobs()[0]! + jobs()[1]!, 'the total is restored after a restart')
-  take(world, home!, host!, 1, () => setStored(2 * limits.hostJobCharactersPerHome))
-  assert.equal([jobs().length, view(host!).get('counters', 'documents_too_many')], [2, 1])
-  assert.match(
-    hostTranches(host!)
-      .map(({ detail }) => detail)
-      .join(''),
-    /^full: .* too many scripts/,
-  )
-  setStored(limits.hostJobCharactersPerHome)
-  host!.out.length = 0
-  assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* limit of 64 MiB/)
-  take(world, other!, host!)
-  assert.equal(jobs().length, 3)
-})
+t(
+  "[CONTRACT-2] [BID-14] a host refuses a home's jobs once that home's stored job scripts reach a size limit",
+  () => {
+    const [world, home, host, other] = federation(3)
+    const jobs = () => [...view(host!).entries('hostJobs')].map(([, { note }]) => note.length)
+    const stored = () => view(host!).get('hostJobCharacters', home!.name)
+    const setStored = (value: number) =>
+      commit(host!, [{ table: 'hostJobCharacters', key: home!.name, value }])
+    take(world, home!, host!)
+    host!.tables.delete('hostJobCharacters')
+    take(world, home!, host!)
+    assert.equal(stored(), jobs()[0]! + jobs()[1]!, 'the total is restored after a restart')
+    take(world, home!, host!, 1, () => setStored(2 * limits.hostJobCharactersPerHome))
+    assert.equal([jobs().length, view(host!).get('counters', 'documents_too_many')], [2, 1])
+    assert.match(
+      hostTranches(host!)
+        .map(({ detail }) => detail)
+        .join(''),
+      /^full: .* too many scripts/,
+    )
+    setStored(limits.hostJobCharactersPerHome)
+    host!.out.length = 0
+    assert.match(ask(world, [home!, host!], {}, 0), /^too_many_bids: .* limit of 64 MiB/)
+    take(world, other!, host!)
+    assert.equal(jobs().length, 3)
+  },
+)
 
-t('a host cannot raise control command numbers beyond the encodable range', () => {
-  const tranche = 'ab'.repeat(8) as TrancheId
-  const text = (through: number): string =>
-    encodeMessage({ kind: 'controlled', tranche, through, refused: [] })
-  assert.refused(decodeMessage(text(Number.MAX_SAFE_INTEGER)), 'malformed')
-  const taken = assert.accepted(decodeMessage(text(2 ** 48))) as MessageOf<'controlled'>
-  const next = { n: taken.through + 1, verb: 'hold', signal: '', tasks: '0' } as never
-  encodeMessage({ kind: 'control', tranche: taken.tranche, orders: [next] })
-})
+t(
+  "a host's acknowledgment is rejected if its command sequence number would overflow the next one",
+  () => {
+    const tranche = 'ab'.repeat(8) as TrancheId
+    const text = (through: number): string =>
+      encodeMessage({ kind: 'controlled', tranche, through, refused: [] })
+    assert.refused(decodeMessage(text(Number.MAX_SAFE_INTEGER)), 'malformed')
+    const taken = assert.accepted(decodeMessage(text(2 ** 48))) as MessageOf<'controlled'>
+    const next = { n: taken.through + 1, verb: 'hold', signal: '', tasks: '0' } as never
+    encodeMessage({ kind: 'control', tranche: taken.tranche, orders: [next] })
+  },
+)

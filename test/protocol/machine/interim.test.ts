@@ -30,7 +30,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('interim usage claims for running tasks')
+const t = suite('interim payment claims for running tasks')
 
 const interimSeconds = 100
 
@@ -117,7 +117,7 @@ function said(site: Site, kind: string): { amount: bigint; final: number }[] {
 }
 
 t(
-  '[METER-1] usage is claimed and accepted at each interval, and the final claim is the total',
+  '[METER-1] the host bills and the home accepts usage at each interval; the final claim is the total',
   () => {
     const [world, home, host] = two()
     submitJob(world, home, hours())
@@ -158,7 +158,7 @@ t('[METER-1] no claim is issued if the usage has not increased', () => {
 })
 
 t(
-  "[TRANCHE-8] a claim above the host's task reports is paid only as reported, and is flagged",
+  '[TRANCHE-8] if a host bills more usage than it reported, the home flags it and pays only the reported usage',
   () => {
     const [world, home, host] = two({ exposurePermille: 1_000 })
     submitJob(world, home, hours())
@@ -176,7 +176,7 @@ t(
   },
 )
 
-t('[TRANCHE-8] no task is paid for longer than its walltime, regardless of the clock', () => {
+t('[TRANCHE-8] a task that runs past its walltime is billed and paid only for its walltime', () => {
   const [world, home, host] = two({ exposurePermille: 1_000 })
   submitJob(world, home, hours({ walltime_seconds: 120 }))
   startAll(world, host)
@@ -185,7 +185,7 @@ t('[TRANCHE-8] no task is paid for longer than its walltime, regardless of the c
 })
 
 t(
-  "[TRANCHE-9] [CLAIM-5] a lost task's interim payments stand, but nothing more is charged for it",
+  "[TRANCHE-9] [CLAIM-5] a lost task's interim payments are not refunded, and nothing more is charged",
   () => {
     const [world, home, host] = two()
     submitJob(world, home, hours())
@@ -203,7 +203,7 @@ t(
 )
 
 t(
-  '[CLAIM-5] a concurrent waiver and acceptance close the credit hold identically in both ledgers',
+  "[CLAIM-5] both ledgers agree if the host waives a charge while the home's acceptance is in transit",
   () => {
     const [world, home, host] = two({ exposurePermille: 1_000 })
     submitJob(world, home, hours())
@@ -225,7 +225,7 @@ t(
 )
 
 t(
-  '[DAY-3] a host that is writing a ledger snapshot stops no tranche, and states why it is paused',
+  '[DAY-3] a host that is writing a ledger snapshot does not stop tasks over unaccepted claims',
   () => {
     const [world, home, host] = two({ exposurePermille: 90 })
     submitJob(world, home, hours())
@@ -246,7 +246,7 @@ t(
 )
 
 t(
-  '[EXPOSURE-1] a host stops the tasks of a home that accepts no claim after one more interval',
+  '[EXPOSURE-1] a host stops a tranche if its unaccepted claims still exceed the limit an interval later',
   () => {
     const [world, home, host] = two({ exposurePermille: 90 })
     submitJob(world, home, hours())
@@ -299,7 +299,7 @@ t(
   },
 )
 
-t('[METER-2] a host stops issuing interim claims at the limit of unaccepted claims', () => {
+t('[METER-2] a host issues no more interim claims once the maximum number await acceptance', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home, hours())

@@ -60,7 +60,7 @@ t('[SPARE-1] the interruptible flag is sent only to sites that support it', () =
 })
 
 t(
-  "[SPARE-3] the first 20 preemptions use no attempt, and none lowers the host's reputation",
+  "[SPARE-3] 20 preemptions are exempt from a task's retry limit, and none lowers the host's reputation",
   () => {
     const [world, home, host] = federation(2, [{}, seller])
     const job = submit(world, home!, true)
@@ -79,9 +79,12 @@ t(
   },
 )
 
-t('[SPARE-3] each stop of a task that is not interruptible uses an attempt', () => {
-  const [world, home, host] = federation(2, [{}, seller])
-  const job = submit(world, home!, false)
-  assert.equal(stopAlways(world, home!, host!, job), limits.taskAttempts)
-  assert.equal(view(home!).get('jobs', job.id)?.preempted, undefined)
-})
+t(
+  '[SPARE-3] each preemption of a task that is not interruptible counts toward its retry limit',
+  () => {
+    const [world, home, host] = federation(2, [{}, seller])
+    const job = submit(world, home!, false)
+    assert.equal(stopAlways(world, home!, host!, job), limits.taskAttempts)
+    assert.equal(view(home!).get('jobs', job.id)?.preempted, undefined)
+  },
+)

@@ -130,7 +130,7 @@ function tasksBySite(home: Site): Record<string, number> {
 }
 
 t(
-  '[QUOTE-6] all tasks run within the budget, although the placement policy would spend more',
+  '[QUOTE-6] all tasks run within the budget, even if the more expensive site is ready first',
   () => {
     const [world, home, ...hosts] = federation(3, [{}, selling(1), selling(2, 2_000)])
     // The soonest plan for 64 credits: 16 tasks at the cheap site, 24 at the fast one.
@@ -165,16 +165,19 @@ t('[QUOTE-6] a job whose price has risen above its quote expires before anything
   for (const site of world.sites.values()) assert.equal([...view(site).entries('openBids')], [])
 })
 
-t('[QUOTE-6] a job does not run where it would take longer than quoted, however cheaply', () => {
-  const [world, home] = federation(3, [{}, selling(1), selling(2, 2_000)])
-  submit(world, home!, job, 64, { whole: 2 * 3_600 })
-  assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
-  const [later, other] = federation(3, [{}, selling(1), selling(3, 2_000)])
-  // For 64 credits it would now have to wait for the cheap site.
-  submit(later, other!, job, 64, { whole: 2 * 3_600 })
-  const { state } = jobAt(other!)
-  assert.equal(state.kind === 'ended' && state.how, 'expired')
-})
+t(
+  '[QUOTE-6] a job expires instead of running at a cheap site that would exceed the quoted time',
+  () => {
+    const [world, home] = federation(3, [{}, selling(1), selling(2, 2_000)])
+    submit(world, home!, job, 64, { whole: 2 * 3_600 })
+    assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
+    const [later, other] = federation(3, [{}, selling(1), selling(3, 2_000)])
+    // For 64 credits it would now have to wait for the cheap site.
+    submit(later, other!, job, 64, { whole: 2 * 3_600 })
+    const { state } = jobAt(other!)
+    assert.equal(state.kind === 'ended' && state.how, 'expired')
+  },
+)
 
 t('[QUOTE-5] [QUOTE-6] a job expires at once instead of waiting for a drained site', () => {
   const [world, home, , other] = federation(3)

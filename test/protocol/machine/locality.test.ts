@@ -82,7 +82,7 @@ function estimate(world: World, home: Site, host: Site, pieces = reference) {
 }
 
 t(
-  '[PLACE-1] inputs are tracked as the 16 largest files, the remainder, and per-task inputs',
+  '[PLACE-1] placement tracks the 16 largest inputs individually, and the other inputs as totals',
   () => {
     const file = (path: string, sizeBytes: number) =>
       ({ path, sizeBytes, executable: 0, chunks: [sha256Hex(path)] }) as const
@@ -137,26 +137,29 @@ t(
   },
 )
 
-t('[PLACE-1] an input counts as cached if sent after kept_since_ms, or else for an hour', () => {
-  const [world, home, , holder] = afterFirstJob()
-  const notedMs = world.nowMs
-  const missing = (kept_since_ms?: number): number | undefined => {
-    within(world, home, ({ view: tables }) => {
-      const stored = tables.get('offers', holder.name)!
-      const offer = { ...stored.offer, kept_since_ms }
-      tables.put('offers', holder.name, { ...stored, offer } as typeof stored)
-    })
-    return estimate(world, home, holder)?.bytes
-  }
-  world.nowMs += 3_600_000
-  assert.equal([missing(), missing(notedMs - 1), missing(notedMs)], [gigabyte, 0, gigabyte])
-  world.nowMs -= 1
-  restart(world, home)
-  assert.equal(estimate(world, home, holder)?.bytes, 0)
-})
+t(
+  '[PLACE-1] an input is assumed cached for an hour, or longer if the host reports that it retains it',
+  () => {
+    const [world, home, , holder] = afterFirstJob()
+    const notedMs = world.nowMs
+    const missing = (kept_since_ms?: number): number | undefined => {
+      within(world, home, ({ view: tables }) => {
+        const stored = tables.get('offers', holder.name)!
+        const offer = { ...stored.offer, kept_since_ms }
+        tables.put('offers', holder.name, { ...stored, offer } as typeof stored)
+      })
+      return estimate(world, home, holder)?.bytes
+    }
+    world.nowMs += 3_600_000
+    assert.equal([missing(), missing(notedMs - 1), missing(notedMs)], [gigabyte, 0, gigabyte])
+    world.nowMs -= 1
+    restart(world, home)
+    assert.equal(estimate(world, home, holder)?.bytes, 0)
+  },
+)
 
 t(
-  "[PLACE-1] the home must fetch only URL inputs, and a host already has its tasks' outputs",
+  '[PLACE-1] transfer estimates omit files that a site already has, such as outputs of its own tasks',
   () => {
     const [world, home, host] = federation(2)
     const both = inputs(piece('file', gigabyte), piece('source', 2 * gigabyte, 'urls'))
@@ -189,7 +192,7 @@ t('[PLACE-1] the oldest records of cached inputs are evicted when their table is
 })
 
 t(
-  '[PLACE-2] the job summary shows staging progress, and finished transfers set the rate estimates',
+  '[PLACE-2] a job summary shows staging progress, and finished transfers update bandwidth estimates',
   () => {
     const [world, home, host] = federation(2)
     const job = submit(world, home!, reference)

@@ -125,22 +125,25 @@ t("[JOB-14] an owner's default notifications apply unless the job specifies othe
   assert.equal(told({ notify: [] }), [])
 })
 
-t('the first failed task and a nearly spent budget each cause a notification', () => {
-  const [, home, { id }] = submitted()
-  const changes = (before: Partial<Job>, after: Partial<Job>): string[] => {
-    const draft = view(home)
-    const turn = { view: draft, self: home.self, now: 1, effects: [] } as unknown as Turn
-    const job = draft.get('jobs', id)!
-    noteJobChange(turn, { ...job, ...before }, { ...job, ...after })
-    return [...draft.entries('notices')].map(([key]) => key.split('/')[0]!)
-  }
-  const { budget } = view(home).get('jobNotes', id as JobId)!.document
-  const [part, most] = [microcredits(budget / 2n), microcredits(budget - 1n)]
-  assert.equal(changes({ failed: 0 }, { failed: 3 }), ['fail'])
-  assert.equal(changes({ failed: 3 }, { failed: 4 }), [])
-  assert.equal(changes({ spent: part }, { spent: most }), ['budget'])
-  assert.equal(changes({ spent: most }, { spent: budget }), [])
-})
+t(
+  'the first task failure and the near exhaustion of the budget each cause one notification',
+  () => {
+    const [, home, { id }] = submitted()
+    const changes = (before: Partial<Job>, after: Partial<Job>): string[] => {
+      const draft = view(home)
+      const turn = { view: draft, self: home.self, now: 1, effects: [] } as unknown as Turn
+      const job = draft.get('jobs', id)!
+      noteJobChange(turn, { ...job, ...before }, { ...job, ...after })
+      return [...draft.entries('notices')].map(([key]) => key.split('/')[0]!)
+    }
+    const { budget } = view(home).get('jobNotes', id as JobId)!.document
+    const [part, most] = [microcredits(budget / 2n), microcredits(budget - 1n)]
+    assert.equal(changes({ failed: 0 }, { failed: 3 }), ['fail'])
+    assert.equal(changes({ failed: 3 }, { failed: 4 }), [])
+    assert.equal(changes({ spent: part }, { spent: most }), ['budget'])
+    assert.equal(changes({ spent: most }, { spent: budget }), [])
+  },
+)
 
 t('a job sends one start notification, however many tasks start', () => {
   const [world, home, { id }] = submitted()
@@ -220,18 +223,21 @@ t('the one-hour timer for a stuck-job notification starts when the job becomes e
   assert.equal(after(120), [`stuck/${id}`])
 })
 
-t("the stuck-job timer restarts when the last host returns the job's tasks", () => {
-  const [world, home, { id }] = submitted()
-  const dueAfter = (minutes: number, change: Partial<Job>): number | undefined => {
-    world.nowMs = startMs + minutes * 60_000
-    within(world, home, (turn) => changeJob(turn, id as JobId, change))
-    const due = view(home).get('timers', `stuck/${id}`)
-    return due && (due - startMs) / 60_000
-  }
-  assert.equal(dueAfter(2, { note: 'no site has 1 core free' }), 60)
-  assert.equal(dueAfter(3, { waiting: [[2, 4]] }), undefined)
-  assert.equal(dueAfter(59, { waiting: [[1, 4]] }), 119)
-})
+t(
+  'the timer for a stuck-job notification restarts when a placed job is left without any host',
+  () => {
+    const [world, home, { id }] = submitted()
+    const dueAfter = (minutes: number, change: Partial<Job>): number | undefined => {
+      world.nowMs = startMs + minutes * 60_000
+      within(world, home, (turn) => changeJob(turn, id as JobId, change))
+      const due = view(home).get('timers', `stuck/${id}`)
+      return due && (due - startMs) / 60_000
+    }
+    assert.equal(dueAfter(2, { note: 'no site has 1 core free' }), 60)
+    assert.equal(dueAfter(3, { waiting: [[2, 4]] }), undefined)
+    assert.equal(dueAfter(59, { waiting: [[1, 4]] }), 119)
+  },
+)
 
 /** Submits a job of one task and 100 seconds that requests these notifications. */
 function notifying(
@@ -299,40 +305,43 @@ t('a site that sends no notifications rejects a job that requests them', () => {
   assert.equal(view(home).get('jobs', id), undefined)
 })
 
-t('[ALLOW-7] a nearly spent allowance causes one notification per period, not per job', () => {
-  const [
-    world,
-    home,
-    {
-      id,
-      document: { user },
-    },
-  ] = submitted()
-  const gets = microcredits(100n)
-  const everybody = { gets, period: 'month', beyond: 'stop', over: microcredits(0n) } as const
-  home.self = { ...home.self, people: { everybody, people: new Map(), projects: new Map() } }
-  const key = `budget/allowance//${user}`
-  const spend = (amount: bigint): string[] => {
-    within(world, home, (turn) => {
-      countOwnWork(turn, id as JobId, microcredits(amount))
-      changeJob(turn, id as JobId, {})
+t(
+  '[ALLOW-7] a user who nears the spending allowance is notified once per period, not once per job',
+  () => {
+    const [
+      world,
+      home,
+      {
+        id,
+        document: { user },
+      },
+    ] = submitted()
+    const gets = microcredits(100n)
+    const everybody = { gets, period: 'month', beyond: 'stop', over: microcredits(0n) } as const
+    home.self = { ...home.self, people: { everybody, people: new Map(), projects: new Map() } }
+    const key = `budget/allowance//${user}`
+    const spend = (amount: bigint): string[] => {
+      within(world, home, (turn) => {
+        countOwnWork(turn, id as JobId, microcredits(amount))
+        changeJob(turn, id as JobId, {})
+      })
+      return kept(home).filter((one) => one.startsWith('budget/'))
+    }
+    assert.equal(spend(89n), [])
+    assert.equal(spend(1n), [key])
+    const notice = view(home).get('notices', key)!
+    assert.equal('allowance' in notice && notice.allowance, {
+      name: user,
+      spent: 90n,
+      gets: 100n,
+      until: '2025-06',
     })
-    return kept(home).filter((one) => one.startsWith('budget/'))
-  }
-  assert.equal(spend(89n), [])
-  assert.equal(spend(1n), [key])
-  const notice = view(home).get('notices', key)!
-  assert.equal('allowance' in notice && notice.allowance, {
-    name: user,
-    spent: 90n,
-    gets: 100n,
-    until: '2025-06',
-  })
-  const { epochMs } = notice
-  dispatch(world, home, { kind: 'noticeDelivered', key, taken: true, epochMs })
-  restart(world, home)
-  assert.equal(spend(5n), [])
-  world.nowMs += 31 * 86_400_000
-  assert.equal([spend(50n), spend(45n)], [[], [key]])
-  assert.equal([...view(home).entries('allowancesTold')], [[`/${user}`, '2025-07 100 ']])
-})
+    const { epochMs } = notice
+    dispatch(world, home, { kind: 'noticeDelivered', key, taken: true, epochMs })
+    restart(world, home)
+    assert.equal(spend(5n), [])
+    world.nowMs += 31 * 86_400_000
+    assert.equal([spend(50n), spend(45n)], [[], [key]])
+    assert.equal([...view(home).entries('allowancesTold')], [[`/${user}`, '2025-07 100 ']])
+  },
+)

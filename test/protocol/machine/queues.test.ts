@@ -63,7 +63,7 @@ const placed = (home: Site, { id }: SignedJob): number =>
     .reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
 const noteOf = (home: Site, { id }: SignedJob): string => view(home).get('jobs', id)!.note
 
-t('[QUEUE-7] a pending urgent job blocks other jobs for a bounded time', () => {
+t('[QUEUE-7] a pending urgent job delays lower-priority jobs only for a limited time', () => {
   const [world, home] = federation(2, withQueues({ name: 'emergency', priority: 9_000 }))
   const [urgent, other] = [away(hopeless), away({ name: 'other' })]
   submitJob(world, home!, urgent)

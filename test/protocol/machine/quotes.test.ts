@@ -115,20 +115,23 @@ t('[QUOTE-1] a quote reserves nothing, and 1,000 quotes leave no record', () => 
   assert.equal(quote(world, home!, work()).plans[0]!.doneSeconds, 3 * 3_600)
 })
 
-t('[QUOTE-1] an unresponsive site is listed as silent, and its late bid is released', () => {
-  const [world, home, host, other] = federation(3)
-  ask(world, home!, work())
-  carry(world, (message, from) => message.kind === 'answer' && from === other)
-  const bid = view(other!).get('openBids', [...view(other!).entries('openBids')][0]![0])!
-  pass(world, 1_000)
-  const [answer] = answersOf(home!)
-  assert.equal((answer as Quoted).entries[other!.name], { kind: 'silent' })
-  other!.out.push({ to: home!.name, message: { kind: 'answer', note: bid.note, tariff: '' } })
-  carry(world)
-  assert.equal([...view(other!).entries('openBids')], [])
-  assert.equal(answersOf(home!), [])
-  assert.equal([...view(host!).entries('openBids')], [])
-})
+t(
+  '[QUOTE-1] a quote marks a site that does not respond in time as silent, and releases its late bid',
+  () => {
+    const [world, home, host, other] = federation(3)
+    ask(world, home!, work())
+    carry(world, (message, from) => message.kind === 'answer' && from === other)
+    const bid = view(other!).get('openBids', [...view(other!).entries('openBids')][0]![0])!
+    pass(world, 1_000)
+    const [answer] = answersOf(home!)
+    assert.equal((answer as Quoted).entries[other!.name], { kind: 'silent' })
+    other!.out.push({ to: home!.name, message: { kind: 'answer', note: bid.note, tariff: '' } })
+    carry(world)
+    assert.equal([...view(other!).entries('openBids')], [])
+    assert.equal(answersOf(home!), [])
+    assert.equal([...view(host!).entries('openBids')], [])
+  },
+)
 
 t('a quote for a job that no site can run returns immediately, with every reason', () => {
   const [world, home, host] = federation(2)
@@ -138,58 +141,70 @@ t('a quote for a job that no site can run returns immediately, with every reason
   assert.equal(entry.kind === 'unfit' ? entry.reason : entry.kind, 'cores')
 })
 
-t('[QUOTE-7] a later start uses the price of that hour, and counts toward a deadline', () => {
-  const free = microcredits(0n)
-  const rows = [
-    {
-      name: 'peak',
-      hours: ['mon-sun 20:00-23:00'],
-      task: free,
-      gib_hour: free,
-      gpu_hour: free,
-      core_hour: microcredits(3_000_000n),
-      factor_permille_max: 1_500,
-    },
-  ]
-  const [world, home] = federation(2, [{}, { ...selling(1), prices: { offset_minutes: 0, rows } }])
-  // The simulated clock starts at 15:06 UTC.
-  const begin = world.nowMs + 6 * 3_600_000
-  const of = (change: Partial<ConstrainedJob>): Quoted =>
-    quote(world, home!, work({ tasks: '1', ...change }))
-  const [now, later] = [of({}), of({ begin_ms: begin })]
-  assert.equal([now.beginsEpochMs, now.plans[0]?.cost], [undefined, 1_000_000n])
-  assert.equal([later.beginsEpochMs, later.plans[0]?.cost], [begin, 4_500_000n])
-  assert.equal(of({ begin_ms: begin, deadline_ms: begin - 60_000 }).plans, [])
-  assert.equal(of({ begin_ms: begin, deadline_ms: begin + 1_800_000 }).plans, [])
-  assert.equal(of({ begin_ms: begin, deadline_ms: begin + 7_200_000 }).plans.length, 1)
-  const ceiling = { at_most: { core_hour: microcredits(2_000_000n) } }
-  assert.equal([of(ceiling).plans.length, of({ ...ceiling, begin_ms: begin }).plans.length], [1, 0])
-})
+t(
+  '[QUOTE-7] a quote for a deferred job uses the price at its begin time, and checks its deadline from then',
+  () => {
+    const free = microcredits(0n)
+    const rows = [
+      {
+        name: 'peak',
+        hours: ['mon-sun 20:00-23:00'],
+        task: free,
+        gib_hour: free,
+        gpu_hour: free,
+        core_hour: microcredits(3_000_000n),
+        factor_permille_max: 1_500,
+      },
+    ]
+    const [world, home] = federation(2, [
+      {},
+      { ...selling(1), prices: { offset_minutes: 0, rows } },
+    ])
+    // The simulated clock starts at 15:06 UTC.
+    const begin = world.nowMs + 6 * 3_600_000
+    const of = (change: Partial<ConstrainedJob>): Quoted =>
+      quote(world, home!, work({ tasks: '1', ...change }))
+    const [now, later] = [of({}), of({ begin_ms: begin })]
+    assert.equal([now.beginsEpochMs, now.plans[0]?.cost], [undefined, 1_000_000n])
+    assert.equal([later.beginsEpochMs, later.plans[0]?.cost], [begin, 4_500_000n])
+    assert.equal(of({ begin_ms: begin, deadline_ms: begin - 60_000 }).plans, [])
+    assert.equal(of({ begin_ms: begin, deadline_ms: begin + 1_800_000 }).plans, [])
+    assert.equal(of({ begin_ms: begin, deadline_ms: begin + 7_200_000 }).plans.length, 1)
+    const ceiling = { at_most: { core_hour: microcredits(2_000_000n) } }
+    assert.equal(
+      [of(ceiling).plans.length, of({ ...ceiling, begin_ms: begin }).plans.length],
+      [1, 0],
+    )
+  },
+)
 
-t('an estimate is computed immediately from the stored offers, without contacting any site', () => {
-  const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
-  const estimate = (change: Partial<ConstrainedJob>): Estimated => {
-    dispatch(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
-    assert.equal(home!.out, [])
-    return answersOf(home!)[0] as Estimated
-  }
-  const { sites, highest, unfit, budget } = estimate({})
-  assert.equal(
-    sites.map(({ site, cost, slots }) => [site, cost, slots]),
-    [
-      [cheap!.name, 20_000_000n, 8],
-      [dear!.name, 40_000_000n, 8],
-    ],
-  )
-  assert.equal(
-    [highest, unfit.map(({ site, reason }) => [site, reason])],
-    [40_000_000n, [[home!.name, 'placement']]],
-  )
-  assert.equal(estimate({ budget: microcredits(30_000_000n) }).highest, 30_000_000n)
-  const none = estimate({ cores: 9 })
-  assert.equal([none.sites, none.highest, none.unfit.length], [[], budget, 3])
-  assert.equal([none.obstacle?.reason, none.obstacle?.most], ['cores', 8])
-})
+t(
+  'a cost estimate is computed immediately from stored site offers, without contacting any site',
+  () => {
+    const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
+    const estimate = (change: Partial<ConstrainedJob>): Estimated => {
+      dispatch(world, home!, { kind: 'estimateRequested', request: 'q', document: work(change) })
+      assert.equal(home!.out, [])
+      return answersOf(home!)[0] as Estimated
+    }
+    const { sites, highest, unfit, budget } = estimate({})
+    assert.equal(
+      sites.map(({ site, cost, slots }) => [site, cost, slots]),
+      [
+        [cheap!.name, 20_000_000n, 8],
+        [dear!.name, 40_000_000n, 8],
+      ],
+    )
+    assert.equal(
+      [highest, unfit.map(({ site, reason }) => [site, reason])],
+      [40_000_000n, [[home!.name, 'placement']]],
+    )
+    assert.equal(estimate({ budget: microcredits(30_000_000n) }).highest, 30_000_000n)
+    const none = estimate({ cores: 9 })
+    assert.equal([none.sites, none.highest, none.unfit.length], [[], budget, 3])
+    assert.equal([none.obstacle?.reason, none.obstacle?.most], ['cores', 8])
+  },
+)
 
 t('[QUOTE-4] a quote is refused as busy when the limit of quotes in progress is reached', () => {
   const [world, home] = federation(2)
@@ -221,38 +236,41 @@ t("a quote's typical cost is derived from earlier tasks with the same job name",
   assert.equal(quote(world, home!, work({ name: 'other' })).plans[0]!.usual, undefined)
 })
 
-t("a host's reputation reflects its completed tasks and its accepted and refused claims", () => {
-  const done = { home: 'a', host: 'b', state: 'done', claimedEpochMs: 0, tasks: 4 }
-  const holds = [
-    { ...done, claimed: 9_000_000n, accepted: 9_000_000n },
-    { ...done, host: 'c', claimed: 5_000_000n, accepted: 1_000_000n },
-    { ...done, state: 'held' },
-    { ...done, home: 'c' },
-    { ...done, host: 'a' },
-  ].entries()
-  const kept = [...holds].map(([at, hold]) => [String(at), hold] as const)
-  const view = viewOf(new Map([['ledgerHolds', new Map(kept)]]) as never)
-  const reader = { view, self: { site: 'a' }, now: 0 } as never
-  assert.equal(
-    [...dealings(reader)].map(([site, one]) => [
-      site,
-      one.standing,
-      one.tasks,
-      one.accepted,
-      one.refused,
-    ]),
-    [
-      ['b', 655, 4, 9_000_000n, 0n],
-      ['c', 440, 4, 1_000_000n, 4_000_000n],
-    ],
-  )
-  assert.equal(
-    ['a', 'b', 'd'].map((site) => reputationOf(reader, site as never)),
-    [1_000, 655, 500],
-  )
-})
+t(
+  "a host's reputation rises if the home paid its charges, and falls if the home refused most of them",
+  () => {
+    const done = { home: 'a', host: 'b', state: 'done', claimedEpochMs: 0, tasks: 4 }
+    const holds = [
+      { ...done, claimed: 9_000_000n, accepted: 9_000_000n },
+      { ...done, host: 'c', claimed: 5_000_000n, accepted: 1_000_000n },
+      { ...done, state: 'held' },
+      { ...done, home: 'c' },
+      { ...done, host: 'a' },
+    ].entries()
+    const kept = [...holds].map(([at, hold]) => [String(at), hold] as const)
+    const view = viewOf(new Map([['ledgerHolds', new Map(kept)]]) as never)
+    const reader = { view, self: { site: 'a' }, now: 0 } as never
+    assert.equal(
+      [...dealings(reader)].map(([site, one]) => [
+        site,
+        one.standing,
+        one.tasks,
+        one.accepted,
+        one.refused,
+      ]),
+      [
+        ['b', 655, 4, 9_000_000n, 0n],
+        ['c', 440, 4, 1_000_000n, 4_000_000n],
+      ],
+    )
+    assert.equal(
+      ['a', 'b', 'd'].map((site) => reputationOf(reader, site as never)),
+      [1_000, 655, 500],
+    )
+  },
+)
 
-t('a quote reports a price that is 25% lower later in the day', () => {
+t('a quote points out that a site will be 25% cheaper later in the day', () => {
   const amount = (credits: number): Microcredits => microcredits(BigInt(credits) * 1_000_000n)
   const night = (credits: number, hours = '20:00-07:00', factorMax = 1_000): Partial<Self> => {
     const others = { task: amount(0), gib_hour: amount(0), gpu_hour: amount(0) }
@@ -283,15 +301,18 @@ t('a quote reports a price that is 25% lower later in the day', () => {
   assert.equal([plans[0]!.cost > amount(60), later], [true, undefined])
 })
 
-t('[QUOTE-2] a site gets no task that cannot finish within its guest hours', () => {
-  // It is 15:06 UTC: there is time for two tasks on each of 8 cores.
-  const hours = parseHours('06:00-17:10')
-  const guests = { hours: hours.ok ? hours.value : [], offsetMinutes: 0, cores: 0 }
-  const [world, home, host] = federation(2, [{}, { ...selling(1), guests }])
-  const { plans, takes } = quote(world, home!, work())
-  assert.equal([plans, takes], [[], { [host!.name]: 16 }])
-  assert.equal(texts(quote(world, home!, work({ tasks: '1-16' }))), ['b16 2h 16'])
-})
+t(
+  "[QUOTE-2] a quote gives a site no task that cannot finish within the site's hours for remote jobs",
+  () => {
+    // It is 15:06 UTC: there is time for two tasks on each of 8 cores.
+    const hours = parseHours('06:00-17:10')
+    const guests = { hours: hours.ok ? hours.value : [], offsetMinutes: 0, cores: 0 }
+    const [world, home, host] = federation(2, [{}, { ...selling(1), guests }])
+    const { plans, takes } = quote(world, home!, work())
+    assert.equal([plans, takes], [[], { [host!.name]: 16 }])
+    assert.equal(texts(quote(world, home!, work({ tasks: '1-16' }))), ['b16 2h 16'])
+  },
+)
 
 t('a quote lists a site with an unreachable scheduler as refusing', () => {
   const [world, home, host] = federation(2)

@@ -58,7 +58,7 @@ function recallEarly(reason: { words: string; isDelayed?: true }): (string | und
 }
 
 t(
-  '[RECALL-2] a recall is recorded as a start failure if the scheduler was blocking the task',
+  '[RECALL-2] the home avoids a host after a recall if a scheduler limit, not load, kept the task queued',
   () => {
     assert.equal(recallEarly({ words: 'AssocMaxJobsLimit', isDelayed: true }), [
       'tasks could not start: AssocMaxJobsLimit',

@@ -24,7 +24,7 @@ import {
   type Site,
 } from './pair.ts'
 
-const t = suite('rentals at the home')
+const t = suite('machine rentals at the home site')
 const rentals = { cores: 4, soonestSeconds: 1, aheadSeconds: 86_400, bookedCoreHoursMax: 0 }
 const walltime = 700
 /** One core for the walltime, and the fee per task. */
@@ -142,57 +142,66 @@ t('[RENT-5] a quote has only plans in which all machines start at once', () => {
   assert.equal(quote(5, at([b, 5])).plans, [])
 })
 
-t('[RENT-6] [RENT-8] [RENT-13] a rental survives a silent home, and ends at its walltime', () => {
-  const { world, home, b, c, start, at, job, notices, rent, schedule, observe, end } = open()
-  const { id } = rent(at([c, 1], [b, 2]))
-  const hosts = [0, 1, 2].map((task) => view(home).get('homeTasks', taskKey(id, task))?.host)
-  assert.equal(hosts, [c.name, b.name, b.name])
-  const holds = homeTranches(home).map(({ hold }) => view(home).get('ledgerHolds', hold)!)
-  const validUntil = start + (walltime + 86_400) * 1_000
-  assert.equal(
-    holds.map((hold) => hold.validUntilEpochMs),
-    [validUntil, validUntil, validUntil],
-  )
-  schedule(b)
-  assert.equal(job(id).rental?.confirmed, false)
-  schedule(c)
-  assert.equal(job(id).rental?.confirmed, true)
-  assert.match(job(id).note, /^rented for 2025-06-15 15:10:00Z to 2025-06-15 15:21:40Z$/)
-  pass(world, leadMs, () => true)
-  for (const host of [b, c]) observe(host, { kind: 'running', startedEpochMs: start })
-  pass(world, 99_000)
-  assert.equal(notices(), ['start'])
-  pass(world, 1_000)
-  assert.equal(notices(), ['ending', 'start'])
-  world.nowMs = start + walltime * 1_000
-  for (const host of [b, c]) end(host, 'walltime', start)
-  const { state, done, spent, reserved } = job(id)
-  assert.equal([state.kind === 'ended' && state.how, done], ['done', 3])
-  assert.equal([spent, reserved], [3n * machineCost, 0n])
-  assert.equal(notices(), ['end', 'ending', 'start'])
-  const used = [home, b].flatMap((site) => [...view(site).entries('usageMonths')])
-  assert.equal(new Set(used.map(([, { failed, waited_s = 0 }]) => failed + waited_s)), new Set([0]))
-})
-
-t('[RENT-6] nothing is booked unless every site bids its share within the budget', () => {
-  const { home, b, c, at, job, rent } = open()
-  const cheap = rent(at([b, 2]), { budget: microcredits(machineCost) })
-  const large = rent(at([b, 1], [c, 5]))
-  for (const { id } of [cheap, large]) {
-    const { state, rental } = job(id)
+t(
+  '[RENT-6] [RENT-8] [RENT-13] a confirmed rental starts despite lost messages, and ends at its walltime',
+  () => {
+    const { world, home, b, c, start, at, job, notices, rent, schedule, observe, end } = open()
+    const { id } = rent(at([c, 1], [b, 2]))
+    const hosts = [0, 1, 2].map((task) => view(home).get('homeTasks', taskKey(id, task))?.host)
+    assert.equal(hosts, [c.name, b.name, b.name])
+    const holds = homeTranches(home).map(({ hold }) => view(home).get('ledgerHolds', hold)!)
+    const validUntil = start + (walltime + 86_400) * 1_000
     assert.equal(
-      [state.kind === 'ended' && state.how, rental?.failure?.reason],
-      ['expired', 'taken'],
+      holds.map((hold) => hold.validUntilEpochMs),
+      [validUntil, validUntil, validUntil],
     )
-  }
-  assert.match(job(large.id).note, /4 of 5 machines are free\. Nothing is rented, nothing is/)
-  assert.equal([homeTranches(home), [...view(b).entries('openBids')]], [[], []])
-  const refused = (response: object): string => JSON.stringify(response)
-  assert.match(refused(rent(at([b, 1], [b, 1])).response), /names .* twice/)
-  assert.match(refused(rent(at([b, 1]), {}, { rerun: 1 }).response), /must have rerun 0/)
-  assert.match(refused(rent(at([b, 1]), {}, { tasks: '0-1' }).response), /has 2 tasks/)
-  assert.match(refused(rent({ ...at([b, 1]), start_ms: 1 }).response), /has passed/)
-})
+    schedule(b)
+    assert.equal(job(id).rental?.confirmed, false)
+    schedule(c)
+    assert.equal(job(id).rental?.confirmed, true)
+    assert.match(job(id).note, /^rented for 2025-06-15 15:10:00Z to 2025-06-15 15:21:40Z$/)
+    pass(world, leadMs, () => true)
+    for (const host of [b, c]) observe(host, { kind: 'running', startedEpochMs: start })
+    pass(world, 99_000)
+    assert.equal(notices(), ['start'])
+    pass(world, 1_000)
+    assert.equal(notices(), ['ending', 'start'])
+    world.nowMs = start + walltime * 1_000
+    for (const host of [b, c]) end(host, 'walltime', start)
+    const { state, done, spent, reserved } = job(id)
+    assert.equal([state.kind === 'ended' && state.how, done], ['done', 3])
+    assert.equal([spent, reserved], [3n * machineCost, 0n])
+    assert.equal(notices(), ['end', 'ending', 'start'])
+    const used = [home, b].flatMap((site) => [...view(site).entries('usageMonths')])
+    assert.equal(
+      new Set(used.map(([, { failed, waited_s = 0 }]) => failed + waited_s)),
+      new Set([0]),
+    )
+  },
+)
+
+t(
+  '[RENT-6] nothing is booked unless every site offers all of its requested machines within the budget',
+  () => {
+    const { home, b, c, at, job, rent } = open()
+    const cheap = rent(at([b, 2]), { budget: microcredits(machineCost) })
+    const large = rent(at([b, 1], [c, 5]))
+    for (const { id } of [cheap, large]) {
+      const { state, rental } = job(id)
+      assert.equal(
+        [state.kind === 'ended' && state.how, rental?.failure?.reason],
+        ['expired', 'taken'],
+      )
+    }
+    assert.match(job(large.id).note, /4 of 5 machines are free\. Nothing is rented, nothing is/)
+    assert.equal([homeTranches(home), [...view(b).entries('openBids')]], [[], []])
+    const refused = (response: object): string => JSON.stringify(response)
+    assert.match(refused(rent(at([b, 1], [b, 1])).response), /names .* twice/)
+    assert.match(refused(rent(at([b, 1]), {}, { rerun: 1 }).response), /must have rerun 0/)
+    assert.match(refused(rent(at([b, 1]), {}, { tasks: '0-1' }).response), /has 2 tasks/)
+    assert.match(refused(rent({ ...at([b, 1]), start_ms: 1 }).response), /has passed/)
+  },
+)
 
 t('[RENT-9] if one host cannot reserve its machines, the others are released at no cost', () => {
   const { b, c, at, job, notices, rent, quote, schedule, end } = open()
@@ -213,19 +222,22 @@ t('[RENT-9] if one host cannot reserve its machines, the others are released at 
   assert.equal(quote(4, at([b, 4])).plans.length, 1)
 })
 
-t('[RENT-9] an unconfirmed rental is stopped before its start', () => {
-  const { world, b, c, at, job, rent, schedule } = open()
-  const { id } = rent(at([b, 1], [c, 1]))
-  schedule(b)
-  pass(world, leadMs - 11_000)
-  assert.equal(job(id).rental?.failure, undefined)
-  pass(world, 1_000)
-  assert.equal(job(id).rental?.failure?.reason, 'unconfirmed')
-  assert.equal(hostTranches(b)[0]?.directive, 'stop')
-})
+t(
+  '[RENT-9] a rental fails shortly before its start time if a host has not confirmed its reservation',
+  () => {
+    const { world, b, c, at, job, rent, schedule } = open()
+    const { id } = rent(at([b, 1], [c, 1]))
+    schedule(b)
+    pass(world, leadMs - 11_000)
+    assert.equal(job(id).rental?.failure, undefined)
+    pass(world, 1_000)
+    assert.equal(job(id).rental?.failure?.reason, 'unconfirmed')
+    assert.equal(hostTranches(b)[0]?.directive, 'stop')
+  },
+)
 
 t(
-  '[RENT-9] a machine lost before the start notifies the owner, and stops other hosts on reconnection',
+  '[RENT-9] losing a machine before the start fails the rental, even at a host that reconnects later',
   () => {
     const { world, home, b, c, job, notices, confirmed, end } = open()
     const id = confirmed()
@@ -291,7 +303,7 @@ t(
   },
 )
 
-t('[RENT-6] the machines count toward the task limit of their queue', () => {
+t("[RENT-6] rented machines count toward the task limit of the rental's queue", () => {
   const none = { jobs: 0, jobsPerUser: 0, tasksPerUser: 0, tasksPerJob: 0, coresPerTask: 0 }
   const queue = { ...none, name: 'q', access: ['*'], priority: 0, walltimeSeconds: 0, hours: [] }
   const points = {

@@ -87,7 +87,7 @@ function open() {
 /** The amount that one task reserves. */
 const cap = ((site) => site.submit(own) && homeTranches(site.home)[0]!.cap)(open())
 
-t('[TOKEN-2] the scope decides which jobs a token submits, reads and controls', () => {
+t("[TOKEN-2] a token's scope determines which jobs it can submit, read and control", () => {
   const { home, add, submit } = open()
   add(portal)
   add(first, { scope: 'read' })
@@ -106,7 +106,7 @@ t('[TOKEN-2] the scope decides which jobs a token submits, reads and controls', 
 })
 
 t(
-  "[TOKEN-3] jobs wait while a token's budget is reserved, and are rejected once it is spent",
+  "[TOKEN-3] a job waits while other jobs reserve its token's budget, and is rejected if the budget is spent",
   () => {
     const { world, home, host, add, submit } = open()
     add(portal, { budget: cap })
@@ -133,7 +133,7 @@ t(
 )
 
 t(
-  '[AWARD-10] an array that exhausts a shared budget shows which one, and closes its contracts',
+  "[AWARD-10] an array that exhausts a token's or parent job's budget names it, and closes its contracts",
   () => {
     for (const isChild of [false, true]) {
       const { world, home, host, add, submit } = open()
@@ -161,7 +161,7 @@ t(
 )
 
 t(
-  '[TOKEN-6] a renewed token keeps its jobs and spending, even after the old records are purged',
+  "[TOKEN-6] a renewed token inherits the old token's jobs and spending, even after the old one is purged",
   () => {
     const { world, home, host, add, submit, revoke, wait } = open()
     const renew = (key: string, replaces: string, change: Partial<NewToken> = {}) =>
@@ -332,7 +332,7 @@ t('[LOGIN-1] an expired login can be renewed, and a revoked one cannot', () => {
 })
 
 t(
-  '[LOGIN-4] key delegation is one-way, spans at most three steps, and breaks at a revoked key',
+  '[LOGIN-4] a key can act for another through at most three one-way delegations, none of them revoked',
   () => {
     const { world, home, login, send, revoke } = open()
     const names = [user, 'b', 'c', 'd', 'e']
@@ -376,18 +376,21 @@ t(
   },
 )
 
-t('[LOGIN-5] a browser sign-on key cannot approve another key, even with a system account', () => {
-  const { world, send } = open()
-  const prove = (key: string, fields: object, approvedBy?: string): string => {
-    const proven = { user, account: -1, about: '', how: 'bound', ...fields } as const
-    return send({ kind: 'keyProven', request: 'r', key, proven, approvedBy })
-  }
-  const limited = { account: 1_000, untilEpochMs: world.nowMs + dayMs }
-  prove(first, { ...limited, how: 'browser', signedOn: 1 })
-  prove(second, { ...limited, how: 'remote' })
-  assert.match(prove(portal, { ssh: 'key' }, first), 'a browser cannot add')
-  assert.match(prove(portal, { ssh: 'key' }, second), 'done')
-})
+t(
+  '[LOGIN-5] a key from browser sign-on cannot approve a new key, even if its user has a Unix account',
+  () => {
+    const { world, send } = open()
+    const prove = (key: string, fields: object, approvedBy?: string): string => {
+      const proven = { user, account: -1, about: '', how: 'bound', ...fields } as const
+      return send({ kind: 'keyProven', request: 'r', key, proven, approvedBy })
+    }
+    const limited = { account: 1_000, untilEpochMs: world.nowMs + dayMs }
+    prove(first, { ...limited, how: 'browser', signedOn: 1 })
+    prove(second, { ...limited, how: 'remote' })
+    assert.match(prove(portal, { ssh: 'key' }, first), 'a browser cannot add')
+    assert.match(prove(portal, { ssh: 'key' }, second), 'done')
+  },
+)
 
 t('[TOKEN-3] a revoked key cannot add, renew or alter a token', () => {
   const { world, home, send, revoke } = open()

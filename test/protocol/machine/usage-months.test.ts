@@ -43,32 +43,35 @@ t('an array counts as one job at its home and as one job at its host', () => {
   assert.equal(counted(host!), [[home!.name, 3, 1]])
 })
 
-t('wait time, CPU time and GPU time are summed where they are known', () => {
-  const [world, home] = federation(2)
-  submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, hold: 1, cores: 2, gpus: 3 }))
-  const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
-  const report: TaskReport = {
-    ...unstartedTask,
-    state: 'ended',
-    how: 'exited',
-    exit_code: 0,
-    task: 0,
-    started_ms: startMs + 60_000,
-    ended_ms: startMs + 70_000,
-    core_s: 20,
-  }
-  world.nowMs = startMs + 80_000
-  within(world, home!, (turn) => {
-    const task = { job: id, host: home!.name }
-    countOwnTask(turn, task, { ...report, cpu_ms: 15_400 })
-    // For a host with a wrong clock, only the paid usage is counted.
-    countOwnTask(turn, task, { ...report, task: 1, ended_ms: startMs + 900_000 })
-  })
-  const [[, month]] = [...view(home!).entries('usageMonths')] as [[string, UsageMonth]]
-  const { cpu_ms, measured_s, gpu_s, waited_s, core_s } = month
-  assert.equal([cpu_ms, measured_s, core_s, gpu_s], [15_400, 20, 40, 60])
-  assert.equal(waited_s, 120)
-})
+t(
+  'monthly totals sum the wait time and GPU time of tasks, and the CPU time of those that report it',
+  () => {
+    const [world, home] = federation(2)
+    submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, hold: 1, cores: 2, gpus: 3 }))
+    const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
+    const report: TaskReport = {
+      ...unstartedTask,
+      state: 'ended',
+      how: 'exited',
+      exit_code: 0,
+      task: 0,
+      started_ms: startMs + 60_000,
+      ended_ms: startMs + 70_000,
+      core_s: 20,
+    }
+    world.nowMs = startMs + 80_000
+    within(world, home!, (turn) => {
+      const task = { job: id, host: home!.name }
+      countOwnTask(turn, task, { ...report, cpu_ms: 15_400 })
+      // For a host with a wrong clock, only the paid usage is counted.
+      countOwnTask(turn, task, { ...report, task: 1, ended_ms: startMs + 900_000 })
+    })
+    const [[, month]] = [...view(home!).entries('usageMonths')] as [[string, UsageMonth]]
+    const { cpu_ms, measured_s, gpu_s, waited_s, core_s } = month
+    assert.equal([cpu_ms, measured_s, core_s, gpu_s], [15_400, 20, 40, 60])
+    assert.equal(waited_s, 120)
+  },
+)
 
 t('the core time of failed tasks is recorded separately', () => {
   const [world, home] = federation(2)

@@ -39,32 +39,35 @@ t('a browser key acts for its user until it expires', () => {
   assert.ok(site!.tables.get('keys')?.has(own))
 })
 
-t('[NAME-5] a known user name with a new uid is refused until that user is removed', () => {
-  const [world, site] = federation(1)
-  const prove = (key: string, account: number): string =>
-    JSON.stringify(
-      dispatch(world, site!, {
-        kind: 'keyProven',
-        approvedBy: undefined,
-        request: 'r',
-        key,
-        proven: { user: 'ada', account, about: '', how: 'login' },
-      }),
+t(
+  '[NAME-5] a login with a known user name but a new uid is refused until the old user is removed',
+  () => {
+    const [world, site] = federation(1)
+    const prove = (key: string, account: number): string =>
+      JSON.stringify(
+        dispatch(world, site!, {
+          kind: 'keyProven',
+          approvedBy: undefined,
+          request: 'r',
+          key,
+          proven: { user: 'ada', account, about: '', how: 'login' },
+        }),
+      )
+    assert.match(prove(own, 1_004), 'done')
+    assert.match(
+      prove(browser, 2_311),
+      'the uid of ada changed from 1004 to 2311; an administrator can run gridnode users remove ada',
     )
-  assert.match(prove(own, 1_004), 'done')
-  assert.match(
-    prove(browser, 2_311),
-    'the uid of ada changed from 1004 to 2311; an administrator can run gridnode users remove ada',
-  )
-  dispatch(world, site!, { kind: 'userRemoved', request: 'f', user: 'ada' })
-  assert.match(prove(browser, 2_311), 'done')
-  assert.match(prove(own, 2_311), 'was revoked')
-  assert.equal(
-    speaksFor(view(site!), browser, own),
-    false,
-    'the new ada has no access to the jobs of the old ada',
-  )
-})
+    dispatch(world, site!, { kind: 'userRemoved', request: 'f', user: 'ada' })
+    assert.match(prove(browser, 2_311), 'done')
+    assert.match(prove(own, 2_311), 'was revoked')
+    assert.equal(
+      speaksFor(view(site!), browser, own),
+      false,
+      'the new ada has no access to the jobs of the old ada',
+    )
+  },
+)
 
 t('a browser key that belongs to one user is refused for a second user [NAME-4]', () => {
   const [world, site] = federation(1)

@@ -123,7 +123,7 @@ for (const [change, reason, detail, most] of impossible) {
 }
 
 t(
-  '[JOB-16] a job too large for all sites warns even if held, and is placed once a site grows',
+  '[JOB-16] a job too large for all sites gets a warning even if held, and can be placed once a site grows',
   () => {
     const [world, home, other] = unequalSites()
     const held = submit(world, home, { cores: 20, hold: 1 })
@@ -147,7 +147,7 @@ t('[JOB-16] submission gives no warning if a site could run the job later', () =
   assert.match(down.job().note, '1 site has too few cores, 1 site is unreachable')
 })
 
-t('[JOB-16] a remote-only job at a site without peers gets the reason code placement', () => {
+t('[JOB-16] a remote-only job at a site without peers reports placement as its reason code', () => {
   const [world, home] = federation(1)
   assert.equal(submit(world, home!, { place: 'remote' }).obstacle?.reason, 'placement')
 })
@@ -182,28 +182,31 @@ t('a job summary flags a status message that only repeats the task counts', () =
   assert.equal([child.job().state.kind, repeats(child), repeats(plain)], ['ended', undefined, true])
 })
 
-t('status messages of released versions map to reason codes, ignoring embedded names', () => {
-  const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
-  assert.equal(
-    [
-      'killed at its walltime',
-      'killed for using more memory than it asked for',
-      'exit code 3',
-      'promised outputs are not there: memory.csv, walltimes.txt',
-      'gave up after 5 attempts: b.example: killed at its walltime',
-      'no memory of it',
-    ].map(failed),
-    ['walltime', 'memory', 'exit_code', 'missing_output', 'attempts_exhausted', undefined],
-  )
-  assert.equal(
-    [
-      'waits for its begin',
-      'held, and waits for its begin at 2026-12-24 18:00:00Z',
-      'waits for job 3f2a91c0b7d4 to be done',
-      'held: its owner may release it',
-      '2 running, 7 waiting for others of the job, at most 2 at once',
-      'a note for its begin',
-    ].map(legacyWaitReason),
-    ['begin_time', 'begin_time', 'dependency', 'held', 'task_limit', undefined],
-  )
-})
+t(
+  'status messages of released gridnode versions map to reason codes, regardless of names in them',
+  () => {
+    const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
+    assert.equal(
+      [
+        'killed at its walltime',
+        'killed for using more memory than it asked for',
+        'exit code 3',
+        'promised outputs are not there: memory.csv, walltimes.txt',
+        'gave up after 5 attempts: b.example: killed at its walltime',
+        'no memory of it',
+      ].map(failed),
+      ['walltime', 'memory', 'exit_code', 'missing_output', 'attempts_exhausted', undefined],
+    )
+    assert.equal(
+      [
+        'waits for its begin',
+        'held, and waits for its begin at 2026-12-24 18:00:00Z',
+        'waits for job 3f2a91c0b7d4 to be done',
+        'held: its owner may release it',
+        '2 running, 7 waiting for others of the job, at most 2 at once',
+        'a note for its begin',
+      ].map(legacyWaitReason),
+      ['begin_time', 'begin_time', 'dependency', 'held', 'task_limit', undefined],
+    )
+  },
+)

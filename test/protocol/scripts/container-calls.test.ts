@@ -19,17 +19,20 @@ t('[DATA-13] a script that runs Apptainer or Singularity requires that program a
   )
 })
 
-t('[DATA-13] a comment, guarded call, module load or explicit option adds no requirement', () => {
-  for (const script of [
-    '# apptainer exec tools.sif bwa',
-    'echo try apptainer exec tools.sif',
-    'module load singularity-ce/4.1\nsingularity exec tools.sif bwa',
-    'bin/apptainer exec tools.sif bwa',
-    'if command -v apptainer; then apptainer exec tools.sif bwa; else bwa; fi',
-  ]) {
-    assert.equal(requirementWithContainers(script, {}), undefined, script)
-  }
-  const [script, requirements] = ['apptainer exec a.sif b', 'software["apptainer"] >= "1.3"']
-  assert.equal(requirementWithContainers(script, { place: 'home' }), undefined)
-  assert.equal(requirementWithContainers(script, { requirements }), requirements)
-})
+t(
+  '[DATA-13] Apptainer is not required for a commented-out or guarded call, or if the script loads its module',
+  () => {
+    for (const script of [
+      '# apptainer exec tools.sif bwa',
+      'echo try apptainer exec tools.sif',
+      'module load singularity-ce/4.1\nsingularity exec tools.sif bwa',
+      'bin/apptainer exec tools.sif bwa',
+      'if command -v apptainer; then apptainer exec tools.sif bwa; else bwa; fi',
+    ]) {
+      assert.equal(requirementWithContainers(script, {}), undefined, script)
+    }
+    const [script, requirements] = ['apptainer exec a.sif b', 'software["apptainer"] >= "1.3"']
+    assert.equal(requirementWithContainers(script, { place: 'home' }), undefined)
+    assert.equal(requirementWithContainers(script, { requirements }), requirements)
+  },
+)

@@ -97,7 +97,7 @@ where('input that is not a script is rejected', () => {
 const words = suite('splitting of directive lines')
 
 words(
-  'quotes and backslash escapes work, and an unquoted # starts a comment even within a word',
+  'quotes and backslashes protect special characters, and an unquoted # starts a comment even in a word',
   () => {
     const environment = (line: string): unknown => options(line).environment
     assert.equal(environment(`#GRID --env 'A=it is' --env "B=#1 \\" x" --env C=\\#2 # --env D=3`), [
@@ -325,7 +325,7 @@ slurm('--exclusive is ignored if cores are specified, and --qos is always ignore
 })
 
 slurm(
-  '[SCRIPT-5] a whole-node request gets the most common node size of the submission site',
+  "[SCRIPT-5] a whole-node request gets the cores and memory of the submission site's most common node",
   () => {
     const node = { cores: 16, memoryMib: 64_000 }
     const whole = (...lines: readonly string[]): JobOptions => {
@@ -460,15 +460,18 @@ const counted: Readonly<Record<string, readonly [cores: number, processes: numbe
   '-N 2 --ntasks-per-node=4': [8, 8],
 }
 
-slurm('the numbers of cores and processes match those of a real Slurm', () => {
-  const found = Object.keys(counted).map((words) => {
-    const { options: merged } = assert.accepted(readDirectives(script(`#SBATCH ${words}`)))
-    const tasks = merged.runVariables?.find(({ name }) => name === 'SLURM_NTASKS')?.value
-    const cores = merged.chunks?.reduce((sum, chunk) => sum + chunk.nodes * chunk.cores, 0)
-    return [words, [cores ?? merged.cores, Number(tasks ?? 1)]]
-  })
-  assert.equal(Object.fromEntries(found), counted)
-})
+slurm(
+  'the core and process counts derived from the options match those that a real Slurm allocates',
+  () => {
+    const found = Object.keys(counted).map((words) => {
+      const { options: merged } = assert.accepted(readDirectives(script(`#SBATCH ${words}`)))
+      const tasks = merged.runVariables?.find(({ name }) => name === 'SLURM_NTASKS')?.value
+      const cores = merged.chunks?.reduce((sum, chunk) => sum + chunk.nodes * chunk.cores, 0)
+      return [words, [cores ?? merged.cores, Number(tasks ?? 1)]]
+    })
+    assert.equal(Object.fromEntries(found), counted)
+  },
+)
 
 slurm('the file name none means /dev/null', () => {
   assert.equal(options('#SBATCH -o none -e None -i none'), {
@@ -477,16 +480,22 @@ slurm('the file name none means /dev/null', () => {
   })
 })
 
-slurm('the GPU count is derived from the number of tasks, and conflicts are rejected', () => {
-  assert.equal(options('#SBATCH -n 4 --ntasks-per-gpu=2'), { cores: 4, gpus: 2 })
-  assert.match(faults(script('#SBATCH -c 2 --gpus=2 --cpus-per-gpu=3'))[0]!, 'use only one of them')
-  assert.match(faults(script('#SBATCH -n 4 --gpus=4 --gpus-per-task=2'))[0]!, '4 x 2')
-})
+slurm(
+  'the GPU count is derived from --ntasks-per-gpu, and conflicting GPU options are rejected',
+  () => {
+    assert.equal(options('#SBATCH -n 4 --ntasks-per-gpu=2'), { cores: 4, gpus: 2 })
+    assert.match(
+      faults(script('#SBATCH -c 2 --gpus=2 --cpus-per-gpu=3'))[0]!,
+      'use only one of them',
+    )
+    assert.match(faults(script('#SBATCH -n 4 --gpus=4 --gpus-per-task=2'))[0]!, '4 x 2')
+  },
+)
 
 const grid = suite('#GRID directives')
 
 grid(
-  '[SCRIPT-4] #GRID options override cluster-specific options, --mem=0 and unlimited time',
+  '[SCRIPT-4] #GRID options can replace nonportable requests: -C, -w, --mem=0 and unlimited time',
   () => {
     const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
     assert.equal(faults(script(...lines, '#GRID --place remote')).length, 4)
@@ -600,10 +609,10 @@ grid(
   },
 )
 
-const dialects = suite('detection of the directive dialect')
+const dialects = suite("detection of a script's scheduler dialect")
 
 dialects(
-  '[SCRIPT-1] the first directive that its own scheduler would read selects the dialect',
+  '[SCRIPT-1] the first directive in a position that is valid for its scheduler determines the dialect',
   () => {
     const dialect = (...lines: readonly string[]): unknown => read(...lines).dialect
     assert.equal(dialect('#PBS -l nodes=1', '#PBS -N x'), 'pbs')
@@ -620,17 +629,14 @@ dialects(
   },
 )
 
-dialects(
-  'directives of a second dialect are reported as ignored if they agree with the first',
-  () => {
-    const found = read('#SBATCH -c 2', '#PBS -l ncpus=2')
-    assert.equal(found.options, { cores: 2 })
-    assert.equal(
-      found.ignored.map(({ line, option }) => [line, option]),
-      [[3, '#PBS']],
-    )
-  },
-)
+dialects("#PBS directives that repeat a script's #SBATCH request are reported as ignored", () => {
+  const found = read('#SBATCH -c 2', '#PBS -l ncpus=2')
+  assert.equal(found.options, { cores: 2 })
+  assert.equal(
+    found.ignored.map(({ line, option }) => [line, option]),
+    [[3, '#PBS']],
+  )
+})
 
 const anything = suite('fuzzing of the directive parser')
 

@@ -47,7 +47,7 @@ t(
 )
 
 t(
-  'withheld variables are listed, and an explicitly exported oversized variable is rejected',
+  'variables omitted from a job, such as secrets, are listed; naming an oversized one is an error',
   () => {
     const env = {
       HF_TOKEN: 'abc',
@@ -87,7 +87,7 @@ t('variables that hold secrets are distinguished from ordinary parameters', () =
 })
 
 t(
-  'in jobs of released versions, variables listed before SLURM_SUBMIT_DIR count as inherited',
+  "in a job of a released gridnode version, variables before SLURM_SUBMIT_DIR are treated as the shell's",
   () => {
     const inheritedOf = (names: string, script = ''): string[] => [
       ...decodeVariables({
@@ -103,10 +103,13 @@ t(
   },
 )
 
-t('a host ignores entries of GRIDNODE_MORE_0 that are not valid environment variables', () => {
-  const packed = ['[', '{}', '[null,["-i","x"],["a=b","x"],["A","\\u0000"],["B",1]]']
-  for (const value of packed) {
-    const environment = [{ name: 'GRIDNODE_MORE_0', value }]
-    assert.equal(decodeVariables({ environment, script: '' }).named.size, 0)
-  }
-})
+t(
+  'a host ignores malformed entries among the variables that are packed into GRIDNODE_MORE_0',
+  () => {
+    const packed = ['[', '{}', '[null,["-i","x"],["a=b","x"],["A","\\u0000"],["B",1]]']
+    for (const value of packed) {
+      const environment = [{ name: 'GRIDNODE_MORE_0', value }]
+      assert.equal(decodeVariables({ environment, script: '' }).named.size, 0)
+    }
+  },
+)

@@ -9,7 +9,7 @@ const t = suite('node selection in directives')
 const read = (lines: string) => readDirectives(`#!/bin/sh\n${lines}\ntrue\n`)
 
 t(
-  '[PLATFORM-6] node constraints reach the host unchanged; invalid or non-node ones are rejected',
+  '[PLATFORM-6] node constraints are preserved for the host; malformed ones and reservations are rejected',
   () => {
     for (const [directive, expected] of [
       ['#SBATCH --constraint="V4|V5|V6|V9"', 'constraint V4|V5|V6|V9'],
@@ -60,24 +60,27 @@ t(
   },
 )
 
-t('[PLATFORM-6] a job with node constraints is restricted to its home if it may run there', () => {
-  for (const [lines, scheduler, expected] of [
-    ['-C ib', 'slurm', 'applied'],
-    ['-C ib', 'embedded', 'unapplied'],
-    ['-C ib', 'none', 'rejected'],
-    ['-x n1', 'none', 'ignored'],
-    ['-C ib\n#GRID --place remote', 'slurm', 'rejected'],
-    ['-C ib\n#GRID --sites b.example', 'slurm', 'ignored'],
-    ['-C ib\n#GRID --sites a.example,b.example', 'slurm', 'applied'],
-    ['-C ib\n#GRID --require true', 'slurm', undefined],
-  ] as const) {
-    const parsed = read(`#SBATCH ${lines}`)
-    const plan = parsed.ok
-      ? planSelection(parsed.value.options, { site: 'a.example', scheduler })
-      : parsed
-    assert.equal(plan.ok ? plan.value?.kind : 'rejected', expected, `${lines} at ${scheduler}`)
-  }
-})
+t(
+  '[PLATFORM-6] node constraints apply only if the job may run at its home; otherwise they are ignored or refused',
+  () => {
+    for (const [lines, scheduler, expected] of [
+      ['-C ib', 'slurm', 'applied'],
+      ['-C ib', 'embedded', 'unapplied'],
+      ['-C ib', 'none', 'rejected'],
+      ['-x n1', 'none', 'ignored'],
+      ['-C ib\n#GRID --place remote', 'slurm', 'rejected'],
+      ['-C ib\n#GRID --sites b.example', 'slurm', 'ignored'],
+      ['-C ib\n#GRID --sites a.example,b.example', 'slurm', 'applied'],
+      ['-C ib\n#GRID --require true', 'slurm', undefined],
+    ] as const) {
+      const parsed = read(`#SBATCH ${lines}`)
+      const plan = parsed.ok
+        ? planSelection(parsed.value.options, { site: 'a.example', scheduler })
+        : parsed
+      assert.equal(plan.ok ? plan.value?.kind : 'rejected', expected, `${lines} at ${scheduler}`)
+    }
+  },
+)
 
 t('a directive with invisible characters is parsed like one without them', () => {
   for (const line of [

@@ -66,7 +66,7 @@ printf $? >.exitcode
 }
 
 t(
-  'Nextflow: each task links its inputs from the directories of other tasks',
+  'Nextflow tasks run at two sites with inputs that are symlinks into the directories of other tasks',
   async () => {
     const top = place('nextflow')
     writeFileSync(join(top.directory, 'in.txt'), 'a\nb\n')

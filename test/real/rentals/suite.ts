@@ -192,26 +192,29 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
     },
   )
 
-  t('[RENT-10] a rental that is cancelled while its job waits never starts', async (ctx) => {
-    const rig = openRig(ctx, cluster)
-    const driver = await rig.open()
-    const rental = rig.rental('2', secondsFromNow(240))
-    await submitted(driver, rental)
-    await scriptRuns(rental)
-    assert.equal((await statusOf(driver, rental))?.kind, 'queued')
-    const signaled = await driver.control(
-      rental.tag,
-      'all',
-      { kind: 'signal', name: 'USR1' },
-      never,
-    )
-    assert.equal(signaled.ok ? '' : signaled.refusal.reason, 'state')
-    await driver.cancel(rental.tag, 'all', never)
-    const { how, exitCode, startedEpochMs, endedEpochMs } = await ended(driver, rental)
-    assert.equal([how, exitCode, startedEpochMs], ['cancelled', -1, endedEpochMs])
-    assert.ok(!existsSync(recordPath(rental, `${rental.tag}.start`)))
-    await noneLeft()
-  })
+  t(
+    '[RENT-10] a rental that is cancelled while its batch job waits for the start time never starts',
+    async (ctx) => {
+      const rig = openRig(ctx, cluster)
+      const driver = await rig.open()
+      const rental = rig.rental('2', secondsFromNow(240))
+      await submitted(driver, rental)
+      await scriptRuns(rental)
+      assert.equal((await statusOf(driver, rental))?.kind, 'queued')
+      const signaled = await driver.control(
+        rental.tag,
+        'all',
+        { kind: 'signal', name: 'USR1' },
+        never,
+      )
+      assert.equal(signaled.ok ? '' : signaled.refusal.reason, 'state')
+      await driver.cancel(rental.tag, 'all', never)
+      const { how, exitCode, startedEpochMs, endedEpochMs } = await ended(driver, rental)
+      assert.equal([how, exitCode, startedEpochMs], ['cancelled', -1, endedEpochMs])
+      assert.ok(!existsSync(recordPath(rental, `${rental.tag}.start`)))
+      await noneLeft()
+    },
+  )
 
   t(
     'RENT-7: reserves the exact time in the repeated DST hour, and refuses an overlapping rental',

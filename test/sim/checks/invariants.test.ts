@@ -147,7 +147,7 @@ function laterLogs(wanted: 'grantEveryMs' | 'snapshotEveryMs', kind: string): re
   throw new Error(`no run with a ${kind}`)
 }
 
-t('detect an allocation that is overspent or over-requested', () => {
+t('detect credit holds or spending above the amount of an allocation', () => {
   const machines = laterLogs('grantEveryMs', 'hold')
   checkGrants(machines.map(logOf))
   for (const machine of machines) {

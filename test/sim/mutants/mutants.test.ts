@@ -21,7 +21,7 @@ t.before(async ({ after, tmp }) => {
   after(() => bundler.close())
 })
 
-t('each bug has a unique name and a run that detects it', () => {
+t('each bug has a unique name and a recorded simulator run that detects it', () => {
   const names = mutants.map(({ name }) => name)
   assert.equal(new Set(names).size, names.length)
   assert.equal(

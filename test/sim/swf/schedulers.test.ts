@@ -206,26 +206,23 @@ t(
   },
 )
 
-t(
-  'a filler task delays a local job until it ends or is preempted, and lost work is counted',
-  () => {
-    // The sweep takes the core that the first job leaves idle.
-    const jobs = [job([0, 1, 1_000, 1_000]), job([1_000, 2, 1_000, 1_000])]
-    const run = (kind: Sweep['kind']) => {
-      const sweep = { kind, taskMs: 3_000_000, windowMs: 2_000_000, queueAheadPermille: 1_000 }
-      const { ran, shares, preemptions } = runSweep(
-        [{ name: 'a', processors: 2, fromSeconds: 0, jobs }],
-        sweep,
-      )
-      const coreSeconds = [shares.useful, shares.lost].map((share) => Math.round(share * 4_000))
-      return [waitSeconds(ran[1]!), ...coreSeconds, preemptions]
-    }
-    assert.equal(run('none'), [0, 0, 0, 0])
-    assert.equal(run('ordinary'), [2_000, 2_000, 0, 0])
-    assert.equal(run('interruptible'), [120, 0, 1_120, 1])
-    assert.equal(run('checkpoints'), [120, 1_000, 120, 1])
-  },
-)
+t('a task that fills an idle core delays a local job until the task ends or is preempted', () => {
+  // The sweep takes the core that the first job leaves idle.
+  const jobs = [job([0, 1, 1_000, 1_000]), job([1_000, 2, 1_000, 1_000])]
+  const run = (kind: Sweep['kind']) => {
+    const sweep = { kind, taskMs: 3_000_000, windowMs: 2_000_000, queueAheadPermille: 1_000 }
+    const { ran, shares, preemptions } = runSweep(
+      [{ name: 'a', processors: 2, fromSeconds: 0, jobs }],
+      sweep,
+    )
+    const coreSeconds = [shares.useful, shares.lost].map((share) => Math.round(share * 4_000))
+    return [waitSeconds(ran[1]!), ...coreSeconds, preemptions]
+  }
+  assert.equal(run('none'), [0, 0, 0, 0])
+  assert.equal(run('ordinary'), [2_000, 2_000, 0, 0])
+  assert.equal(run('interruptible'), [120, 0, 1_120, 1])
+  assert.equal(run('checkpoints'), [120, 1_000, 120, 1])
+})
 
 t('the plot has one panel per site and one curve per scheduling method', () => {
   const curves = ['a', 'b', 'c'].map((label) => ({ label, waitSeconds: [0, 5, 4_000] }))

@@ -5,7 +5,7 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('deliberately failing soak property')
 
-t('no number is above 980', () => {
+t('fails for seeds that generate a number above 980', () => {
   always(
     fc.property(fc.nat(1_000), (number) => number <= 980),
     { numRuns: 2 },

@@ -91,7 +91,7 @@ t('passes for two honest sites', async (ctx) => {
 })
 
 t(
-  "accepts a peer's log read later than the local one, but fails if the peer hides statements",
+  "passes if the peer's log is newer than the local log, but fails if the peer omits statements",
   async (ctx) => {
     const both = world()
     const { home, host } = both

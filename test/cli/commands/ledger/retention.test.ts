@@ -116,7 +116,7 @@ t(
 )
 
 t(
-  'ledger documents --out writes only to a new file; missing documents are reported on stderr',
+  'ledger documents --out refuses to overwrite a file, and unavailable documents are listed on stderr',
   async (ctx) => {
     const { directory } = await fixtureNode(ctx, {
       'GET /v1/ledger/documents': {

@@ -28,7 +28,7 @@ async function asks(ctx: Context, ...words: readonly string[]): Promise<unknown>
 }
 
 t(
-  'accept, dispute, resolve and the others send the corresponding request to the daemon',
+  'ledger accept, dispute, resolve and related subcommands send the matching request to the daemon',
   async (ctx) => {
     const file = join(ctx.tmp(), 'file')
     writeFileSync(file, 'bytes\n')

@@ -236,23 +236,26 @@ t('reports a path that is not a ledger as unusable, not as broken', async (ctx) 
   assert.equal(verifyExitCode(await verifyLogs([])), 2)
 })
 
-t('notes statements in transit, and detects statements that their issuer hides', async (ctx) => {
-  const { home, host } = world()
-  const older = await exportOf(home, ctx.tmp())
-  const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
-  const newer = await exportOf(home, ctx.tmp())
-  const hostBefore = await exportOf(host, ctx.tmp())
-  const underWay = await verifyFiles(newer, hostBefore)
-  assert.equal(underWay.verdict, 'holds')
-  assert.match(underWay.notes.join(), /^1 statement between home\.example and host\.example/)
-  must(hear(host, home, said.note))
-  const hidden = await verifyFiles(older, await exportOf(host, ctx.tmp()))
-  assert.equal(
-    hidden.findings.map(({ site, rule }) => [site, rule]),
-    [['home.example', 'I3']],
-  )
-  assert.match(text(hidden), /host\.example has 5 of its statements, but its own log has only 4/)
-})
+t(
+  "statements in transit cause only a note, but one missing from its issuer's log is a violation",
+  async (ctx) => {
+    const { home, host } = world()
+    const older = await exportOf(home, ctx.tmp())
+    const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
+    const newer = await exportOf(home, ctx.tmp())
+    const hostBefore = await exportOf(host, ctx.tmp())
+    const underWay = await verifyFiles(newer, hostBefore)
+    assert.equal(underWay.verdict, 'holds')
+    assert.match(underWay.notes.join(), /^1 statement between home\.example and host\.example/)
+    must(hear(host, home, said.note))
+    const hidden = await verifyFiles(older, await exportOf(host, ctx.tmp()))
+    assert.equal(
+      hidden.findings.map(({ site, rule }) => [site, rule]),
+      [['home.example', 'I3']],
+    )
+    assert.match(text(hidden), /host\.example has 5 of its statements, but its own log has only 4/)
+  },
+)
 
 t(
   'two exports of one ledger pass if one extends the other, and otherwise prove a fork',
@@ -303,7 +306,7 @@ t("detects a log head, recorded by another site, that is not in the log's histor
 })
 
 t(
-  'checks disclosed documents against their hashes in the ledger, and reports invalid lines',
+  'checks disclosed tranche details against their hashes in the ledger, and reports invalid lines',
   async (ctx) => {
     const { home, host, deal } = world()
     const document = { salt: '11'.repeat(16), tasks: '1-10' }

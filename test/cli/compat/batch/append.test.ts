@@ -99,25 +99,28 @@ t('explain shows which output streams are appended, and the directive that cause
   )
 })
 
-t('each task appends once and in place, also when its copy-back is repeated', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, { o: 'earlier\n' })
-  const { ino } = statSync(join(rig.cwd, 'o'))
-  await rig.call('lsf/bsub', '-o', 'o', 'true')
-  const left = { o: 'earlier\n', stdout: 'same\n', result: '1' }
-  rig.left = [left, left]
-  // The refused file ends the copy-back after the streams.
-  put(rig, { '.gridnodeignore': './x\n' })
-  for (let round = 0; round < 2; round++) {
-    assert.match((await rig.call('slurm/squeue')).err, 'cannot copy results back yet')
-    assert.equal(read(rig, 'o'), 'earlier\nsame\n')
-  }
-  put(rig, { '.gridnodeignore': '' })
-  assert.equal((await rig.call('slurm/squeue')).err, '')
-  assert.equal([read(rig, 'o'), statSync(join(rig.cwd, 'o')).ino], ['earlier\nsame\nsame\n', ino])
-  assert.equal(readdirSync(rig.cwd).toSorted(), ['.gridnodeignore', 'o', 'result'])
-  assert.equal(readdirSync(join(rig.env['HOME']!, '.local/state/gridnode/batch/append')), [])
-})
+t(
+  "each task's output is appended to the existing file once, even if the copy-back is retried",
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { o: 'earlier\n' })
+    const { ino } = statSync(join(rig.cwd, 'o'))
+    await rig.call('lsf/bsub', '-o', 'o', 'true')
+    const left = { o: 'earlier\n', stdout: 'same\n', result: '1' }
+    rig.left = [left, left]
+    // The refused file ends the copy-back after the streams.
+    put(rig, { '.gridnodeignore': './x\n' })
+    for (let round = 0; round < 2; round++) {
+      assert.match((await rig.call('slurm/squeue')).err, 'cannot copy results back yet')
+      assert.equal(read(rig, 'o'), 'earlier\nsame\n')
+    }
+    put(rig, { '.gridnodeignore': '' })
+    assert.equal((await rig.call('slurm/squeue')).err, '')
+    assert.equal([read(rig, 'o'), statSync(join(rig.cwd, 'o')).ino], ['earlier\nsame\nsame\n', ino])
+    assert.equal(readdirSync(rig.cwd).toSorted(), ['.gridnodeignore', 'o', 'result'])
+    assert.equal(readdirSync(join(rig.env['HOME']!, '.local/state/gridnode/batch/append')), [])
+  },
+)
 
 function appender(home: string) {
   const terminal = { env: { HOME: home }, nowEpochMs: () => 0 } as unknown as Terminal
@@ -148,33 +151,40 @@ t('a failed download leaves the file unchanged', async (ctx) => {
   assert.equal(readFileSync(join(home, 'log'), 'utf8'), 'earlier\na\n')
 })
 
-t('an interrupted append is completed by the next append of any job', async (ctx) => {
-  const source = join(import.meta.dirname, '../../../../cli/compat/batch')
-  const before = '-'.repeat(1_500)
-  const text = 'a'.repeat(1_000)
-  for (const foreign of ['', 'from the user\n']) {
-    const home = ctx.tmp()
-    const log = join(home, 'log')
-    writeFileSync(log, before)
-    const program = `
+t(
+  "an append interrupted by a full disk is completed before the next job's output is appended",
+  async (ctx) => {
+    const source = join(import.meta.dirname, '../../../../cli/compat/batch')
+    const before = '-'.repeat(1_500)
+    const text = 'a'.repeat(1_000)
+    for (const foreign of ['', 'from the user\n']) {
+      const home = ctx.tmp()
+      const log = join(home, 'log')
+      writeFileSync(log, before)
+      const program = `
       import { appendOutput } from ${JSON.stringify(`${source}/append-output.ts`)}
       import { openRecords } from ${JSON.stringify(`${source}/records.ts`)}
       const records = openRecords({ env: process.env, nowEpochMs: Date.now })
       const append = { record: { job: 'a', brought: [] }, task: 0, key: '', target: 'log' }
       await appendOutput(records, append, (handle) => handle.writeFile('${text}'))`
-    // The file size limit simulates a full disk.
-    spawnSync('prlimit', ['--fsize=2000', process.execPath, '--input-type=module', '-e', program], {
-      cwd: home,
-      env: { HOME: home, PATH: '/usr/bin:/bin' },
-    })
-    assert.equal(statSync(log).size, 2_000)
-    appendFileSync(log, foreign)
-    await appender(home)('b', () => 'b\n')
-    await appender(home)('a', () => text)
-    assert.equal(
-      readFileSync(log, 'utf8'),
-      `${before}${text.slice(0, 500)}${foreign}${text.slice(500)}b\n`,
-    )
-    assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
-  }
-})
+      // The file size limit simulates a full disk.
+      spawnSync(
+        'prlimit',
+        ['--fsize=2000', process.execPath, '--input-type=module', '-e', program],
+        {
+          cwd: home,
+          env: { HOME: home, PATH: '/usr/bin:/bin' },
+        },
+      )
+      assert.equal(statSync(log).size, 2_000)
+      appendFileSync(log, foreign)
+      await appender(home)('b', () => 'b\n')
+      await appender(home)('a', () => text)
+      assert.equal(
+        readFileSync(log, 'utf8'),
+        `${before}${text.slice(0, 500)}${foreign}${text.slice(500)}b\n`,
+      )
+      assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
+    }
+  },
+)

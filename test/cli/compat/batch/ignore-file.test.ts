@@ -230,7 +230,7 @@ t('selects the files that sbatch sends, and an invalid line prevents submission'
 })
 
 t(
-  'a line that becomes invalid after submission blocks copy-back until fixed, with a message',
+  'an invalid line added after submission blocks the copy-back of results, with a message, until fixed',
   async (ctx) => {
     const rig = await openRig(ctx)
     await rig.call('slurm/sbatch', '--wrap', 'true')

@@ -132,19 +132,25 @@ t('a Grid Engine dependency by name waits for all unfinished jobs of that name',
   )
 })
 
-t('an LSF dependency by name refers to the last such job, even if it has finished', async (ctx) => {
-  const rig = await openRig(ctx)
-  rig.jobs.push(named('00000000000a', 'align', { endedEpochMs: 1 }), named('00000000000b', 'align'))
-  const after = async (condition: string): Promise<unknown> => {
-    const ran = await rig.call('lsf/bsub', '-w', condition, 'true')
-    assert.equal([ran.code, ran.err], [0, ''])
-    return (rig.job().body['after'] as { job: string }[]).map(({ job }) => job)
-  }
-  assert.equal(await after('done(align)'), ['00000000000a'])
-  assert.equal(await after('done("al*")'), ['00000000000a', '00000000000b'])
-  const none = await rig.call('lsf/bsub', '-w', 'done(nobody)', 'true')
-  assert.match(none.err, 'dependency nobody not found among your jobs at this site')
-})
+t(
+  'an LSF dependency by name selects the newest job with that name, even if it has finished',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    rig.jobs.push(
+      named('00000000000a', 'align', { endedEpochMs: 1 }),
+      named('00000000000b', 'align'),
+    )
+    const after = async (condition: string): Promise<unknown> => {
+      const ran = await rig.call('lsf/bsub', '-w', condition, 'true')
+      assert.equal([ran.code, ran.err], [0, ''])
+      return (rig.job().body['after'] as { job: string }[]).map(({ job }) => job)
+    }
+    assert.equal(await after('done(align)'), ['00000000000a'])
+    assert.equal(await after('done("al*")'), ['00000000000a', '00000000000b'])
+    const none = await rig.call('lsf/bsub', '-w', 'done(nobody)', 'true')
+    assert.match(none.err, 'dependency nobody not found among your jobs at this site')
+  },
+)
 
 t('bjobs and bkill accept * in a job name', async (ctx) => {
   const { out } = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', 'jobid', '-J', 'w*s'])

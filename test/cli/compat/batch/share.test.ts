@@ -28,29 +28,34 @@ const t = suite('directory transfer for batch jobs')
 
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 
-t('is sent without ignored files and links that point outside it', async (ctx) => {
-  const rig = await openRig(ctx)
-  const ignore = { '.gridnodeignore': '*.tmp\n/big\n' }
-  put(rig, { ...script, ...ignore, 'a/b': '1', 'a/c.tmp': '2', 'big/x': '3' })
-  symlinkSync('/etc/passwd', join(rig.cwd, 'out'))
-  symlinkSync('a/b', join(rig.cwd, 'in'))
-  rig.env['SECRET_TOKEN'] = 'x'
-  const ran = await rig.call('slurm/sbatch', 'job.sh')
-  const { id, body } = rig.job()
-  assert.equal(ran, {
-    code: 0,
-    out: `Submitted batch job ${decimalOf(id)}\n`,
-    err:
-      'gridnode: /etc/passwd is not sent: a link leads to it, but each node has its own\n' +
-      'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
-      '-v or --env\n',
-  })
-  const { '.gridnodeignore': _, ...files } = sent(rig)
-  assert.equal(files, { ...script, 'a/b': '1', in: '1' })
-  assert.equal([body['seen_at'], body['dialect'], body['outputs']], [rig.cwd, 'slurm', ['**']])
-  const names = (body['environment'] as { name: string }[]).map(({ name }) => name)
-  assert.ok(names.includes('COLOUR') && !names.includes('SECRET_TOKEN') && !names.includes('HOME'))
-})
+t(
+  'the job directory is sent without ignored files or the targets of symlinks that point outside it',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    const ignore = { '.gridnodeignore': '*.tmp\n/big\n' }
+    put(rig, { ...script, ...ignore, 'a/b': '1', 'a/c.tmp': '2', 'big/x': '3' })
+    symlinkSync('/etc/passwd', join(rig.cwd, 'out'))
+    symlinkSync('a/b', join(rig.cwd, 'in'))
+    rig.env['SECRET_TOKEN'] = 'x'
+    const ran = await rig.call('slurm/sbatch', 'job.sh')
+    const { id, body } = rig.job()
+    assert.equal(ran, {
+      code: 0,
+      out: `Submitted batch job ${decimalOf(id)}\n`,
+      err:
+        'gridnode: /etc/passwd is not sent: a link leads to it, but each node has its own\n' +
+        'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
+        '-v or --env\n',
+    })
+    const { '.gridnodeignore': _, ...files } = sent(rig)
+    assert.equal(files, { ...script, 'a/b': '1', in: '1' })
+    assert.equal([body['seen_at'], body['dialect'], body['outputs']], [rig.cwd, 'slurm', ['**']])
+    const names = (body['environment'] as { name: string }[]).map(({ name }) => name)
+    assert.ok(
+      names.includes('COLOUR') && !names.includes('SECRET_TOKEN') && !names.includes('HOME'),
+    )
+  },
+)
 
 t('a Latin-1 script is accepted, and the job preserves its bytes', async (ctx) => {
   const rig = await openRig(ctx)
@@ -87,7 +92,7 @@ t('new, changed and deleted files are copied back, and others are left untouched
 })
 
 t(
-  'a new output file appears when it is complete, and an existing one keeps its inode',
+  'a new output file appears only when complete, and an existing one is overwritten in place',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, { ...script, old: 'of an earlier run' })
@@ -175,7 +180,7 @@ t("a file changed locally is kept, and the task's version is saved next to it", 
 })
 
 t(
-  'saves only the first few of many conflicting versions of a file, and reports the limit',
+  'if many tasks write one file differently, only the first 17 versions are saved, with a warning',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, script)
@@ -214,7 +219,7 @@ t('no result is written outside the directory, by its path or through a link', a
 })
 
 t(
-  'a job with --chdir to a subdirectory starts there, and also gets the files above it',
+  'a job with --chdir to a subdirectory starts there, and the whole submit directory is sent',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
@@ -225,7 +230,7 @@ t(
   },
 )
 
-t('rejects a system directory such as /etc', async (ctx) => {
+t('refuses to send a system directory such as /etc as the job directory', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)
   const system = await rig.call('slurm/sbatch', '--chdir', '/etc', 'job.sh')
@@ -270,19 +275,22 @@ t('sbatch, qsub and bsub submit both commands and scripts', async (ctx) => {
   assert.equal(own[2], ['a b', 'c#1'])
 })
 
-t('bsub notes that it runs a job script as a command', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, { 'job.sh': '#!/bin/sh\n#BSUB -J a\ntrue\n' })
-  const ran = await rig.call('lsf/bsub', './job.sh')
-  assert.equal(
-    [ran.code, ran.err],
-    [
-      0,
-      'bsub: ./job.sh is run as a command, and its #BSUB lines ' +
-        "are ignored; use 'bsub < ./job.sh' to submit a job script\n",
-    ],
-  )
-})
+t(
+  'bsub ./job.sh warns that the script runs as a command and its #BSUB lines are ignored',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { 'job.sh': '#!/bin/sh\n#BSUB -J a\ntrue\n' })
+    const ran = await rig.call('lsf/bsub', './job.sh')
+    assert.equal(
+      [ran.code, ran.err],
+      [
+        0,
+        'bsub: ./job.sh is run as a command, and its #BSUB lines ' +
+          "are ignored; use 'bsub < ./job.sh' to submit a job script\n",
+      ],
+    )
+  },
+)
 
 t(
   'SBATCH_* variables override directives, and directives override qsub and bsub defaults',

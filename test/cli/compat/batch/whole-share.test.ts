@@ -15,7 +15,7 @@ import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
 import { listDirectory, openRig, put, sent, type Rig } from './submit-rig.ts'
 
-const t = suite('the shared directory of a batch job')
+const t = suite('emulation of a shared directory for batch jobs')
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 
 /** Emulates the background helper's rescan of the directory. */
@@ -87,7 +87,7 @@ t(
 )
 
 t(
-  "a job's start is not delayed for a rescan with sbatch -W or without the background helper",
+  'with sbatch -W, or with the background helper off, a job does not wait for a directory rescan',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, script)
@@ -100,29 +100,32 @@ t(
   },
 )
 
-t('reports each kind of file that is not sent, and preserves internal links', async (ctx) => {
-  const rig = await openRig(ctx)
-  put(rig, { ...script, 'data/a': '1' })
-  const here = rig.cwd
-  writeFileSync(Buffer.concat([Buffer.from(`${here}/caf`), Buffer.from([0xe9])]), 'x')
-  writeFileSync(join(here, 'a\\b'), 'x')
-  symlinkSync('data', join(here, 'linked'))
-  symlinkSync('.', join(here, 'data/up'))
-  symlinkSync('gone', join(here, 'dangling'))
-  const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
-  assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
-  const terminal = { env: rig.env, cwd: here, nowEpochMs: Date.now } as unknown as Terminal
-  const manifest = await listDirectory(here, terminal)
-  assert.equal(assert.accepted(manifestOf(manifest)).links, [
-    { path: 'dangling', target: 'gone' },
-    { path: 'data/up', target: '.' },
-    { path: 'linked', target: 'data' },
-  ])
-  assert.equal(err.split('\n').toSorted().slice(1), [
-    `gridnode: ${here}/a\\b is not sent: the path contains a backslash`,
-    `gridnode: ${here}/caf\ufffd is not sent: its name is not valid UTF-8`,
-  ])
-})
+t(
+  'warns of files that cannot be sent because of their names, and preserves internal symlinks',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { ...script, 'data/a': '1' })
+    const here = rig.cwd
+    writeFileSync(Buffer.concat([Buffer.from(`${here}/caf`), Buffer.from([0xe9])]), 'x')
+    writeFileSync(join(here, 'a\\b'), 'x')
+    symlinkSync('data', join(here, 'linked'))
+    symlinkSync('.', join(here, 'data/up'))
+    symlinkSync('gone', join(here, 'dangling'))
+    const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
+    assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
+    const terminal = { env: rig.env, cwd: here, nowEpochMs: Date.now } as unknown as Terminal
+    const manifest = await listDirectory(here, terminal)
+    assert.equal(assert.accepted(manifestOf(manifest)).links, [
+      { path: 'dangling', target: 'gone' },
+      { path: 'data/up', target: '.' },
+      { path: 'linked', target: 'data' },
+    ])
+    assert.equal(err.split('\n').toSorted().slice(1), [
+      `gridnode: ${here}/a\\b is not sent: the path contains a backslash`,
+      `gridnode: ${here}/caf\ufffd is not sent: its name is not valid UTF-8`,
+    ])
+  },
+)
 
 t("the user's keys and token are never sent with the directory", async (ctx) => {
   const rig = await openRig(ctx)

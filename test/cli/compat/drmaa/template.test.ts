@@ -11,20 +11,23 @@ const from = (
   more: { tasks?: string; dialect?: 'slurm' | 'grid_engine' } = {},
 ) => readTemplate({ dialect: 'slurm', tasks: '', cwd: '/data', ...more, pairs })
 
-t('the native specification and the variables of the client are read', () => {
-  const { native, generated, env } = from([
-    'drmaa_remote_command',
-    '/opt/fit',
-    'drmaa_native_specification',
-    '-t 5 --comment "a b"',
-    'env',
-    'HOME=/home/ada',
-    'env',
-    'X=a=b',
-  ])
-  assert.equal([native, env], [['-t', '5', '--comment', 'a b'], { HOME: '/home/ada', X: 'a=b' }])
-  assert.equal(generated.options, { workDirectory: '/data' })
-})
+t(
+  "parses drmaa_native_specification into arguments, and reads the client's environment variables",
+  () => {
+    const { native, generated, env } = from([
+      'drmaa_remote_command',
+      '/opt/fit',
+      'drmaa_native_specification',
+      '-t 5 --comment "a b"',
+      'env',
+      'HOME=/home/ada',
+      'env',
+      'X=a=b',
+    ])
+    assert.equal([native, env], [['-t', '5', '--comment', 'a b'], { HOME: '/home/ada', X: 'a=b' }])
+    assert.equal(generated.options, { workDirectory: '/data' })
+  },
+)
 
 t("attributes map to options, and placeholders to the scheduler's patterns", () => {
   const pairs = [
@@ -96,7 +99,7 @@ t(
   },
 )
 
-t('if each task has its own working directory, the job runs from their common parent', () => {
+t('if each task has its own working directory, the job directory is their common parent', () => {
   const { generated, inTaskDirectory } = from(
     [
       'drmaa_remote_command',
@@ -155,29 +158,32 @@ t('mail is requested for all drmaa_v_email addresses, unless drmaa_block_email i
   })
 })
 
-t("the client's environment is handled as sbatch handles a login environment", () => {
-  const own = ['HOME=/home/ada', 'PATH=/bin', 'BASH_FUNC_ml%%=() { :; }', 'A=1', 'B=2']
-  const read = (given: readonly string[]) =>
-    from([
-      'drmaa_remote_command',
-      'fit',
-      ...[...own, 'REMOVED=1'].flatMap((one) => ['env', one]),
-      ...given.flatMap((one) => ['drmaa_v_env', one]),
-    ])
-  const copy = read([...own, 'B=changed'])
-  assert.equal(copy.generated.options, {
-    environment: [{ name: 'B', value: 'changed' }],
-    wholeEnvironment: true,
-    workDirectory: '/data',
-  })
-  assert.equal([copy.env['A'], copy.env['REMOVED'], copy.dropped], ['1', undefined, []])
-  const few = read(['BASH_FUNC_f%%=() { :; }', 'not a name=1'])
-  assert.equal(few.generated.options, {
-    environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }],
-    workDirectory: '/data',
-  })
-  assert.equal(few.dropped, ['not a name'])
-})
+t(
+  "a copy of the client's environment in drmaa_v_env exports the whole environment, as sbatch does",
+  () => {
+    const own = ['HOME=/home/ada', 'PATH=/bin', 'BASH_FUNC_ml%%=() { :; }', 'A=1', 'B=2']
+    const read = (given: readonly string[]) =>
+      from([
+        'drmaa_remote_command',
+        'fit',
+        ...[...own, 'REMOVED=1'].flatMap((one) => ['env', one]),
+        ...given.flatMap((one) => ['drmaa_v_env', one]),
+      ])
+    const copy = read([...own, 'B=changed'])
+    assert.equal(copy.generated.options, {
+      environment: [{ name: 'B', value: 'changed' }],
+      wholeEnvironment: true,
+      workDirectory: '/data',
+    })
+    assert.equal([copy.env['A'], copy.env['REMOVED'], copy.dropped], ['1', undefined, []])
+    const few = read(['BASH_FUNC_f%%=() { :; }', 'not a name=1'])
+    assert.equal(few.generated.options, {
+      environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }],
+      workDirectory: '/data',
+    })
+    assert.equal(few.dropped, ['not a name'])
+  },
+)
 
 t('reports invalid attributes with the expected format', () => {
   const why = (pairs: readonly string[], tasks = ''): string => {

@@ -59,7 +59,7 @@ pbs('qstat exits with 35 for a finished job, and with 0 for a running one', asyn
   assert.equal((await call(ctx, 'posix/qstat', ['1002'])).code, 0)
 })
 
-pbs('qstat shows full server and queue details, and where jobs run', async (ctx) => {
+pbs('qstat shows full server and queue details, and the site at which a job runs', async (ctx) => {
   assert.match((await call(ctx, 'posix/qstat', ['-B', '-f'])).out, /^Server: a\.example\n {4}/)
   assert.match((await call(ctx, 'torque/qstat', ['-Qf'])).out, /^Queue: gridnode\n {4}/)
   const nodes = await call(ctx, 'torque/qstat', ['-n1', '1002'])

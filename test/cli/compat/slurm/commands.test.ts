@@ -95,24 +95,27 @@ t('squeue reports an unknown job, and rejects unknown fields and options', async
   assert.match(unknown.err, "squeue: error: unsupported option '--frobnicate'")
 })
 
-t('batch commands print their version, and refer to gridnode help compat', async (ctx) => {
-  const versions = {
-    'slurm/sbatch --version': /^slurm 22\.05/,
-    'slurm/sinfo -V': /^slurm 22\.05/,
-    'posix/qstat --version': /^pbs_version = \S+$/m,
-    'torque/qstat --version': /^Version: 6/,
-    'grid_engine/qstat -help': /^SGE 8\.1\.9/,
-    'lsf/bsub -V': /LSF.* 10\.1/,
-    'slurm/squeue --help': /gridnode help compat/,
-    'lsf/bjobs -h': /gridnode help compat/,
-  }
-  for (const [words, expected] of Object.entries(versions)) {
-    const [command = '', ...args] = words.split(' ')
-    const ran = await call(ctx, command, args)
-    assert.equal([ran.code, ran.err], [0, ''], words)
-    assert.match(ran.out, expected)
-  }
-})
+t(
+  "batch commands print the emulated scheduler's version, and their help cites gridnode help compat",
+  async (ctx) => {
+    const versions = {
+      'slurm/sbatch --version': /^slurm 22\.05/,
+      'slurm/sinfo -V': /^slurm 22\.05/,
+      'posix/qstat --version': /^pbs_version = \S+$/m,
+      'torque/qstat --version': /^Version: 6/,
+      'grid_engine/qstat -help': /^SGE 8\.1\.9/,
+      'lsf/bsub -V': /LSF.* 10\.1/,
+      'slurm/squeue --help': /gridnode help compat/,
+      'lsf/bjobs -h': /gridnode help compat/,
+    }
+    for (const [words, expected] of Object.entries(versions)) {
+      const [command = '', ...args] = words.split(' ')
+      const ran = await call(ctx, command, args)
+      assert.equal([ran.code, ran.err], [0, ''], words)
+      assert.match(ran.out, expected)
+    }
+  },
+)
 
 t('sacct prints the fields that Toil and Parsl request', async (ctx) => {
   const toil = await call(ctx, 'slurm/sacct', [

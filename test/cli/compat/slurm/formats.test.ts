@@ -37,23 +37,26 @@ t('squeue -O supports every documented field, and field suffixes', async (ctx) =
   assert.equal((await call(ctx, 'slurm/squeue', some)).out, '1002|RUNNING   |  1\n')
 })
 
-t('environment variables apply unless an option overrides them', async (ctx) => {
-  const env = {
-    SQUEUE_FORMAT: '%i',
-    SQUEUE_STATES: 'RUNNING',
-    SACCT_FORMAT: 'jobid,exit',
-    SQUEUE_SORT: '-i',
-  }
-  const squeue = async (...args: readonly string[]): Promise<string> =>
-    (await call(ctx, 'slurm/squeue', args, {}, { env })).out
-  assert.equal(await squeue('-h'), '1007_2\n1002\n')
-  assert.equal(
-    await squeue('-h', '-t', 'PD', '-o', '%i %t', '-S', 'i'),
-    '1001 PD\n1007_[4-9] PD\n1007_[10] PD\n',
-  )
-  const sacct = await call(ctx, 'slurm/sacct', ['-nPj', '1004'], {}, { env })
-  assert.equal(sacct.out, '1004|7:0\n')
-})
+t(
+  'SQUEUE_* and SACCT_* environment variables apply unless an option overrides them',
+  async (ctx) => {
+    const env = {
+      SQUEUE_FORMAT: '%i',
+      SQUEUE_STATES: 'RUNNING',
+      SACCT_FORMAT: 'jobid,exit',
+      SQUEUE_SORT: '-i',
+    }
+    const squeue = async (...args: readonly string[]): Promise<string> =>
+      (await call(ctx, 'slurm/squeue', args, {}, { env })).out
+    assert.equal(await squeue('-h'), '1007_2\n1002\n')
+    assert.equal(
+      await squeue('-h', '-t', 'PD', '-o', '%i %t', '-S', 'i'),
+      '1001 PD\n1007_[4-9] PD\n1007_[10] PD\n',
+    )
+    const sacct = await call(ctx, 'slurm/sacct', ['-nPj', '1004'], {}, { env })
+    assert.equal(sacct.out, '1004|7:0\n')
+  },
+)
 
 t('sacct accepts abbreviated fields, and prints signals and states as Slurm does', async (ctx) => {
   const killed = rows.map((row) =>

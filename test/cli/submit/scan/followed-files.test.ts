@@ -113,7 +113,7 @@ t('finds paths in the string literals and sourced files of an R script', (ctx) =
   )
 })
 
-t('reads no file that the caller excludes', (ctx) => {
+t('does not scan the contents of files that the caller excludes', (ctx) => {
   const home = ctx.tmp()
   const files = { 'a.sh': 'tool /a/b', list: '/c/d' }
   const scan = scanIn(home, files, 'sh a.sh; tool $(cat list)', { mayFollow: () => false })
@@ -133,7 +133,7 @@ t('traces path arguments of a job through getopts and case loops', (ctx) => {
 })
 
 t(
-  'lists commands without launchers such as mpirun and srun, and the variables that are read',
+  'lists the commands that launchers such as mpirun and srun start, and the variables that a script reads',
   (ctx) => {
     const home = ctx.tmp()
     const script = `mpirun -np $N --mca a b env X=1 timeout 5 solver $USER : -n 1 other
@@ -148,7 +148,7 @@ t(
 )
 
 t(
-  'reports why a scan is incomplete: an unknown name, deep nesting or too large an expansion',
+  'reports why a scan is incomplete: an unresolvable path, deep nesting or too large an expansion',
   (ctx) => {
     const home = ctx.tmp()
     const limits = [

@@ -84,7 +84,7 @@ t('a host cannot overwrite programs and start-up files that the job only runs', 
 })
 
 t(
-  'gridnode submit copies back results in outside paths, but leaves the job directory unchanged',
+  'gridnode submit copies back results outside the job directory, but not those inside it',
   async (ctx) => {
     const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
     const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }

@@ -91,7 +91,7 @@ t('does not mistake the operator =~ for the home directory', async (ctx) => {
   assert.equal([err, roots], ['', undefined])
 })
 
-t('follows links to inputs and results in $SCRATCH', async (ctx) => {
+t('sends the $SCRATCH directories that symlinks in the job directory point to', async (ctx) => {
   const bench = await shareBench(ctx, {
     '@/scratch/raw/a': '',
     '@/scratch/res/old': '',
@@ -114,23 +114,26 @@ t('sends a file that a helper script names, with index files such as ref.fa.fai'
   assert.equal((await bench.wrap('sh helper.sh')).files, [...names, '~/job/helper.sh'])
 })
 
-t('recreates the links that lead to the home directory and $SCRATCH', async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '@/nfs/ada/a': '',
-    '@/lustre/d/b': '',
-    '@/home': '-> @/nfs/ada',
-    '@/scratch': '-> @/lustre',
-  })
-  const { files, roots } = await bench.wrap('cat $HOME/a $SCRATCH/d/b')
-  assert.equal(
-    files.filter((path) => !path.includes('/.')),
-    ['@/lustre/d/b', '@/nfs/ada/a'],
-  )
-  assert.equal(roots?.links.map(({ path, target }) => `${path} ${target}`).toSorted(), [
-    '@/scratch/d @/lustre/d',
-    '~ @/nfs/ada',
-  ])
-})
+t(
+  'if the home directory or $SCRATCH is a symlink, the job recreates the symlink at the host',
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '@/nfs/ada/a': '',
+      '@/lustre/d/b': '',
+      '@/home': '-> @/nfs/ada',
+      '@/scratch': '-> @/lustre',
+    })
+    const { files, roots } = await bench.wrap('cat $HOME/a $SCRATCH/d/b')
+    assert.equal(
+      files.filter((path) => !path.includes('/.')),
+      ['@/lustre/d/b', '@/nfs/ada/a'],
+    )
+    assert.equal(roots?.links.map(({ path, target }) => `${path} ${target}`).toSorted(), [
+      '@/scratch/d @/lustre/d',
+      '~ @/nfs/ada',
+    ])
+  },
+)
 
 t('never sends credentials or start-up files', async (ctx) => {
   const secrets = [
@@ -161,35 +164,41 @@ t('a job submitted from the home directory is sent only the files that it names'
   assert.equal((await bench.wrap('cat a')).files, ['~/a'])
 })
 
-t('sends a path of .gridnoderesults only if the job names it', async (ctx) => {
-  const layout = { '~/job/.gridnoderesults': 'out/\n', '~/job/out/a': '', '~/job/out/b': '' }
-  const bench = await shareBench(ctx, layout)
-  assert.equal((await bench.wrap('cat out/a >out/c')).files, [
-    '~/job/.gridnoderesults',
-    '~/job/out/a',
-  ])
-})
+t(
+  'sends a file under a path listed in .gridnoderesults only if the job script names that file',
+  async (ctx) => {
+    const layout = { '~/job/.gridnoderesults': 'out/\n', '~/job/out/a': '', '~/job/out/b': '' }
+    const bench = await shareBench(ctx, layout)
+    assert.equal((await bench.wrap('cat out/a >out/c')).files, [
+      '~/job/.gridnoderesults',
+      '~/job/out/a',
+    ])
+  },
+)
 
-t('Snakemake: sends the inputs of a step, and only the names of other results', async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '~/job/.gridnoderesults': 'out/\n',
-    '~/job/Snakefile': 'configfile: "config.yaml"\n',
-    '~/job/config.yaml': 'samples: "out/{s}.txt"\n',
-    '~/job/out/a.txt': '',
-    '~/job/out/b.txt': '',
-    '~/job/job.sh':
-      '#!/bin/sh\n# properties = {"type": "single", "rule": "r", "input": ["out/a.txt"], "output": ["out/a.n"]}\n' +
-      'cd ~/job && python3 -m snakemake --snakefile ~/job/Snakefile out/a.n\n',
-  })
-  const { files } = await bench.submit('sbatch', 'job.sh')
-  assert.equal(
-    files.filter((path) => path.includes('/out/')),
-    ['~/job/out/a.txt'],
-  )
-  assert.equal(linksSent(bench.rig), [
-    { path: 'out/b.txt', target: '/dev/null/not-sent-with-the-job' },
-  ])
-})
+t(
+  "Snakemake: sends a step's inputs, and only placeholders for the results of other steps",
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '~/job/.gridnoderesults': 'out/\n',
+      '~/job/Snakefile': 'configfile: "config.yaml"\n',
+      '~/job/config.yaml': 'samples: "out/{s}.txt"\n',
+      '~/job/out/a.txt': '',
+      '~/job/out/b.txt': '',
+      '~/job/job.sh':
+        '#!/bin/sh\n# properties = {"type": "single", "rule": "r", "input": ["out/a.txt"], "output": ["out/a.n"]}\n' +
+        'cd ~/job && python3 -m snakemake --snakefile ~/job/Snakefile out/a.n\n',
+    })
+    const { files } = await bench.submit('sbatch', 'job.sh')
+    assert.equal(
+      files.filter((path) => path.includes('/out/')),
+      ['~/job/out/a.txt'],
+    )
+    assert.equal(linksSent(bench.rig), [
+      { path: 'out/b.txt', target: '/dev/null/not-sent-with-the-job' },
+    ])
+  },
+)
 
 const shared = { '@/scratch/db/a': '', '@/scratch/db/b': '', '@/scratch/c/c': '' }
 
@@ -207,7 +216,7 @@ t(
 )
 
 t(
-  '--share PATH makes a path writable, and sends all of a parent directory of the job',
+  '--share PATH sends PATH as writable, and in full even if it is a parent of the job directory',
   async (ctx) => {
     const bench = await shareBench(ctx, { ...shared, '~/project/x': '' }, { cwd: task })
     bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/c:~/project')
@@ -269,7 +278,7 @@ t(
 )
 
 t(
-  'rejects a named file over the size limit if the home site cannot read it in place',
+  'rejects a job that names an oversized file if tasks at the home site cannot read that file in place',
   async (ctx) => {
     const bench = await shareBench(
       ctx,
@@ -326,57 +335,66 @@ t('a job that refers to ~USER runs at its home site', async (ctx) => {
   assert.match(err, 'only this site knows ~daemon')
 })
 
-t('exports the variables of a start-up file that the script names', async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '~/.bashrc': 'export DATA=$HOME/data\nOTHER=1\nexport API_TOKEN=x\nalign() { :; }\n',
-    '~/data/a': '',
-  })
-  const { files, place } = await bench.wrap('. $HOME/.bashrc; cat $DATA/a')
-  assert.equal([files, place], [['~/data/a'], 'anywhere'])
-  const document = JSON.stringify(bench.rig.job().body)
-  assert.equal(
-    ['DATA=', '"DATA"'].some((one) => document.includes(one)) && !document.includes('OTHER'),
-    true,
-  )
-  for (const [line, noun] of [
-    ['align', 'the function align'],
-    ['curl -u $API_TOKEN', 'the variable API_TOKEN'],
-  ]) {
-    const kept = await bench.wrap(`. $HOME/.bashrc; ${line}`)
-    assert.equal([kept.place, kept.roots], ['home', undefined])
-    assert.match(kept.err, `${noun} comes from a shell start-up file`)
-  }
-})
+t(
+  'a script that sources .bashrc gets the variables that it exports, but runs at home if it uses a secret one',
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '~/.bashrc': 'export DATA=$HOME/data\nOTHER=1\nexport API_TOKEN=x\nalign() { :; }\n',
+      '~/data/a': '',
+    })
+    const { files, place } = await bench.wrap('. $HOME/.bashrc; cat $DATA/a')
+    assert.equal([files, place], [['~/data/a'], 'anywhere'])
+    const document = JSON.stringify(bench.rig.job().body)
+    assert.equal(
+      ['DATA=', '"DATA"'].some((one) => document.includes(one)) && !document.includes('OTHER'),
+      true,
+    )
+    for (const [line, noun] of [
+      ['align', 'the function align'],
+      ['curl -u $API_TOKEN', 'the variable API_TOKEN'],
+    ]) {
+      const kept = await bench.wrap(`. $HOME/.bashrc; ${line}`)
+      assert.equal([kept.place, kept.roots], ['home', undefined])
+      assert.match(kept.err, `${noun} comes from a shell start-up file`)
+    }
+  },
+)
 
 const privateKey = `-----BEGIN OPENSSH PRIVATE KEY-----\n${'A'.repeat(70)}\n`
 
-t('recognizes credentials behind links of the home directory, and by content', async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '@/scratch/aws/credentials': '',
-    '@/scratch/cache/huggingface/token': '',
-    '@/scratch/cache/huggingface/model': '',
-    '~/dotfiles/bashrc': '',
-    '~/dotfiles/notes': '',
-    '~/.aws': '-> @/scratch/aws',
-    '~/.cache': '-> @/scratch/cache',
-    '~/.bashrc': '-> dotfiles/bashrc',
-    '~/job/deploy': privateKey,
-  })
-  const { files } = await bench.wrap('. ~/.bashrc; cat ~/.aws/* ~/.cache/huggingface ~/dotfiles')
-  assert.equal(files, ['@/scratch/cache/huggingface/model', '~/dotfiles/notes'])
-})
+t(
+  'omits credentials even if ~/.aws or ~/.cache is a symlink, and omits private keys under any name',
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '@/scratch/aws/credentials': '',
+      '@/scratch/cache/huggingface/token': '',
+      '@/scratch/cache/huggingface/model': '',
+      '~/dotfiles/bashrc': '',
+      '~/dotfiles/notes': '',
+      '~/.aws': '-> @/scratch/aws',
+      '~/.cache': '-> @/scratch/cache',
+      '~/.bashrc': '-> dotfiles/bashrc',
+      '~/job/deploy': privateKey,
+    })
+    const { files } = await bench.wrap('. ~/.bashrc; cat ~/.aws/* ~/.cache/huggingface ~/dotfiles')
+    assert.equal(files, ['@/scratch/cache/huggingface/model', '~/dotfiles/notes'])
+  },
+)
 
-t('--in DIR omits credentials with a warning, but --in FILE sends one', async (ctx) => {
-  const bench = await shareBench(ctx, {
-    '~/job/d/a': '',
-    '~/job/d/.netrc': '',
-    '~/job/d/k': privateKey,
-  })
-  const { files, err } = await bench.submit('submit', '--in', 'd', '--', 'true')
-  assert.equal(files, ['~/job/d/a'])
-  assert.match(err, 'may contain credentials: ~/job/d/.netrc, ~/job/d/k;')
-  assert.equal((await bench.submit('submit', '--in', 'd/k', '--', 'true')).files, ['~/job/d/k'])
-})
+t(
+  '--in DIR omits credential files with a warning, but --in FILE sends a credential file',
+  async (ctx) => {
+    const bench = await shareBench(ctx, {
+      '~/job/d/a': '',
+      '~/job/d/.netrc': '',
+      '~/job/d/k': privateKey,
+    })
+    const { files, err } = await bench.submit('submit', '--in', 'd', '--', 'true')
+    assert.equal(files, ['~/job/d/a'])
+    assert.match(err, 'may contain credentials: ~/job/d/.netrc, ~/job/d/k;')
+    assert.equal((await bench.submit('submit', '--in', 'd/k', '--', 'true')).files, ['~/job/d/k'])
+  },
+)
 
 t('sbatch rejects an --in file outside the job directory', async (ctx) => {
   const script = '#!/bin/sh\n#GRID --in @/scratch/c/c\ncat c\n'
@@ -406,11 +424,18 @@ t('submit --no-share sends only --in, and warns', async (ctx) => {
   assert.match(err, '~/job/b is not sent, because of --no-share')
 })
 
-t('data.no_export applies below a link into an ignored directory', async (ctx) => {
-  const layout = { '~/job/.gridnodeignore': 'raw/\n', '~/job/raw/p/a': '', '~/job/data': '-> raw' }
-  const bench = await shareBench(ctx, layout, { noExport: ['~/job/raw/p'] })
-  assert.equal((await bench.wrap('true')).place, 'home')
-})
+t(
+  'a job runs at its home site if a symlink exposes a data.no_export path in an ignored directory',
+  async (ctx) => {
+    const layout = {
+      '~/job/.gridnodeignore': 'raw/\n',
+      '~/job/raw/p/a': '',
+      '~/job/data': '-> raw',
+    }
+    const bench = await shareBench(ctx, layout, { noExport: ['~/job/raw/p'] })
+    assert.equal((await bench.wrap('true')).place, 'home')
+  },
+)
 
 t(
   'a read-only shared directory honors .gridnodeignore, and omitted credentials are reported',
@@ -427,7 +452,7 @@ t(
 )
 
 t(
-  'warns that all of $SCRATCH or the home directory is not sent, only the named files',
+  'warns that $SCRATCH or the home directory is not sent in full, only the files that the job names',
   async (ctx) => {
     const bench = await shareBench(ctx, shared)
     assert.match(
@@ -449,14 +474,17 @@ t('a job that installs packages into an existing venv runs at its home site', as
   }
 })
 
-t('recreates the link through which a script sources its .bashrc', async (ctx) => {
-  const bench = await shareBench(ctx, { '~/.bashrc': '', '@/users/ada': '-> @/home' })
-  const { roots, place } = await bench.wrap('. @/users/ada/.bashrc')
-  assert.equal([place, roots?.links], ['anywhere', [{ path: '@/users/ada', target: '~' }]])
-})
+t(
+  'a symlink in the path by which a script sources .bashrc is recreated at the host',
+  async (ctx) => {
+    const bench = await shareBench(ctx, { '~/.bashrc': '', '@/users/ada': '-> @/home' })
+    const { roots, place } = await bench.wrap('. @/users/ada/.bashrc')
+    assert.equal([place, roots?.links], ['anywhere', [{ path: '@/users/ada', target: '~' }]])
+  },
+)
 
 t(
-  "sends the software of the user's own modules, and requires other modules of the host",
+  "sends the software of the user's own modulefiles, and requires the host to provide other modules",
   async (ctx) => {
     const bench = await shareBench(ctx, {
       '~/modules/a/1': '#%Module\nset root $env(HOME)/sw/a\nprepend-path PATH $root/bin\n',

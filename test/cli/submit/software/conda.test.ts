@@ -29,7 +29,7 @@ TOOLS=$HOME/tools
 export PATH=$TOOLS/bin:$HOME/unused/bin:/site/bin:$PATH
 `
 
-test('each form of activation finds the environment and the base', (ctx) => {
+test('finds the environment and the base installation for each way of activating an environment', (ctx) => {
   const bench = softwareBench(ctx, { ...layout, '~/.bashrc': bashrc })
   const needsSetup = {
     'conda activate a': true,
@@ -61,7 +61,7 @@ test('each form of activation finds the environment and the base', (ctx) => {
   })
 })
 
-test('an active environment is sent, but an active base only if the job uses it', (ctx) => {
+test('an active environment is always sent, but an active base environment only if the job uses it', (ctx) => {
   const bench = softwareBench(ctx, layout)
   assert.equal(bench.find('date', inA).roots, ['~/conda/envs/a'])
   assert.equal(bench.find('date', inBase).roots, [])
@@ -71,7 +71,7 @@ test('an active environment is sent, but an active base only if the job uses it'
   assert.equal(bench.find('apptainer exec x.sif python x.py', inBase).roots, [])
 })
 
-test('a login shell gets the settings of .bashrc that it uses, and no active environment', (ctx) => {
+test("a job without the submitter's variables gets its conda and PATH setup from .bashrc, if it needs them", (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
     '~/.bashrc': bashrc,
@@ -94,7 +94,7 @@ test('a login shell gets the settings of .bashrc that it uses, and no active env
   assert.equal(activated.shellSetup, `${setup}conda activate ~/conda/envs/b\n`)
 })
 
-test("an environment name resolves in conda's order, even though conda's config files are not sent", (ctx) => {
+test("environment names resolve in conda's search order, and CONDA_ENVS_PATH replaces conda's config files", (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
     ...condaEnvironment('~/.conda/envs/b'),
@@ -133,7 +133,7 @@ test('micromamba is sent as one file', (ctx) => {
   assert.equal(found.variables, { MAMBA_ROOT_PREFIX: '~/root' })
 })
 
-test("the site's conda base is left to the host's module, unless the script names its path", (ctx) => {
+test('a site-wide conda installation loaded as a module is not sent, unless the script names its path', (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaBase('/site/conda'),
     ...condaEnvironment('/site/conda/envs/shared'),
@@ -160,7 +160,7 @@ test("the site's conda base is left to the host's module, unless the script name
   )
 })
 
-test('an unknown environment or an install prevents remote runs, unless the script creates the environment', (ctx) => {
+test('a job cannot run remotely if it activates an unknown environment or installs into an existing one', (ctx) => {
   const bench = softwareBench(ctx, { ...layout, '~/job/env.yml': 'name: new\n' })
   const obstacles = (script: string): readonly string[] => bench.find(script, inBase).obstacles
   assert.equal(obstacles('conda activate c'), ['line 1: the conda environment c was not found'])

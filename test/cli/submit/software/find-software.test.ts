@@ -11,7 +11,7 @@ const test = suite("detection of a job's software")
 /** Represents an interpreter of the distribution, and exists on every machine. */
 const systemInterpreter = '/usr/bin/env'
 
-test("a program's installation is its nearest environment or prefix, never a directory like ~ or /usr", (ctx) => {
+test("a program's installation directory is the enclosing environment or prefix, never ~ or /usr", (ctx) => {
   const bench = softwareBench(ctx, {
     ...condaEnvironment('~/env'),
     ...Object.fromEntries(
@@ -35,7 +35,7 @@ test("a program's installation is its nearest environment or prefix, never a dir
   }
 })
 
-test('a venv is sent with its base interpreter, or requires the same Linux distribution', (ctx) => {
+test('a venv is sent with its base interpreter; one on the system Python requires the same distribution', (ctx) => {
   const bench = softwareBench(ctx, {
     ...python('/site/python'),
     ...python('~/.local/share/uv/python/3.11.9'),
@@ -151,7 +151,7 @@ test('a pyenv shim is sent with only the selected version', (ctx) => {
   assert.equal(roots(), ['~/.pyenv', '~/.pyenv/versions/3.11.10'])
 })
 
-test("an installation prefix is sent unless it is the job's working directory", (ctx) => {
+test("a program's installation prefix is sent as software, unless the job runs in that directory", (ctx) => {
   const bench = softwareBench(ctx, {
     '~/tool/bin/tool': elfSample(),
     '~/tool/share/data': '',

@@ -44,24 +44,30 @@ function accepted(body: unknown): ScriptJob {
   return job
 }
 
-t('[API-1] every option of submit is either supported or rejected with an alternative', () => {
-  assert.equal(
-    [...supportedOptions, ...unsupportedOptions.keys()].toSorted(),
-    Object.keys(submit.options).toSorted(),
-  )
-})
+t(
+  "[API-1] every gridnode submit option is on either the API's supported or its unsupported list",
+  () => {
+    assert.equal(
+      [...supportedOptions, ...unsupportedOptions.keys()].toSorted(),
+      Object.keys(submit.options).toSorted(),
+    )
+  },
+)
 
-t('[SPARE-1] `interruptible` is a flag, in the options and in a directive', () => {
-  const script = `${sh}#GRID --interruptible --cores 2\ntrue\n`
-  const constraintOf = (body: object): unknown => accepted(body).constraints.interruptible
-  assert.equal(constraintOf({ script: sh, options: { interruptible: true } }), 1)
-  assert.equal(constraintOf({ script }), 1)
-  assert.equal(constraintOf({ script, options: { interruptible: false } }), undefined)
-  assert.equal(
-    read({ script: sh, options: { interruptible: 'yes' } }),
-    "options.interruptible: expected no value, true or false, got 'yes'",
-  )
-})
+t(
+  '[SPARE-1] interruptible is accepted as a boolean request option and as a script directive',
+  () => {
+    const script = `${sh}#GRID --interruptible --cores 2\ntrue\n`
+    const constraintOf = (body: object): unknown => accepted(body).constraints.interruptible
+    assert.equal(constraintOf({ script: sh, options: { interruptible: true } }), 1)
+    assert.equal(constraintOf({ script }), 1)
+    assert.equal(constraintOf({ script, options: { interruptible: false } }), undefined)
+    assert.equal(
+      read({ script: sh, options: { interruptible: 'yes' } }),
+      "options.interruptible: expected no value, true or false, got 'yes'",
+    )
+  },
+)
 
 t("[API-1] options override directives, which override the site's defaults", () => {
   const { document, notes } = accepted({

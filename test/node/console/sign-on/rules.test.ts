@@ -39,15 +39,21 @@ async function rolesOf(keys: string, ...names: string[]): Promise<string> {
   return found.map((one) => (one.ok ? `${one.value.user}:${one.value.role}` : '-')).join(' ')
 }
 
-t('only the config admits a user or grants a role', async () => {
-  assert.equal(await rolesOf('users = ["*"]', 'ada', 'dan', 'Ada', 'ada@x'), 'ada:user - - -')
-  assert.equal(await rolesOf('users = ["%hpc", "dan"]', 'ada', 'bob', 'dan'), 'ada:user - dan:user')
-  const roles = 'admins = ["ada", "bob"]\nauditors = ["eve"]\nusers = ["-bob"]'
-  assert.equal(await rolesOf(roles, 'ada', 'bob', 'eve', 'dan'), 'ada:admin - eve:auditor -')
-  const open = 'users = ["*", "-bob"]\nrequire_account = false\nadmins = ["root", "slurm"]'
-  assert.equal(await rolesOf(open, 'dan'), 'dan:user')
-  assert.equal(await rolesOf(open, 'root', 'slurm', 'nobody', '1001', '..', ''), '- - - - - -')
-})
+t(
+  'sign-on admits only the users that the config allows, with the roles that it assigns',
+  async () => {
+    assert.equal(await rolesOf('users = ["*"]', 'ada', 'dan', 'Ada', 'ada@x'), 'ada:user - - -')
+    assert.equal(
+      await rolesOf('users = ["%hpc", "dan"]', 'ada', 'bob', 'dan'),
+      'ada:user - dan:user',
+    )
+    const roles = 'admins = ["ada", "bob"]\nauditors = ["eve"]\nusers = ["-bob"]'
+    assert.equal(await rolesOf(roles, 'ada', 'bob', 'eve', 'dan'), 'ada:admin - eve:auditor -')
+    const open = 'users = ["*", "-bob"]\nrequire_account = false\nadmins = ["root", "slurm"]'
+    assert.equal(await rolesOf(open, 'dan'), 'dan:user')
+    assert.equal(await rolesOf(open, 'root', 'slurm', 'nobody', '1001', '..', ''), '- - - - - -')
+  },
+)
 
 t(
   'a name in the configured domain maps to one local account, and other names are rejected',
@@ -66,17 +72,20 @@ t(
   },
 )
 
-t("the proxy's header needs the secret and exactly one name", () => {
-  const read = (...values: string[]): string => {
-    const name = readProxyHeader(values, 'secret')
-    return name.ok ? name.value : name.refusal
-  }
-  assert.equal(
-    [read('secret ada'), read(), read('ada'), read(' ada'), read('secret'), read('secret ')],
-    ['ada', 'missing', 'wrong_secret', 'wrong_secret', 'no_name', 'no_name'],
-  )
-  assert.equal([read('secret ada', 'eve'), read('secret , eve')], ['repeated', 'repeated'])
-})
+t(
+  "the authenticating proxy's header must contain the shared secret and exactly one user name",
+  () => {
+    const read = (...values: string[]): string => {
+      const name = readProxyHeader(values, 'secret')
+      return name.ok ? name.value : name.refusal
+    }
+    assert.equal(
+      [read('secret ada'), read(), read('ada'), read(' ada'), read('secret'), read('secret ')],
+      ['ada', 'missing', 'wrong_secret', 'wrong_secret', 'no_name', 'no_name'],
+    )
+    assert.equal([read('secret ada', 'eve'), read('secret , eve')], ['repeated', 'repeated'])
+  },
+)
 
 t('a sign-on attempt expires, and is valid only at the daemon that issued it', () => {
   const attempts = openAttempts()

@@ -10,7 +10,7 @@ const sha256 = 'ab'.repeat(32) as Hash
 const reference = (repository: string, version = `sha256:${sha256}`): string =>
   referenceOf({ url: `${repository}/manifests/${version}`, sha256 })
 
-t('[IMAGE-6] the reference names the registry, the repository and the digest', () => {
+t('[IMAGE-6] the image reference names the registry, the repository and the digest', () => {
   assert.equal(
     [`https://${dockerHubNames[1]}/v2/library/debian`, 'http://127.0.0.1:5000/v2/a/b'].map((one) =>
       reference(one),
@@ -19,10 +19,13 @@ t('[IMAGE-6] the reference names the registry, the repository and the digest', (
   )
 })
 
-t('[IMAGE-6] a URL that a node would resolve differently is rejected', () => {
-  for (const url of ['http://images.example/v2/a', 'https://images/v2/a']) {
-    assert.throws(() => reference(url), /standard URL/)
-  }
-  assert.throws(() => reference('https://images.example/v2/a', 'latest'), /standard URL/)
-  assert.throws(() => reference('https://images.example/v2/a/../b'), /invalid image/)
-})
+t(
+  '[IMAGE-6] an image URL is rejected if a compute node could resolve it to a different image',
+  () => {
+    for (const url of ['http://images.example/v2/a', 'https://images/v2/a']) {
+      assert.throws(() => reference(url), /standard URL/)
+    }
+    assert.throws(() => reference('https://images.example/v2/a', 'latest'), /standard URL/)
+    assert.throws(() => reference('https://images.example/v2/a/../b'), /invalid image/)
+  },
+)

@@ -50,13 +50,16 @@ function selected(inputs: TrancheInputs): string[] | string {
   )
 }
 
-t('a task gets the common inputs and its own, but never the file that lists all inputs', () => {
-  const entries = [source('ref'), source('in', 0), source('in', 1), local('a', 0), local('b', 2)]
-  const submitted = tree('.gridnode-data/list.json', 'a/1', 'a/2', 'b', 'big', 'run')
-  const dataList = { entries, read_only: ['big', 'a/2'] }
-  const groups = selected({ dataList, submitted, tasks: [0, 1] })
-  assert.equal(groups, ['run ref@ big@', 'a/1 in@ a/2@', 'in@'])
-})
+t(
+  "a task receives the shared inputs and its per-task inputs, but not the job's input list file",
+  () => {
+    const entries = [source('ref'), source('in', 0), source('in', 1), local('a', 0), local('b', 2)]
+    const submitted = tree('.gridnode-data/list.json', 'a/1', 'a/2', 'b', 'big', 'run')
+    const dataList = { entries, read_only: ['big', 'a/2'] }
+    const groups = selected({ dataList, submitted, tasks: [0, 1] })
+    assert.equal(groups, ['run ref@ big@', 'a/1 in@ a/2@', 'in@'])
+  },
+)
 
 t("a symlink to another task's input is replaced with a copy of the file", () => {
   const links = [
@@ -85,7 +88,7 @@ t('rejects a task whose inputs have the same or nested paths', () => {
 })
 
 t(
-  "inputs missing from a checkpoint are linked again, and a job's remote inputs override inherited ones",
+  "inputs missing from a task checkpoint are linked again; a job's remote inputs override inherited ones",
   () => {
     const dataList = { entries: [source('ref'), source('x'), local('a', 0)], read_only: ['r', 's'] }
     const inputs = { dataList, submitted: tree('a', 'r', 's'), tasks: [0] }

@@ -294,7 +294,7 @@ const pbsTask = (ctx: Context, lines: string, more: Partial<JobDocument> = {}): 
 const sorted = (text: string): string[] => text.trim().split('\n').toSorted()
 
 t(
-  "[VAR-2] srun without Slurm runs the job's or the requested number of tasks in parallel",
+  '[VAR-2] without Slurm, srun starts SLURM_NTASKS processes in parallel, or as many as -n requests',
   (ctx) => {
     const all = slurmTask(ctx, `srun --mpi=pmix sh -c 'echo $SLURM_PROCID of $SLURM_NTASKS'`)
     assert.equal([all.code, sorted(all.out)], [0, ['0 of 3', '1 of 3', '2 of 3']])
@@ -318,7 +318,7 @@ srun -n1 --exclusive sh -c 'echo said >a' & srun --ntasks 1 cat a & wait`,
   },
 )
 
-t("[VAR-2] scontrol without Slurm lists a job's nodes, one per line", (ctx) => {
+t("[VAR-2] without Slurm, scontrol show hostnames lists a job's nodes, one per line", (ctx) => {
   const twoNodes = { chunks: [{ nodes: 2, cores: 6, memory_mib: 0, gpus: 0 }] } as never
   const of = (lines: string, more = {}): string => slurmTask(ctx, lines, more).out
   assert.equal(of('scontrol show hostnames "$SLURM_JOB_NODELIST" | head -n 1', twoNodes), 'n1\n')
@@ -338,39 +338,45 @@ t("[VAR-2] scontrol without Slurm lists a job's nodes, one per line", (ctx) => {
   )
 })
 
-t('[VAR-4] the warning signal goes to the script, or to the tasks that srun started', (ctx) => {
-  // The signal becomes due once all possible recipients are running.
-  const bin = ctx.tmp()
-  const until = (file: string): string => `until [ -e ${file} ]; do /bin/sleep 0.05; done`
-  writeFileSync(join(bin, 'sleep'), `#!/bin/sh\n${until('ready')}\n`, { mode: 0o700 })
-  const run = (value: string): string =>
-    slurmTask(
-      ctx,
-      `trap 'echo script; : >over' USR1
+t(
+  "[VAR-4] the walltime warning signal is sent to the script with B:, and otherwise to srun's tasks",
+  (ctx) => {
+    // The signal becomes due once all possible recipients are running.
+    const bin = ctx.tmp()
+    const until = (file: string): string => `until [ -e ${file} ]; do /bin/sleep 0.05; done`
+    writeFileSync(join(bin, 'sleep'), `#!/bin/sh\n${until('ready')}\n`, { mode: 0o700 })
+    const run = (value: string): string =>
+      slurmTask(
+        ctx,
+        `trap 'echo script; : >over' USR1
 srun -n1 bash -c 'trap "echo step; exit" USR1; : >ready; ${until('over')}' &
 wait; wait`,
-      {
-        walltime_seconds: 61,
-        environment: [
-          { name: 'SLURM_NTASKS', value: '1' },
-          { name: 'GRIDNODE_SIGNAL', value },
-        ],
-      },
-      bin,
-    ).out
-  assert.equal([run('B:USR1@60'), run('USR1@60')], ['script\n', 'step\n'])
-})
+        {
+          walltime_seconds: 61,
+          environment: [
+            { name: 'SLURM_NTASKS', value: '1' },
+            { name: 'GRIDNODE_SIGNAL', value },
+          ],
+        },
+        bin,
+      ).out
+    assert.equal([run('B:USR1@60'), run('USR1@60')], ['script\n', 'step\n'])
+  },
+)
 
-t('[VAR-4] a Grid Engine job that is shorter than its warning period gets no signal', (ctx) => {
-  const warned = (seconds: number): boolean => {
-    const environment = [{ name: 'GRIDNODE_SIGNAL', value: 'B:USR2@60' }]
-    const { directory } = run(ctx, 'grid_engine', { environment, walltime_seconds: seconds })
-    return readFileSync(join(directory, '.gridnode', 'start'), 'utf8').includes('kill -s USR2')
-  }
-  assert.equal([warned(60), warned(61)], [false, true])
-})
+t(
+  "[VAR-4] a Grid Engine job gets no warning signal if its walltime is within the warning's lead time",
+  (ctx) => {
+    const warned = (seconds: number): boolean => {
+      const environment = [{ name: 'GRIDNODE_SIGNAL', value: 'B:USR2@60' }]
+      const { directory } = run(ctx, 'grid_engine', { environment, walltime_seconds: seconds })
+      return readFileSync(join(directory, '.gridnode', 'start'), 'utf8').includes('kill -s USR2')
+    }
+    assert.equal([warned(60), warned(61)], [false, true])
+  },
+)
 
-t('[VAR-2] srun without Slurm rejects unsupported requests with a message', (ctx) => {
+t('[VAR-2] without Slurm, srun rejects unsupported requests with a message', (ctx) => {
   const chunks = [{ nodes: 2, cores: 2, memory_mib: 1, gpus: 0 }]
   const far = slurmTask(ctx, 'export SLURM_NNODES=2; srun hostname', { chunks })
   assert.equal([far.code, far.out], [1, ''])

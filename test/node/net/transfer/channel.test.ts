@@ -55,28 +55,25 @@ t('a ticket opens one connection and cannot be reused', async (ctx) => {
   client.socket.destroy()
 })
 
-t(
-  'a ticket with a wrong key or name, or one that was cancelled, opens no connection',
-  async (ctx) => {
-    const { door, open } = await openPort(ctx)
-    for (const at of [0, ticketBytes - 1]) {
-      const offer = door.offer()
-      const wrong = offer.ticket.slice()
-      wrong[at]! ^= 1
-      assert.equal(await codeOfRejection(open(wrong)), 'down')
-      let isOpen = false
-      void offer.opened.then(() => (isOpen = true))
-      await new Promise(setImmediate)
-      assert.equal(isOpen, false)
-    }
-    const late = door.offer()
-    late.end()
-    assert.equal(await codeOfRejection(open(late.ticket)), 'down')
-  },
-)
+t('a corrupted or cancelled ticket opens no connection', async (ctx) => {
+  const { door, open } = await openPort(ctx)
+  for (const at of [0, ticketBytes - 1]) {
+    const offer = door.offer()
+    const wrong = offer.ticket.slice()
+    wrong[at]! ^= 1
+    assert.equal(await codeOfRejection(open(wrong)), 'down')
+    let isOpen = false
+    void offer.opened.then(() => (isOpen = true))
+    await new Promise(setImmediate)
+    assert.equal(isOpen, false)
+  }
+  const late = door.offer()
+  late.end()
+  assert.equal(await codeOfRejection(open(late.ticket)), 'down')
+})
 
 t(
-  'TLS connections without a ticket are passed to the remote API, but data channels are not',
+  'a TLS connection is passed to the remote API only if it presents no data channel ticket',
   async (ctx) => {
     const { door, dispatcher, open, port } = await openPort(ctx)
     const seen: string[] = []
@@ -91,18 +88,21 @@ t(
   },
 )
 
-t('other protocols are passed to libp2p, and silent clients are disconnected', async (ctx) => {
-  const { others, port } = await openPort(ctx)
-  const speaker = connect(port, '127.0.0.1')
-  speaker.write(Buffer.from([19, 1, 2]))
-  await once(speaker, 'close')
-  assert.equal(others, [19])
-  const strict = await openPort(ctx, { ...netBounds, handshakeMs: 50 })
-  const silent = connect(strict.port, '127.0.0.1')
-  silent.resume()
-  await once(silent, 'close')
-  assert.equal(strict.others, [])
-})
+t(
+  'non-TLS connections are passed to libp2p, and clients that send nothing are disconnected',
+  async (ctx) => {
+    const { others, port } = await openPort(ctx)
+    const speaker = connect(port, '127.0.0.1')
+    speaker.write(Buffer.from([19, 1, 2]))
+    await once(speaker, 'close')
+    assert.equal(others, [19])
+    const strict = await openPort(ctx, { ...netBounds, handshakeMs: 50 })
+    const silent = connect(strict.port, '127.0.0.1')
+    silent.resume()
+    await once(silent, 'close')
+    assert.equal(strict.others, [])
+  },
+)
 
 t('a transfer falls back to the libp2p connection if no channel can be opened', async (ctx) => {
   const a = await startSite(ctx, 'a.example')

@@ -90,7 +90,7 @@ t(
 )
 
 t(
-  '[BULK-1] transfers reuse a session opened in advance, which closes when the peer is no longer a member',
+  "[BULK-1] transfers reuse connections opened in advance, and fail once the reader's membership ends",
   async (ctx) => {
     const { a, b, fetch } = await pair(ctx, { b: { bounds: { stripedSessionsServedMax: 1 } } })
     a.network.prepare(b.name, Infinity)

@@ -141,7 +141,7 @@ async function code(promise: Promise<unknown>): Promise<string | undefined> {
 }
 
 for (const scheduler of schedulers) {
-  const t = suite(`drills: ${scheduler.name}`)
+  const t = suite(`scheduler fault handling: ${scheduler.name}`)
   const test = (name: string, body: (ctx: Context) => Promise<void>): void => t(name, body)
 
   test('finds a job whose submission got no response, instead of resubmitting it', async (ctx) => {
@@ -267,7 +267,7 @@ for (const scheduler of schedulers) {
     await again.stop()
   })
 
-  test('queries the accounting for a job that was removed while pending and then purged', async (ctx) => {
+  test('reports a job as stopped, from the accounting, if it was removed while pending and then purged', async (ctx) => {
     // PBS and Torque have no accounting that a user may query.
     if (scheduler.query.startsWith('q')) return
     const bench = await open(ctx, scheduler, {
@@ -296,7 +296,7 @@ for (const scheduler of schedulers) {
     assert.equal(ids, ['1', '2', '1'])
   })
 
-  test('ends no task because of unparsable query output', async (ctx) => {
+  test('unparsable query output is an error, and does not mark any task as ended', async (ctx) => {
     const bench = await open(ctx, scheduler)
     const { rig, driver } = bench
     const submission = make(rig, 'echo begun; sleep 500')
@@ -321,7 +321,7 @@ for (const scheduler of schedulers) {
     await other.stop()
   })
 
-  test('reruns a requeued task, and counts its end once', async (ctx) => {
+  test('reruns a requeued task, and reports the exit code of the second run', async (ctx) => {
     const bench = await open(ctx, scheduler)
     const { rig, driver } = bench
     const script = 'echo begun; if [ -e again ]; then exit 6; fi; touch again; sleep 500'
@@ -356,7 +356,7 @@ for (const scheduler of schedulers) {
     )
   })
 
-  test('submits as another account', async (ctx) => {
+  test('submits a job under another Unix account when the daemon runs as root', async (ctx) => {
     if (process.getuid?.() !== 0) ctx.skip('only root may run commands as others')
     const { rig, driver } = await open(ctx, scheduler)
     const account = {

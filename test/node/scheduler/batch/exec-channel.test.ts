@@ -20,7 +20,7 @@ import { run, spawnPiped, type Piped } from '../../../../node/scheduler/processe
 import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 
-const t = suite('exec in a task of a job script')
+const t = suite('exec into a running batch task')
 const tag = 'feedfacefeedface'
 const env = { PATH: process.env['PATH'] ?? '' }
 const nobody: LocalAccount = {
@@ -166,15 +166,18 @@ t('exec works in the second task of a scheduler job that runs several tasks', as
   await ended
 })
 
-t('killing the caller terminates its processes, even those in another session', async (ctx) => {
-  const task = await running(ctx)
-  const { piped, code } = visit(task, ['sh', '-c', 'setsid sleep 7301 & exec sleep 7302'])
-  await eventually(() => isThere('sleep 7301') && isThere('sleep 7302'))
-  piped.kill()
-  assert.equal(await code, 137)
-  await eventually(() => !isThere('sleep 7301') && !isThere('sleep 7302'))
-  await eventually(() => visitsIn(task).length === 0)
-})
+t(
+  'killing the exec client terminates the processes that it started, even after setsid',
+  async (ctx) => {
+    const task = await running(ctx)
+    const { piped, code } = visit(task, ['sh', '-c', 'setsid sleep 7301 & exec sleep 7302'])
+    await eventually(() => isThere('sleep 7301') && isThere('sleep 7302'))
+    piped.kill()
+    assert.equal(await code, 137)
+    await eventually(() => !isThere('sleep 7301') && !isThere('sleep 7302'))
+    await eventually(() => visitsIn(task).length === 0)
+  },
+)
 
 t('exec processes are terminated when the daemon that requested them is killed', async (ctx) => {
   const task = await running(ctx)

@@ -38,28 +38,31 @@ const t = suite('status records of batch tasks')
 const never = new AbortController().signal
 const end = 'end exited 0 100\n0m0.01s 0m0.01s\n0m0.02s 0m0.01s\ndone\n'
 
-t('only a small regular file is read as a record, and other files never block', (ctx) => {
-  const base = join(ctx.tmp(), 'feedfacefeedface')
-  assert.equal(readStart(base).kind, 'absent')
-  assert.equal(spawnSync('mkfifo', [`${base}.start`, `${base}.end`]).status, 0)
-  assert.equal([readStart(base).kind, readEnd(base)], ['absent', undefined])
-  const linked = `${base}1`
-  symlinkSync('/dev/zero', `${linked}.start`)
-  symlinkSync('/dev/zero', `${linked}.end`)
-  assert.equal([readStart(linked).kind, readEnd(linked)], ['absent', undefined])
-  const large = `${base}2`
-  writeFileSync(`${large}.start`, 'x'.repeat(1_000_000))
-  writeFileSync(`${large}.end`, 'x'.repeat(1_000_000) + end)
-  assert.equal([readStart(large).kind, readEnd(large)], ['torn', undefined])
-  mkdirSync(`${base}3.end`)
-  assert.equal(readEnd(`${base}3`), undefined)
-  writeFileSync(`${base}4.end`, end)
-  assert.equal(readEnd(`${base}4`)?.exitCode, 0)
-  writeFileSync(`${base}5.start`, 'start -uother\n')
-  assert.equal(readStart(`${base}5`).kind, 'torn')
-  writeFileSync(`${base}6.start`, 'start 12[].server@x 7\n')
-  assert.equal(readStart(`${base}6`).kind, 'claimed')
-})
+t(
+  'only a small regular file is read as a status record, and a FIFO or device never blocks the read',
+  (ctx) => {
+    const base = join(ctx.tmp(), 'feedfacefeedface')
+    assert.equal(readStart(base).kind, 'absent')
+    assert.equal(spawnSync('mkfifo', [`${base}.start`, `${base}.end`]).status, 0)
+    assert.equal([readStart(base).kind, readEnd(base)], ['absent', undefined])
+    const linked = `${base}1`
+    symlinkSync('/dev/zero', `${linked}.start`)
+    symlinkSync('/dev/zero', `${linked}.end`)
+    assert.equal([readStart(linked).kind, readEnd(linked)], ['absent', undefined])
+    const large = `${base}2`
+    writeFileSync(`${large}.start`, 'x'.repeat(1_000_000))
+    writeFileSync(`${large}.end`, 'x'.repeat(1_000_000) + end)
+    assert.equal([readStart(large).kind, readEnd(large)], ['torn', undefined])
+    mkdirSync(`${base}3.end`)
+    assert.equal(readEnd(`${base}3`), undefined)
+    writeFileSync(`${base}4.end`, end)
+    assert.equal(readEnd(`${base}4`)?.exitCode, 0)
+    writeFileSync(`${base}5.start`, 'start -uother\n')
+    assert.equal(readStart(`${base}5`).kind, 'torn')
+    writeFileSync(`${base}6.start`, 'start 12[].server@x 7\n')
+    assert.equal(readStart(`${base}6`).kind, 'claimed')
+  },
+)
 
 t('a record that a task has made inaccessible to the daemon counts as absent', (ctx) => {
   const directory = ctx.tmp()
@@ -176,7 +179,7 @@ t(
 )
 
 t(
-  'cancelling an array element does not affect its task if another element runs that task',
+  'cancelling a scheduler array element does not end a task that another element has taken over',
   (ctx) => {
     const tasks = batchTasks({
       tag: 'feedfacefeedface',
@@ -237,15 +240,18 @@ const claimed = {
   endEpochMs: 0,
 } as const
 
-t('a task is lost if its job was started twice, but not if another job runs it', (ctx) => {
-  const again = oneTask(ctx, '7')
-  updateStatus(again, claimed, 86_400)
-  assert.ok(again.status.kind === 'ended')
-  assert.equal([again.status.how, again.status.exitCode], ['lost', -1])
-  const other = oneTask(ctx, '6')
-  updateStatus(other, claimed, 86_400)
-  assert.equal(other.status.kind, 'running')
-})
+t(
+  'a task is lost if its scheduler job was started twice, but not if a different scheduler job runs it',
+  (ctx) => {
+    const again = oneTask(ctx, '7')
+    updateStatus(again, claimed, 86_400)
+    assert.ok(again.status.kind === 'ended')
+    assert.equal([again.status.how, again.status.exitCode], ['lost', -1])
+    const other = oneTask(ctx, '6')
+    updateStatus(other, claimed, 86_400)
+    assert.equal(other.status.kind, 'running')
+  },
+)
 
 t('a task whose job was started twice is lost even if the scheduler has purged the job', (ctx) => {
   const task = oneTask(ctx, '7')
@@ -306,7 +312,7 @@ t("a task is not declared lost while the scheduler's accounting is unreachable",
 })
 
 t(
-  "a task's end record overrides the scheduler's end time only within a scheduler outage",
+  "a task's recorded end time overrides the scheduler's only if the task ended during a scheduler outage",
   (ctx) => {
     const at = (seconds: number): number => 1_750_000_000_000 + seconds * 1_000
     /**

@@ -67,18 +67,21 @@ t('[RENT-7] unparsable output is not treated as an empty list of reservations', 
   assert.equal(parseGridEngine('<qrstat>\n<ar_summary><id>1</id>'), undefined)
 })
 
-t('[RENT-7] Slurm reserves whole nodes unless it allocates cores without memory', () => {
-  const isWhole = (type: string, parameters: string, partition = ''): boolean => {
-    const config = `SelectType              = select/${type}\nSelectTypeParameters    = ${parameters}\n`
-    const listing = `PartitionName=main Default=YES ${partition}\nPartitionName=other Default=NO OverSubscribe=EXCLUSIVE\n`
-    return needsWholeNodes({ config, listing }, undefined)
-  }
-  assert.equal(isWhole('cons_tres', 'CR_CORE', 'OverSubscribe=NO Exclusive=NO'), false)
-  assert.equal(isWhole('cons_res', 'CR_CORE_MEMORY'), true)
-  assert.equal(isWhole('cons_tres', 'CR_CORE_MEMORY', 'SelectTypeParameters=CR_CORE'), false)
-  assert.equal(isWhole('cons_tres', 'CR_CORE', 'OverSubscribe=EXCLUSIVE'), true)
-  assert.equal(isWhole('linear', 'NONE'), true)
-})
+t(
+  '[RENT-7] a Slurm reservation uses whole nodes unless the partition shares nodes by core (CR_CORE)',
+  () => {
+    const isWhole = (type: string, parameters: string, partition = ''): boolean => {
+      const config = `SelectType              = select/${type}\nSelectTypeParameters    = ${parameters}\n`
+      const listing = `PartitionName=main Default=YES ${partition}\nPartitionName=other Default=NO OverSubscribe=EXCLUSIVE\n`
+      return needsWholeNodes({ config, listing }, undefined)
+    }
+    assert.equal(isWhole('cons_tres', 'CR_CORE', 'OverSubscribe=NO Exclusive=NO'), false)
+    assert.equal(isWhole('cons_res', 'CR_CORE_MEMORY'), true)
+    assert.equal(isWhole('cons_tres', 'CR_CORE_MEMORY', 'SelectTypeParameters=CR_CORE'), false)
+    assert.equal(isWhole('cons_tres', 'CR_CORE', 'OverSubscribe=EXCLUSIVE'), true)
+    assert.equal(isWhole('linear', 'NONE'), true)
+  },
+)
 
 const schedulers = [
   [

@@ -11,7 +11,7 @@ import { assert, suite } from '../../../harness.ts'
 const t = suite('walltime of suspended jobs')
 
 t(
-  'the job script excludes suspended time if the scheduler does, and otherwise uses timeout(1)',
+  'the job script excludes suspended time from the walltime only if the scheduler also does',
   () => {
     const submission = {
       tag: 'feedfacefeedface',

@@ -54,7 +54,7 @@ t(
 )
 
 t(
-  'a signal to the process group reaches only the command, whose exit code is preserved',
+  'a signal to the process group reaches the command without killing its wrapper; the exit code is kept',
   async (ctx) => {
     need(ctx)
     const work = ctx.tmp()

@@ -235,7 +235,7 @@ t(
 )
 
 t(
-  'a supervisor process is reused for the next tranche if that tranche is of the same kind',
+  'a supervisor process is reused for the next tranche if both have the same command and resources',
   async (ctx) => {
     const { root, open, submission, records } = bench(ctx, { cores: 1 })
     const driver = await open()
@@ -347,25 +347,28 @@ t('a task that sends SIGSTOP to its supervisor is still ended at its walltime', 
   assert.equal((await ended(driver)).length, 1)
 })
 
-t('a job hold applies to tasks that a running supervisor could start next', async (ctx) => {
-  const { root, open, submission } = bench(ctx, { cores: 1 })
-  const driver = await open()
-  const script = 'while [ ! -e ../go ]; do sleep 0.05; done'
-  await driver.submit(submission(script, { tasks: 4 }), never)
-  await eventually(() => existsSync(join(root, 't0/.gridnode/stdout')))
-  assert.accepted(await driver.control(tag, [1, 2], { kind: 'hold' }, never))
-  writeFileSync(join(root, 'go'), '')
-  await ended(driver, 2)
-  const later = { ...submission('true'), tag: 'feedfacefeedfac0' }
-  await driver.submit(later, never)
-  await ended(driver, 3)
-  const held = (await driver.query(never)).map(
-    ({ status }) => status.kind === 'queued' && status.held === true,
-  )
-  assert.equal(held, [false, true, true, false, false])
-})
+t(
+  'a hold prevents queued tasks from starting, even if their tranche is already running',
+  async (ctx) => {
+    const { root, open, submission } = bench(ctx, { cores: 1 })
+    const driver = await open()
+    const script = 'while [ ! -e ../go ]; do sleep 0.05; done'
+    await driver.submit(submission(script, { tasks: 4 }), never)
+    await eventually(() => existsSync(join(root, 't0/.gridnode/stdout')))
+    assert.accepted(await driver.control(tag, [1, 2], { kind: 'hold' }, never))
+    writeFileSync(join(root, 'go'), '')
+    await ended(driver, 2)
+    const later = { ...submission('true'), tag: 'feedfacefeedfac0' }
+    await driver.submit(later, never)
+    await ended(driver, 3)
+    const held = (await driver.query(never)).map(
+      ({ status }) => status.kind === 'queued' && status.held === true,
+    )
+    assert.equal(held, [false, true, true, false, false])
+  },
+)
 
-t("guest jobs wait behind the site's own jobs", async (ctx) => {
+t("queued jobs of other sites start after the site's own queued jobs", async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const scripts = [
@@ -471,28 +474,31 @@ t("does not run a command as a builtin of the supervisor's shell", async (ctx) =
   )
 })
 
-t('enforces task limits after the process that started the tasks has exited', async (ctx) => {
-  const { open, submission, records } = bench(ctx)
-  const driver = await open()
-  const long = submission('exec sleep 8000', { walltimeSeconds: 9_000 })
-  const other = 'feedfacefeedfac0'
-  const brief = { ...submission('exec sleep 8001', { walltimeSeconds: 4 }), tag: other }
-  await driver.submit(long, never)
-  const start = join(records, `${tag}.0.start`)
-  const text = await eventually(() => existsSync(start) && readFileSync(start, 'utf8'))
-  await driver.submit(brief, never)
-  await eventually(() => existsSync(join(records, `${other}.0.start`)))
-  const starter = readProcess(Number(String(text).split(' ')[1]))?.parent
-  assert.ok(starter !== undefined && starter > 1)
-  process.kill(starter, 'SIGKILL')
-  await driver.cancel(tag, 'all', never)
-  assert.equal(
-    (await ended(driver, 2)).map(({ how }) => how),
-    ['cancelled', 'walltime'],
-  )
-})
+t(
+  "cancellation and walltime limits still work after the supervisors' parent process is killed",
+  async (ctx) => {
+    const { open, submission, records } = bench(ctx)
+    const driver = await open()
+    const long = submission('exec sleep 8000', { walltimeSeconds: 9_000 })
+    const other = 'feedfacefeedfac0'
+    const brief = { ...submission('exec sleep 8001', { walltimeSeconds: 4 }), tag: other }
+    await driver.submit(long, never)
+    const start = join(records, `${tag}.0.start`)
+    const text = await eventually(() => existsSync(start) && readFileSync(start, 'utf8'))
+    await driver.submit(brief, never)
+    await eventually(() => existsSync(join(records, `${other}.0.start`)))
+    const starter = readProcess(Number(String(text).split(' ')[1]))?.parent
+    assert.ok(starter !== undefined && starter > 1)
+    process.kill(starter, 'SIGKILL')
+    await driver.cancel(tag, 'all', never)
+    assert.equal(
+      (await ended(driver, 2)).map(({ how }) => how),
+      ['cancelled', 'walltime'],
+    )
+  },
+)
 
-t('reports a task as lost when its supervisor was killed, and first ends the task', async (ctx) => {
+t("if a task's supervisor is killed, the task is terminated and reported as lost", async (ctx) => {
   const { root, open, submission, records } = bench(ctx)
   const driver = await open()
   await driver.submit(submission('echo $$ >pid; exec sleep 600'), never)

@@ -44,7 +44,7 @@ function offer(site: string, more: Partial<Offer> = {}): Offer {
 }
 
 t(
-  '[FED-1] [FED-3] skips sites that also forward jobs, do not isolate tasks or exceed the price limit',
+  '[FED-1] [FED-3] skips sites that themselves forward jobs, lack task isolation or are too expensive',
   () => {
     const offers = [
       offer('gateway', { scheduler: 'federation' }),

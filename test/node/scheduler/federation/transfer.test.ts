@@ -174,14 +174,17 @@ t('[GATE-1] sends no request to a port that presents a different key', async (ct
   assert.equal(site.requests, [])
 })
 
-t('reaches a web server through the proxy before it tries a direct connection', async (ctx) => {
-  const [site, direct] = [await openSite(ctx), await openSite(ctx)]
-  const proxy = await openProxy(ctx, site.port)
-  const addresses = [`127.0.0.1:${direct.port}`, 'https://b.example/grid/']
-  assert.equal(await upload(ctx, clientOf(ctx, addresses, { proxy: proxy.url })), treeHash)
-  assert.equal(proxy.log[0], `b.example:443 Basic ${btoa('gw:hunter2')}`)
-  assert.equal([site.requests[0], direct.requests], ['POST /grid/v1/chunks/missing', []])
-})
+t(
+  "tries a site's HTTPS address through the proxy before trying a direct connection",
+  async (ctx) => {
+    const [site, direct] = [await openSite(ctx), await openSite(ctx)]
+    const proxy = await openProxy(ctx, site.port)
+    const addresses = [`127.0.0.1:${direct.port}`, 'https://b.example/grid/']
+    assert.equal(await upload(ctx, clientOf(ctx, addresses, { proxy: proxy.url })), treeHash)
+    assert.equal(proxy.log[0], `b.example:443 Basic ${btoa('gw:hunter2')}`)
+    assert.equal([site.requests[0], direct.requests], ['POST /grid/v1/chunks/missing', []])
+  },
+)
 
 t('connects directly if the proxy refuses', async (ctx) => {
   const [site, proxy] = [await openSite(ctx), await openProxy(ctx)]

@@ -51,7 +51,7 @@ t('rejects truncated or unrecognized output', () => {
   assert.equal(parseJobs(whole.replace('<tasks>7</tasks>', '<tasks>7-</tasks>')), undefined)
 })
 
-t('maps job states to phases', () => {
+t('maps Grid Engine state codes to running, queued, held, suspended or stuck', () => {
   const states = {
     r: 'running',
     t: 'running',

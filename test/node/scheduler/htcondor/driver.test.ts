@@ -23,24 +23,27 @@ driverSuite(
 
 const t = suite('HTCondor driver')
 
-t("licenses map to the negotiator's limits, and an unknown one is reported", async (ctx) => {
-  const rig = await fakeRig(ctx, {
-    dialect: condor,
-    query: 'condor_q',
-    schedulerDialect: (config) =>
-      htcondorDialect({ ...config, licences: ['matlab', 'nosuch', 'ansys'] }),
-  })
-  const driver = await rig.open()
-  ctx.after(() => driver.stop())
-  const { licences, reasons } = await driver.capacity(new AbortController().signal)
-  assert.equal(
-    licences?.map(({ name, count }) => `${name}:${count}`),
-    ['matlab:10', 'nosuch:0', 'ansys:3'],
-  )
-  assert.equal(reasons, [
-    'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
-  ])
-})
+t(
+  "license counts come from the negotiator's limits, and a license without a limit is reported",
+  async (ctx) => {
+    const rig = await fakeRig(ctx, {
+      dialect: condor,
+      query: 'condor_q',
+      schedulerDialect: (config) =>
+        htcondorDialect({ ...config, licences: ['matlab', 'nosuch', 'ansys'] }),
+    })
+    const driver = await rig.open()
+    ctx.after(() => driver.stop())
+    const { licences, reasons } = await driver.capacity(new AbortController().signal)
+    assert.equal(
+      licences?.map(({ name, count }) => `${name}:${count}`),
+      ['matlab:10', 'nosuch:0', 'ansys:3'],
+    )
+    assert.equal(reasons, [
+      'the HTCondor negotiator does not define NOSUCH_LIMIT; these licenses are counted as 0',
+    ])
+  },
+)
 
 t("the job description in condor_q shows the job's owner", () => {
   const text = submitFile(

@@ -85,7 +85,7 @@ t('parses job ids, and distinguishes a rejection from an unreachable scheduler',
 })
 
 t(
-  'recognizes holds for exceeded memory, jobs that ended before condor_rm, and suspended time',
+  'parses memory-limit holds, jobs that completed before condor_rm, and time spent suspended',
   () => {
     const tag = tagOf('1')
     const rowOf = (ad: Ad): unknown => {

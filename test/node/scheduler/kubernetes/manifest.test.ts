@@ -131,7 +131,7 @@ t('refuses to mount the whole volume, a path outside it, or one that a task can 
   assert.equal(check('/volume/t.data'), undefined)
 })
 
-t('the daemon writes no record through a link that a task has created', async (ctx) => {
+t('the daemon writes no control file through a symlink that a task has created', async (ctx) => {
   const [directory, elsewhere] = [ctx.tmp(), join(ctx.tmp(), 'other')]
   mkdirSync(elsewhere)
   symlinkSync(elsewhere, join(directory, '.gridnode'))

@@ -57,7 +57,7 @@ for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix']]) {
     assert.equal([readEnd(base)?.how, readEnd(base)?.exitCode], ['exited', 7])
   })
 
-  test('on SIGTERM, waits for a program whose shell has exited', async (ctx) => {
+  test("on SIGTERM, waits for the task's program to exit even if its parent shell has already exited", async (ctx) => {
     const program = `trap 'sleep 0.2; echo saved; exit' TERM; kill -TERM 1; while :; do sleep 0.1; done`
     const { base, start, stdout } = pod(ctx, shell, `bash -c "${program}"; echo continued`)
     assert.equal([await start(), readEnd(base)?.how, stdout()], [143, 'cancelled', 'saved\n'])

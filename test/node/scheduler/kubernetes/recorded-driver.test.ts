@@ -140,7 +140,7 @@ t('deletes a pod whose image cannot be pulled in time, and reports why', async (
 })
 
 t(
-  'keeps a task queued while the quota is in use, but reports it lost if a policy forbids its pod',
+  'a task stays queued while the quota is exhausted, but is reported lost if a policy forbids its pod',
   async (ctx) => {
     const site = await replay(ctx, { startTimeoutMs: 0 })
     await site.submit()
@@ -181,7 +181,7 @@ t(
   },
 )
 
-t('accepts a Job that already exists', async (ctx) => {
+t('a submission succeeds if its Kubernetes Job already exists', async (ctx) => {
   const site = await replay(ctx)
   site.fail('create', 'already exists')
   site.respond('jobs', section('errors', 'created'))

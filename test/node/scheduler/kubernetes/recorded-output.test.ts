@@ -31,7 +31,7 @@ function edited(text: string, from: string | RegExp, to: string): string {
   return result
 }
 
-t('parses every listing, and rejects every truncated one', () => {
+t('parses every recorded Job and pod listing, and rejects every truncation of one', () => {
   for (const [name, text] of recorded.listings) {
     assert.ok(phases(text), name)
     for (let length = 0; length < text.length - 1; length++) {
@@ -62,25 +62,22 @@ t('reports a pod as lost if it does not terminate, as on a failed node', () => {
   assert.equal(phases(text, hoursAfter(text, 1)), ['0 lost'])
 })
 
-t('reports a task as running while its pod outlives the Job', () => {
+t('reports a task as running if its pod still runs after the Job is gone', () => {
   assert.equal(phases(edited(listing('running'), /^Job.*\n/, '')), ['0 running'])
 })
 
-t(
-  "reports a task's end only after the pod's final phase, which may show an eviction, or a timeout",
-  () => {
-    const text = edited(listing('evicted by the kubelet'), /Failed\|Evicted\|[^|]*/, 'Running||')
-    assert.equal(phases(text), ['0 running'])
-    assert.equal(phases(text, hoursAfter(text, 1)), ['0 exited'])
-  },
-)
+t("reports a task's end only once its pod reaches a final phase, or after a timeout", () => {
+  const text = edited(listing('evicted by the kubelet'), /Failed\|Evicted\|[^|]*/, 'Running||')
+  assert.equal(phases(text), ['0 running'])
+  assert.equal(phases(text, hoursAfter(text, 1)), ['0 exited'])
+})
 
 t('reports a container as lost if CRI-O has no exit code for it', () => {
   assert.equal(phases(edited(listing('array'), '|7\n', '|-1\n'))?.[3], '3 lost')
 })
 
 t(
-  'an old failure to create a pod does not fail a task at once if the Job has had a pod since',
+  'a stale pod creation error fails a task only after the start timeout if the Job has had a pod since',
   () => {
     const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
     const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])

@@ -226,7 +226,7 @@ t('requests the walltime in minutes, slots on one host, and memory with a unit',
   assert.ok(perSlot.includes('rusage[mem=1MB] span[hosts=1]'))
 })
 
-t('the account of a job replaces the configured one', () => {
+t("a job's charge account replaces the configured bsub -P project", () => {
   const words = submitArguments(submission({ chargeAccount: 'physics' }), script, {
     ...config,
     extraArguments: ['-P', 'grid', '-x'],
@@ -235,7 +235,7 @@ t('the account of a job replaces the configured one', () => {
   assert.ok(!words.includes('grid'))
 })
 
-t('requests chunks, GPUs and licenses', () => {
+t('builds bsub options for heterogeneous nodes, GPUs and licenses', () => {
   const resources = {
     coresPerTask: 16,
     memoryBytesPerTask: 2 ** 32,

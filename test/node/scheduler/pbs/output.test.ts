@@ -180,7 +180,7 @@ t('sums the nodes of a queue, except those that are down', () => {
 })
 
 t(
-  'a routing queue offers the capacity of its destinations, and a route-only queue offers none',
+  'a routing queue has the capacity of its destinations; a queue reachable only by routing has none',
   () => {
     const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
     const text = fixture('openpbs', 'qstat-queues-23.06.json')
@@ -208,7 +208,7 @@ t(
   },
 )
 
-t('parses the invalid JSON of versions before 22.05', () => {
+t('parses the invalid JSON that PBS versions before 22.05 print', () => {
   const bare = '{"pbs_version":"20.0","nodes":{"n1":{"resources_available":{"rack":07}}}}'
   const [node] = parsePbsJson(bare, 'nodes') ?? []
   assert.equal(node && resourceAt(node.attributes, 'resources_available', 'rack'), '07')
@@ -376,12 +376,15 @@ t('requests chunks and arrays in the syntax of Torque', () => {
   assert.match(torqueArguments(submission(), script, config).join(' '), /-o \/dev\/null /)
 })
 
-t('passes the owner as a variable, with spaces and commas replaced', () => {
-  const owned = submission({ owner: { user: 'Ada, L', home: 'b.example' } })
-  const wanted = /-V -v GRIDNODE_OWNER=Ada__L@b\.example /
-  assert.match(pbsArguments(owned, config).join(' '), wanted)
-  assert.match(torqueArguments(owned, script, config).join(' '), wanted)
-})
+t(
+  "passes the job's owner in GRIDNODE_OWNER, with spaces and commas replaced by underscores",
+  () => {
+    const owned = submission({ owner: { user: 'Ada, L', home: 'b.example' } })
+    const wanted = /-V -v GRIDNODE_OWNER=Ada__L@b\.example /
+    assert.match(pbsArguments(owned, config).join(' '), wanted)
+    assert.match(torqueArguments(owned, script, config).join(' '), wanted)
+  },
+)
 
 t('detects whether the Torque server lets an array request an idle slot limit', () => {
   const server = (lines: string): string => `Server: head\n    server_state = Active\n${lines}\n`

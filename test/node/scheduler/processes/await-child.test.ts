@@ -9,9 +9,11 @@ const t = suite('shell wait for a child process')
 
 for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix', '--norc']]) {
   const [name = ''] = shell
-  t(`${name}: a trapped signal neither ends nor prolongs the wait`, async (ctx) => {
-    if (!existsSync(`/usr/bin/${name}`)) ctx.skip(`${name} is not installed`)
-    const script = `trap : USR1
+  t(
+    `${name}: despite trapped signals, the wait returns when the child exits, and not before`,
+    async (ctx) => {
+      if (!existsSync(`/usr/bin/${name}`)) ctx.skip(`${name} is not installed`)
+      const script = `trap : USR1
       sleep 9000 >/dev/null 2>&1 &
       other=$!
       check() {
@@ -24,12 +26,13 @@ for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix', '--norc']]
       check 'exit 127'; check 'exit 200'; check 'kill $$'
       for round in $(seq 200); do check 'kill -USR1 $PPID; kill -USR1 $PPID; exit 3'; done
       kill -s KILL "$other"`
-    const options = { env: { PATH: '/usr/bin:/bin' }, timeoutMs: 600_000, signal: ctx.signal }
-    const { stdout } = await run([...shell, '-c', script], options)
-    // bash discards the status of some children.
-    assert.match(
-      stdout,
-      name === 'bash' ? /^127\n200\n143\n(3\n|138\n){200}$/ : /^127\n200\n143\n(3\n){200}$/,
-    )
-  })
+      const options = { env: { PATH: '/usr/bin:/bin' }, timeoutMs: 600_000, signal: ctx.signal }
+      const { stdout } = await run([...shell, '-c', script], options)
+      // bash discards the status of some children.
+      assert.match(
+        stdout,
+        name === 'bash' ? /^127\n200\n143\n(3\n|138\n){200}$/ : /^127\n200\n143\n(3\n){200}$/,
+      )
+    },
+  )
 }

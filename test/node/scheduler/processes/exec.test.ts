@@ -17,7 +17,9 @@ const codeOf = (error: Error): string => (error as { code?: string }).code ?? ''
 /** Runs the test twice: with commands spawned directly, and through the small starter process. */
 function runs(name: string, fn: (run: typeof runByItself, ctx: Context) => Promise<void>): void {
   t(name, (ctx) => fn(runByItself, ctx))
-  t(`${name}, through a starter process`, (ctx) => fn(starter.run, ctx))
+  t(`${name}, when run by the starter (a helper that spawns commands)`, (ctx) =>
+    fn(starter.run, ctx),
+  )
 }
 
 /** Returns the parent of a live process. */
@@ -110,7 +112,7 @@ runs('concurrent commands each return their own output', async (run) => {
 })
 
 t(
-  'if the starter process dies, its command is killed with an unknown outcome, and a new starter is used',
+  'if the starter helper dies, its command is killed, the call fails, and later commands still run',
   async (ctx) => {
     const { pid, ended } = await sleeper(starter.run, ctx)
     // Messages arrive in order, so after this response the sleeper is known and can be killed.
@@ -128,7 +130,7 @@ t(
 )
 
 t(
-  'after it is closed, a starter process waits for its running command and then exits',
+  'after it is closed, the starter helper waits for its running command and then exits',
   async (ctx) => {
     const closing = openStarter()
     const { pid, ended } = await sleeper(closing.run, ctx)
@@ -141,7 +143,7 @@ t(
   },
 )
 
-t('leaves no process behind when the calling process is killed', async (ctx) => {
+t('the starter helper and its commands exit when the calling process is killed', async (ctx) => {
   const module = join(import.meta.dirname, '../../../../node/scheduler/processes/starter.ts')
   const script = `const { openStarter } = await import('${module}')
     const starter = openStarter()
@@ -178,7 +180,7 @@ const workOf = (input: string): Pick<WatchedWork, 'pool' | 'input' | 'limits'> =
   limits: { base: '/no/task', walltimeMs: 9_000_000, graceMs: 1_000 },
 })
 
-t('starts a supervisor in its own session, and reports its exit', async (ctx) => {
+t("starts a task supervisor in its own session, and reports the supervisor's exit", async (ctx) => {
   const starter = openStarter({ supervisors })
   ctx.after(() => starter.close())
   const told: (number | undefined)[] = []
@@ -195,7 +197,7 @@ t('starts a supervisor in its own session, and reports its exit', async (ctx) =>
   assert.equal(told, [1, 5])
 })
 
-t('reports a supervisor that cannot be started', async (ctx) => {
+t('reports a task supervisor that cannot be started', async (ctx) => {
   const starter = openStarter({ supervisors: { ...supervisors, argv: ['/no/such/program'] } })
   ctx.after(() => starter.close())
   const told: (number | undefined)[] = []
@@ -208,44 +210,47 @@ t('reports a supervisor that cannot be started', async (ctx) => {
   assert.equal(told, [undefined])
 })
 
-t('keeps idle task supervisors ready, which exit with the starter process', async (ctx) => {
-  const starter = openStarter({
-    supervisors: {
-      ...supervisors,
-      argv: ['sh', '-s'],
-      program: 'work() { sleep 0.1; echo; }\n',
-      ready: 3,
-    },
-  })
-  ctx.after(() => starter.close())
-  const work = (): Promise<number> =>
-    new Promise((resolve) => {
-      let pid = 0
-      starter.start({
-        ...workOf('work'),
-        onStarted: (one) => (pid = one),
-        onExit: () => resolve(pid),
+t(
+  'spare task supervisors are started in advance, and exit when the starter helper is closed',
+  async (ctx) => {
+    const starter = openStarter({
+      supervisors: {
+        ...supervisors,
+        argv: ['sh', '-s'],
+        program: 'work() { sleep 0.1; echo; }\n',
+        ready: 3,
+      },
+    })
+    ctx.after(() => starter.close())
+    const work = (): Promise<number> =>
+      new Promise((resolve) => {
+        let pid = 0
+        starter.start({
+          ...workOf('work'),
+          onStarted: (one) => (pid = one),
+          onExit: () => resolve(pid),
+        })
       })
-    })
-  const parent = parentOf(await started())
-  const children = (): number[] => readDescendants(parent)
-  await eventually(() => children().length === 3)
-  const ready = children()
-  assert.ok(ready.includes(await work()), 'a spare supervisor is used')
-  await eventually(() => children().length === 3)
-  const last = children()
-  starter.close()
-  await eventually(() => last.every((pid) => readProcess(pid) === undefined))
+    const parent = parentOf(await started())
+    const children = (): number[] => readDescendants(parent)
+    await eventually(() => children().length === 3)
+    const ready = children()
+    assert.ok(ready.includes(await work()), 'a spare supervisor is used')
+    await eventually(() => children().length === 3)
+    const last = children()
+    starter.close()
+    await eventually(() => last.every((pid) => readProcess(pid) === undefined))
 
-  function started(): Promise<number> {
-    return new Promise((resolve) => {
-      starter.start({ ...workOf('work'), onStarted: resolve, onExit: () => {} })
-    })
-  }
-})
+    function started(): Promise<number> {
+      return new Promise((resolve) => {
+        starter.start({ ...workOf('work'), onStarted: resolve, onExit: () => {} })
+      })
+    }
+  },
+)
 
 t(
-  'reports the death of the starter process, and uses a new one for the next supervisor',
+  'reports the death of the starter helper, and uses a new helper for the next task supervisor',
   async (ctx) => {
     const starter = openStarter({ supervisors })
     ctx.after(() => starter.close())
@@ -270,7 +275,7 @@ t(
 )
 
 t(
-  'a supervisor that becomes idle runs the next queued work item, unless it was withdrawn',
+  'a task supervisor that becomes idle runs the next queued task, and skips withdrawn ones',
   async (ctx) => {
     const directory = ctx.tmp()
     const script =

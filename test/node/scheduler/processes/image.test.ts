@@ -85,7 +85,7 @@ t(
 )
 
 t(
-  'links in the image do not redirect mounts, and its programs have no capabilities',
+  'symbolic links in an image expose no outside files, and the task has no Linux capabilities',
   async (ctx) => {
     const [image, outside] = [busyboxImage(ctx, 'bubblewrap'), ctx.tmp()]
     writeFileSync(join(outside, 'secret'), '')
@@ -113,21 +113,27 @@ t('the Python fallback for an old unshare changes the root directory to the imag
   )
 })
 
-t('GPU jobs require Apptainer, and tasks on several nodes are rejected', (ctx) => {
-  const image = busyboxImage(ctx, 'apptainer')
-  const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1, gpusPerTask: 1 }
-  const submission: Submission = {
-    tag: 'feedfacefeedface',
-    jobName: 'gpu',
-    tasks: [{ taskIndex: 0, directory: ctx.tmp() }],
-    command: ['true'],
-    environment: {},
-    resources,
-    image,
-  }
-  assert.equal(checkImage(submission), undefined)
-  assert.match(imageEntry(submission, {}).prefix.join(' '), /\/dev\/kfd.*--rocm.*--nv/)
-  assert.match(checkImage({ ...submission, image: { ...image, runtime: 'bubblewrap' } })!, 'GPU')
-  const chunks = [{ nodes: 2, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 0 }]
-  assert.match(checkImage({ ...submission, resources: { ...resources, chunks } })!, 'several nodes')
-})
+t(
+  'a job with an image is rejected if it needs GPUs without Apptainer, or several nodes per task',
+  (ctx) => {
+    const image = busyboxImage(ctx, 'apptainer')
+    const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1, gpusPerTask: 1 }
+    const submission: Submission = {
+      tag: 'feedfacefeedface',
+      jobName: 'gpu',
+      tasks: [{ taskIndex: 0, directory: ctx.tmp() }],
+      command: ['true'],
+      environment: {},
+      resources,
+      image,
+    }
+    assert.equal(checkImage(submission), undefined)
+    assert.match(imageEntry(submission, {}).prefix.join(' '), /\/dev\/kfd.*--rocm.*--nv/)
+    assert.match(checkImage({ ...submission, image: { ...image, runtime: 'bubblewrap' } })!, 'GPU')
+    const chunks = [{ nodes: 2, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 0 }]
+    assert.match(
+      checkImage({ ...submission, resources: { ...resources, chunks } })!,
+      'several nodes',
+    )
+  },
+)

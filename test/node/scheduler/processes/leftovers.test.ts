@@ -5,7 +5,7 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { deleteFiles, nodeCleanup } from '../../../../node/scheduler/processes/leftovers.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
-const t = suite('cleanup of a pool account')
+const t = suite('cleanup of a pooled Unix job account')
 const [uid, other] = [64_101, 64_102]
 const as = (id: number): string => `setpriv --reuid=${id} --regid=${id} --clear-groups`
 
@@ -13,22 +13,28 @@ function requireRoot(ctx: Context): void {
   if (process.getuid?.() !== 0) ctx.skip('needs root')
 }
 
-t("[ACCOUNT-5] a second account cannot leave start-up files in the account's home", (ctx) => {
-  requireRoot(ctx)
-  const cwd = mkdtempSync('/tmp/gridnode-leftovers-')
-  ctx.after(() => rmSync(cwd, { recursive: true }))
-  chmodSync(cwd, 0o755)
-  const script = `install -d -o ${uid} -m 777 home && install -d -m 1777 shared && touch home/of-root
+t(
+  '[ACCOUNT-5] shell start-up files that another account planted in the home directory are removed',
+  (ctx) => {
+    requireRoot(ctx)
+    const cwd = mkdtempSync('/tmp/gridnode-leftovers-')
+    ctx.after(() => rmSync(cwd, { recursive: true }))
+    chmodSync(cwd, 0o755)
+    const script = `install -d -o ${uid} -m 777 home && install -d -m 1777 shared && touch home/of-root
     ${as(other)} sh -c 'mkdir home/.ssh && touch home/.profile home/.ssh/rc shared/other'
     ${as(uid)} touch home/own shared/own
     ${as(uid)} sh -c "$0" sh ${uid} "$PWD/home" "$PWD/shared"`
-  const { stdout, status } = spawnSync('sh', ['-c', script, deleteFiles], { cwd, encoding: 'utf8' })
-  // The account cannot empty another account's directory, so it renames and reports it.
-  const [moved = '', ...rest] = readdirSync(`${cwd}/home`).sort()
-  assert.match(moved, /^\.gridnode-left-/)
-  assert.equal([status, rest, readdirSync(`${cwd}/shared`)], [0, ['of-root'], ['other']])
-  assert.equal(stdout, `${cwd}/home/${moved}\n`)
-})
+    const { stdout, status } = spawnSync('sh', ['-c', script, deleteFiles], {
+      cwd,
+      encoding: 'utf8',
+    })
+    // The account cannot empty another account's directory, so it renames and reports it.
+    const [moved = '', ...rest] = readdirSync(`${cwd}/home`).sort()
+    assert.match(moved, /^\.gridnode-left-/)
+    assert.equal([status, rest, readdirSync(`${cwd}/shared`)], [0, ['of-root'], ['other']])
+    assert.equal(stdout, `${cwd}/home/${moved}\n`)
+  },
+)
 
 t(
   "[ACCOUNT-5] another account cannot suppress a node's cleanup by creating the completion marker",

@@ -81,17 +81,23 @@ t('the sandbox works with bubblewrap 0.4.0 and coreutils 8.30', async (ctx) => {
   )
 })
 
-t('remapping the task directory works with bubblewrap 0.4.0 and coreutils 8.30', async (ctx) => {
-  install(ctx, oldTools)
-  await expectSignals(viewArguments('/not/here'), ctx.tmp())
-})
+t(
+  'mounting the task directory at another path works with bubblewrap 0.4.0 and coreutils 8.30',
+  async (ctx) => {
+    install(ctx, oldTools)
+    await expectSignals(viewArguments('/not/here'), ctx.tmp())
+  },
+)
 
-t('a bubblewrap that fails is reported with its message', async (ctx) => {
-  install(ctx, { bwrap: 'echo "bwrap: No permissions" >&2; exit 1' })
-  const fault = 'bwrap exited with code 1: bwrap: No permissions'
-  assert.equal(await openSandbox({ kind: 'auto', hide: [], show: [], network: true }), {
-    error: fault,
-  })
-  const { notes } = await init({ directory: join(ctx.tmp(), 'site'), site: 'a.example' })
-  assert.equal(notes.filter((note) => note.includes(fault)).length, 1)
-})
+t(
+  'if bubblewrap fails, sandbox setup and init report its exit code and error message',
+  async (ctx) => {
+    install(ctx, { bwrap: 'echo "bwrap: No permissions" >&2; exit 1' })
+    const fault = 'bwrap exited with code 1: bwrap: No permissions'
+    assert.equal(await openSandbox({ kind: 'auto', hide: [], show: [], network: true }), {
+      error: fault,
+    })
+    const { notes } = await init({ directory: join(ctx.tmp(), 'site'), site: 'a.example' })
+    assert.equal(notes.filter((note) => note.includes(fault)).length, 1)
+  },
+)

@@ -178,7 +178,7 @@ t('a task sees its directory at the path from which it was submitted', async (ct
 })
 
 t(
-  'a supervisor continues with the next task, and each task sees only its own directory',
+  'a supervisor process is reused for later tasks, and each task sees only its own directory',
   async (ctx) => {
     const here = bench(ctx)
     const driver = await here.open()
@@ -495,18 +495,21 @@ t("a task that runs as root cannot see the sockets of root's services", async (c
   assert.equal((await ran(ctx, here, look)).stdout, 'hidden\nrun\n')
 })
 
-t("a link in place of a task's output file gives no access to root's files", async (ctx) => {
-  requireRoot(ctx)
-  const here = bench(ctx)
-  const directory = ownedDirectory(here)
-  const target = join(here.root, 'of-root')
-  writeFileSync(target, 'safe', { mode: 0o600 })
-  symlinkSync(target, join(directory, '.gridnode/stdout'))
-  const { ended } = await ran(ctx, here, 'echo owned', {
-    account: nobody,
-    tasks: [{ taskIndex: 0, directory }],
-  })
-  assert.notEqual(ended.exitCode, 0)
-  assert.equal(readFileSync(target, 'utf8'), 'safe')
-  rmSync(target)
-})
+t(
+  'a task cannot overwrite a root-owned file through a symbolic link in place of its stdout file',
+  async (ctx) => {
+    requireRoot(ctx)
+    const here = bench(ctx)
+    const directory = ownedDirectory(here)
+    const target = join(here.root, 'of-root')
+    writeFileSync(target, 'safe', { mode: 0o600 })
+    symlinkSync(target, join(directory, '.gridnode/stdout'))
+    const { ended } = await ran(ctx, here, 'echo owned', {
+      account: nobody,
+      tasks: [{ taskIndex: 0, directory }],
+    })
+    assert.notEqual(ended.exitCode, 0)
+    assert.equal(readFileSync(target, 'utf8'), 'safe')
+    rmSync(target)
+  },
+)

@@ -218,7 +218,7 @@ t(
 )
 
 t(
-  'a task cannot use the reserved exit code to pretend that another Slurm job ran it',
+  'a task cannot fake the exit code that means another Slurm job already ran the task',
   async (ctx) => {
     const directory = ctx.tmp()
     const command = ['sh', '-c', `rm -rf .gridnode; exit ${claimedElsewhereCode}`]
@@ -306,28 +306,31 @@ t('a signal that arrives before the command starts is delivered to it', async (c
   assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 137)
 })
 
-t('stops retrying a signal for a program that has left its process group', async (ctx) => {
-  const directory = ctx.tmp()
-  const program = `echo USR2 >.gridnode/${tag}.signal; kill -s USR1 "$SCRIPT"
+t(
+  'the script stops retrying signal delivery if the program has left its process group',
+  async (ctx) => {
+    const directory = ctx.tmp()
+    const program = `echo USR2 >.gridnode/${tag}.signal; kill -s USR1 "$SCRIPT"
 until [ -s tries ]; do sleep 0.1; done`
-  const script = batchScript(
-    submission({
-      tasks: [{ taskIndex: 0, directory }],
-      command: ['setsid', 'sh', '-c', program],
-      resources,
-    }),
-    slurmScript,
-    { graceSeconds: 500, hintPath: '/dev/null' },
-  )
-  // The pauses between attempts take no time here. After 200 of them, the program exits.
-  const input = `export SCRIPT=$$ naps=0
+    const script = batchScript(
+      submission({
+        tasks: [{ taskIndex: 0, directory }],
+        command: ['setsid', 'sh', '-c', program],
+        resources,
+      }),
+      slurmScript,
+      { graceSeconds: 500, hintPath: '/dev/null' },
+    )
+    // The pauses between attempts take no time here. After 200 of them, the program exits.
+    const input = `export SCRIPT=$$ naps=0
 sleep() {
   [ "$1" = 0.2 ] || { command sleep "$@"; return; }
   naps=$((naps + 1))
   [ "$naps" -lt 200 ] || echo "$naps" >tries
 }
 ${script.replace('trap pass USR1', `trap 'pass; echo "$naps" >tries' USR1`)}`
-  const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
-  assert.equal((await run(['sh', '-s'], { timeoutMs, input, env })).code, 0)
-  assert.equal(readFileSync(join(directory, 'tries'), 'utf8'), '50\n')
-})
+    const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
+    assert.equal((await run(['sh', '-s'], { timeoutMs, input, env })).code, 0)
+    assert.equal(readFileSync(join(directory, 'tries'), 'utf8'), '50\n')
+  },
+)

@@ -28,7 +28,7 @@ import {
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('Slurm output')
+const t = suite('parsing of Slurm command output')
 const fixture = (name: string): string =>
   readFileSync(join(import.meta.dirname, '../../../fixtures/slurm', name), 'utf8')
 const tagOf = (digit: number): string => String(digit).padStart(16, '0')
@@ -85,13 +85,20 @@ t('matches each task to its squeue row, even if the row no longer has an array i
   assert.equal(indexRows(rows, '12', 3).size, 0, 'a reused job id belongs to a foreign job')
 })
 
-t('[RUN-16] reports a pending reason unless the job only waits for its turn', () => {
-  const reported = (reason: string): boolean =>
-    parseJobs(`11|N/A|PENDING|gn-${tagOf(9)}|5|6|0|${reason}|\n`)![0]!.isDelayed === true
-  const delays = ['AssocMaxJobsLimit', 'PartitionDown', 'ReqNodeNotAvail, Reserved for maintenance']
-  const others = ['', 'None', 'Priority', 'Resources', 'JobArrayTaskLimit', 'JobHeldUser']
-  assert.equal([...delays, ...others].filter(reported), delays)
-})
+t(
+  '[RUN-16] flags a job as delayed for reasons such as PartitionDown, but not Priority or Resources',
+  () => {
+    const reported = (reason: string): boolean =>
+      parseJobs(`11|N/A|PENDING|gn-${tagOf(9)}|5|6|0|${reason}|\n`)![0]!.isDelayed === true
+    const delays = [
+      'AssocMaxJobsLimit',
+      'PartitionDown',
+      'ReqNodeNotAvail, Reserved for maintenance',
+    ]
+    const others = ['', 'None', 'Priority', 'Resources', 'JobArrayTaskLimit', 'JobHeldUser']
+    assert.equal([...delays, ...others].filter(reported), delays)
+  },
+)
 
 t('rejects output with an unparsable line', () => {
   const tag = tagOf(9)
@@ -355,7 +362,7 @@ t("finds a task's last record in the accounting", () => {
   )
 })
 
-t('queries the accounting once for all jobs, and treats empty output as a failure', async () => {
+t('runs sacct once for all jobs, and treats empty output as a failure', async () => {
   const asked: (readonly string[])[] = []
   const shell = (accounting: string): BatchShell => ({
     ...batchShell({}, {}),

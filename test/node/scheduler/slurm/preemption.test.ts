@@ -18,15 +18,18 @@ function faultWith(spare: string, type = 'preempt/partition_prio'): string {
   return preemptionFault(settings, { queue: 'spare', noticeSeconds: 120 })?.text ?? 'none'
 }
 
-t('[SPARE-5] reports settings with which Slurm cannot meet the preemption terms', () => {
-  assert.equal(faultWith(''), 'none')
-  assert.equal(faultWith('PreemptMode=REQUEUE'), 'none')
-  assert.equal(faultWith('GraceTime=0', 'preempt/qos'), 'none')
-  assert.match(faultWith('GraceTime=119'), /GraceTime of partition spare/)
-  assert.match(faultWith('PreemptMode=GANG,SUSPEND'), /has PreemptMode=GANG,SUSPEND/)
-  assert.match(faultWith('PriorityTier=1'), /no higher PriorityTier/)
-  assert.match(faultWith('', 'preempt/none'), /PreemptType is not set/)
-})
+t(
+  '[SPARE-5] reports Slurm settings that do not preempt, that suspend, or that give too little GraceTime',
+  () => {
+    assert.equal(faultWith(''), 'none')
+    assert.equal(faultWith('PreemptMode=REQUEUE'), 'none')
+    assert.equal(faultWith('GraceTime=0', 'preempt/qos'), 'none')
+    assert.match(faultWith('GraceTime=119'), /GraceTime of partition spare/)
+    assert.match(faultWith('PreemptMode=GANG,SUSPEND'), /has PreemptMode=GANG,SUSPEND/)
+    assert.match(faultWith('PriorityTier=1'), /no higher PriorityTier/)
+    assert.match(faultWith('', 'preempt/none'), /PreemptType is not set/)
+  },
+)
 
 t('[SPARE-5] marks the jobs that Slurm or LSF has preempted', () => {
   const name = 'gn-00000000000000aa'

@@ -148,7 +148,7 @@ t(
 )
 
 t(
-  "[FAILOVER-6] the new leader's database copy hard-links old tables, but none that may be incomplete",
+  '[FAILOVER-6] a new leader hard-links finished LevelDB table files, but not possibly incomplete ones',
   async (ctx) => {
     const { directory } = await ledSite(ctx)
     const old = await lead(ctx, directory)
@@ -275,7 +275,7 @@ t(
 )
 
 t(
-  '[FAILOVER-12] a missing leader token is not recreated at startup, and restore repairs the directory',
+  '[FAILOVER-12] startup fails if the leadership token file is missing, and restore repairs the site',
   async (ctx) => {
     const { directory, backup } = await ledSite(ctx)
     const leader = join(directory, 'leader')
@@ -290,7 +290,7 @@ t(
 )
 
 t(
-  'a backup has no failover state, and restore keeps the leader token and its generation count',
+  'a backup omits failover state, and restore does not reset the count of leader changes',
   async (ctx) => {
     const { directory, backup } = await ledSite(ctx)
     assert.equal(

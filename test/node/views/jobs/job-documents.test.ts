@@ -6,10 +6,10 @@ import { assert, suite } from '../../../harness.ts'
 import { federation, pass, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
-const t = suite('signed documents of a job')
+const t = suite('signed ledger evidence for a job')
 
 t(
-  'are available for a job that ran at another site, but not for one that ran at its home',
+  'is available for a job that ran at another site, but not for one that ran at its home',
   async () => {
     for (const place of ['home', 'remote'] as const) {
       const [world, home] = federation(2)

@@ -91,19 +91,22 @@ t('a page of jobs is stable while 1,500 newer jobs arrive', () => {
   assert.equal(jobsPage(tables, asked).newer, 0)
 })
 
-t('a refresh keeps the displayed jobs in their order, and flags the page if it is outdated', () => {
-  const { tables } = crowded()
-  const asked = { kind: undefined, key: undefined, like: 'align', skip: 0, limit: 3 }
-  const rows = jobsPage(tables, asked).rows.map(({ job }) => job)
-  const again = jobsPage(tables, { ...asked, shown: rows })
-  assert.equal([again.rows.map(({ job }) => job), again.isOld], [rows, undefined])
-  const turned = jobsPage(tables, { ...asked, shown: rows.toReversed() })
-  assert.equal([turned.rows.map(({ job }) => job), turned.isOld], [rows.toReversed(), true])
-  const gone = jobsPage(tables, { ...asked, kind: 'done', shown: rows })
-  assert.equal([gone.rows.length, gone.counts.done, gone.isOld], [3, 0, true])
-  const forgotten = jobsPage(tables, { ...asked, shown: ['f'.repeat(12), ...rows.slice(1)] })
-  assert.equal([forgotten.rows.length, forgotten.isOld], [2, true])
-})
+t(
+  'a refresh keeps the displayed jobs and their order, and flags the page if a new query would differ',
+  () => {
+    const { tables } = crowded()
+    const asked = { kind: undefined, key: undefined, like: 'align', skip: 0, limit: 3 }
+    const rows = jobsPage(tables, asked).rows.map(({ job }) => job)
+    const again = jobsPage(tables, { ...asked, shown: rows })
+    assert.equal([again.rows.map(({ job }) => job), again.isOld], [rows, undefined])
+    const turned = jobsPage(tables, { ...asked, shown: rows.toReversed() })
+    assert.equal([turned.rows.map(({ job }) => job), turned.isOld], [rows.toReversed(), true])
+    const gone = jobsPage(tables, { ...asked, kind: 'done', shown: rows })
+    assert.equal([gone.rows.length, gone.counts.done, gone.isOld], [3, 0, true])
+    const forgotten = jobsPage(tables, { ...asked, shown: ['f'.repeat(12), ...rows.slice(1)] })
+    assert.equal([forgotten.rows.length, forgotten.isOld], [2, true])
+  },
+)
 
 t('jobs can be included or excluded by site, queue, project and user', () => {
   const home = crowded()

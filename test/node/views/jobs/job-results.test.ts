@@ -11,33 +11,36 @@ import { openSite } from '../../staging/sites.ts'
 
 const t = suite('the results of a job')
 
-t('a host cannot add files that the job did not declare as outputs', async (ctx) => {
-  const { store } = await openSite(ctx)
-  const bytes = Buffer.from('ssh-ed25519 AAAA evil')
-  const hash = sha256Hex(bytes)
-  await store.put(hash, bytes)
-  const file = (path: string): object => ({
-    path,
-    executable: 0,
-    sizeBytes: bytes.length,
-    chunks: [hash],
-  })
-  const paths = ['.profile', '.ssh/authorized_keys', 'out/a.txt', 'out/b.txt', 'stderr', 'stdout']
-  const files = paths.map(file) as never
-  const tree: Hash = await storeTree(store, { files, directories: [] }, 'result-x-0')
-  const id = 'ab'.repeat(6)
-  const task = { job: id, task: 0, state: 'done', report: { tree } }
-  const document = { outputs: ['out/a*'], array: 0, tasks: '0' }
-  const tables = new Map<string, Map<string, unknown>>([
-    ['jobNotes', new Map([[id, { document }]])],
-    ['homeTasks', new Map([[`${id}/000000000`, task]])],
-  ]) as Tables
-  const found = await resultList(tables, store, { id } as unknown as Job, { directories: true })
-  assert.equal(
-    found.map(({ path }) => path),
-    ['out/a.txt', 'stderr', 'stdout'],
-  )
-})
+t(
+  'files returned by a host are not listed unless they are declared outputs, stdout or stderr',
+  async (ctx) => {
+    const { store } = await openSite(ctx)
+    const bytes = Buffer.from('ssh-ed25519 AAAA evil')
+    const hash = sha256Hex(bytes)
+    await store.put(hash, bytes)
+    const file = (path: string): object => ({
+      path,
+      executable: 0,
+      sizeBytes: bytes.length,
+      chunks: [hash],
+    })
+    const paths = ['.profile', '.ssh/authorized_keys', 'out/a.txt', 'out/b.txt', 'stderr', 'stdout']
+    const files = paths.map(file) as never
+    const tree: Hash = await storeTree(store, { files, directories: [] }, 'result-x-0')
+    const id = 'ab'.repeat(6)
+    const task = { job: id, task: 0, state: 'done', report: { tree } }
+    const document = { outputs: ['out/a*'], array: 0, tasks: '0' }
+    const tables = new Map<string, Map<string, unknown>>([
+      ['jobNotes', new Map([[id, { document }]])],
+      ['homeTasks', new Map([[`${id}/000000000`, task]])],
+    ]) as Tables
+    const found = await resultList(tables, store, { id } as unknown as Job, { directories: true })
+    assert.equal(
+      found.map(({ path }) => path),
+      ['out/a.txt', 'stderr', 'stdout'],
+    )
+  },
+)
 
 t('lists empty output directories separately, and finds a file by its name', async (ctx) => {
   const { store } = await openSite(ctx)

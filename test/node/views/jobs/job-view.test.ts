@@ -11,30 +11,33 @@ import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('job details')
 
-t('a large job shows its failed and running tasks, and any requested ones', () => {
-  const [world, home] = federation(2)
-  submitJob(world, home!, jobWith({ tasks: '1-500', array: 1 }))
-  const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
-  const tasks = Array.from({ length: 500 }, (_, index) => index + 1).map((task) => {
-    const state = task === 5 || task === 499 ? 'failed' : task === 400 ? 'running' : 'done'
-    return [taskKey(job.id, task), { job: job.id, task, state, host: 'b.example', contract: 'c' }]
-  })
-  home!.tables.set('homeTasks', new Map(tasks as [string, unknown][]))
+t(
+  'a large array lists its failed and running tasks by default, or else the requested tasks',
+  () => {
+    const [world, home] = federation(2)
+    submitJob(world, home!, jobWith({ tasks: '1-500', array: 1 }))
+    const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
+    const tasks = Array.from({ length: 500 }, (_, index) => index + 1).map((task) => {
+      const state = task === 5 || task === 499 ? 'failed' : task === 400 ? 'running' : 'done'
+      return [taskKey(job.id, task), { job: job.id, task, state, host: 'b.example', contract: 'c' }]
+    })
+    home!.tables.set('homeTasks', new Map(tasks as [string, unknown][]))
 
-  const { taskNumbers, taskRows, script } = jobDetail(home!.tables, job)
-  assert.equal([taskNumbers, taskRows.length], ['1-500', taskRowsMax])
-  const telling = taskRows.filter(({ state }) => state !== 'done').map(({ task }) => task)
-  assert.equal(telling, [5, 400, 499])
-  const asked = jobDetail(home!.tables, job, [
-    [300, 302],
-    [499, 499],
-  ])
-  assert.equal(
-    asked.taskRows.map(({ task }) => task),
-    [300, 301, 302, 499],
-  )
-  assert.equal([script === '', asked.script], [false, ''])
-})
+    const { taskNumbers, taskRows, script } = jobDetail(home!.tables, job)
+    assert.equal([taskNumbers, taskRows.length], ['1-500', taskRowsMax])
+    const telling = taskRows.filter(({ state }) => state !== 'done').map(({ task }) => task)
+    assert.equal(telling, [5, 400, 499])
+    const asked = jobDetail(home!.tables, job, [
+      [300, 302],
+      [499, 499],
+    ])
+    assert.equal(
+      asked.taskRows.map(({ task }) => task),
+      [300, 301, 302, 499],
+    )
+    assert.equal([script === '', asked.script], [false, ''])
+  },
+)
 
 t('tasks whose results are being returned are not counted as running', () => {
   const [world, home] = federation(2)

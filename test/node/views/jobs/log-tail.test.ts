@@ -12,18 +12,21 @@ import { openSite } from '../../staging/sites.ts'
 const t = suite('log tails')
 const mib = 1024 * 1024
 
-t("the tail of a running task's log is located in few requests", async () => {
-  for (const size of [0, 1, mib, mib + 1, 3 * mib + 7, 1_000 * mib, 2 ** 42 + 5]) {
-    let asked = 0
-    const begin = await findTailOffset(async (offset) => {
-      asked++
-      return offset < size
-    }, mib)
-    const left = size - begin
-    assert.ok(left <= mib && (begin === 0 || left > mib * 0.7), `${size}: from ${begin} on`)
-    assert.ok(asked <= 50, `${asked} requests`)
-  }
-})
+t(
+  "the offset of a running task's log tail is found in at most 50 requests, for logs up to 4 TiB",
+  async () => {
+    for (const size of [0, 1, mib, mib + 1, 3 * mib + 7, 1_000 * mib, 2 ** 42 + 5]) {
+      let asked = 0
+      const begin = await findTailOffset(async (offset) => {
+        asked++
+        return offset < size
+      }, mib)
+      const left = size - begin
+      assert.ok(left <= mib && (begin === 0 || left > mib * 0.7), `${size}: from ${begin} on`)
+      assert.ok(asked <= 50, `${asked} requests`)
+    }
+  },
+)
 
 t("the tail of a finished task's log is read from its results", async (ctx) => {
   const { store } = await openSite(ctx)

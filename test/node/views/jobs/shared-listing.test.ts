@@ -113,15 +113,18 @@ t('a listing that has a row limit or hides other users bypasses the cache', asyn
   assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
 })
 
-t("adding a user's key during a listing neither hides nor repeats jobs", async (ctx) => {
-  const { write, list } = busySite(ctx, 1_200)
-  const addKey = (user: number): void =>
-    write([{ table: 'keys', key: keyOf(user), value: { user: 'user0', state: 'good' } }])
-  addKey(0)
-  await list(readerOf(0))
-  const [rows] = await Promise.all([list(readerOf(0)), takeTurn().then(() => addKey(1))])
-  assert.equal([rows.length, new Set(rows.map(({ job }) => job)).size], [1_201, 1_201])
-})
+t(
+  'registering another key for a user during a listing neither hides nor repeats jobs',
+  async (ctx) => {
+    const { write, list } = busySite(ctx, 1_200)
+    const addKey = (user: number): void =>
+      write([{ table: 'keys', key: keyOf(user), value: { user: 'user0', state: 'good' } }])
+    addKey(0)
+    await list(readerOf(0))
+    const [rows] = await Promise.all([list(readerOf(0)), takeTurn().then(() => addKey(1))])
+    assert.equal([rows.length, new Set(rows.map(({ job }) => job)).size], [1_201, 1_201])
+  },
+)
 
 t('the event loop runs between the pages of concurrent listings', async () => {
   const order: string[] = []

@@ -133,7 +133,7 @@ t(
   },
 )
 
-t('the first 64 sites have a row each, and further sites are omitted', async (ctx) => {
+t('history is recorded for the first 64 sites, and not for further ones', async (ctx) => {
   const { state, history, path } = opened(ctx)
   state.samples = Array.from({ length: 70 }, (_, at) => sampleOf(`s${at}.example`))
   await history.take()
@@ -142,7 +142,7 @@ t('the first 64 sites have a row each, and further sites are omitted', async (ct
   assert.ok(statSync(path).size < 2_900_000)
 })
 
-t('a new site reuses the row of one that has been absent for 90 days', async (ctx) => {
+t('a new site reuses the storage of a site that has been absent for 90 days', async (ctx) => {
   const { state, history, path } = opened(ctx)
   const dayMs = 24 * hourMs
   const old = Array.from({ length: 64 }, (_, at) => sampleOf(`s${at}.example`))

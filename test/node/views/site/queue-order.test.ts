@@ -85,19 +85,22 @@ t("shows a pending job's position, priority and the wait reason shared by simila
   assert.equal(jobSummary(tables, job(last)).wait, { reason: 'priority', jobs: [first] })
 })
 
-t('sorts once for many requests, and places a new job in the cached order', () => {
-  const { world, tables, submit, scheduling } = setUp()
-  const ids = Array.from({ length: 40 }, () => submit({ cores: 1_000 }))
-  assert.equal(scheduling(ids[39]!)?.position, 40)
-  const favored = submit({ cores: 1_000, priority: 2_000 })
-  const pending = tables.get('pendingJobs')!
-  const keys = pending.keys.bind(pending)
-  let scans = 0
-  pending.keys = () => (scans++, keys())
-  assert.equal([scheduling(favored)?.position, scheduling(ids[39]!)?.pendingJobs], [1, 41])
-  assert.equal(scans, 0)
-  assert.equal([scheduling(ids[39]!, world.nowMs + 1_000)?.position, scans], [41, 1])
-})
+t(
+  "a new job's position is computed from the cached queue order, without rescanning pending jobs",
+  () => {
+    const { world, tables, submit, scheduling } = setUp()
+    const ids = Array.from({ length: 40 }, () => submit({ cores: 1_000 }))
+    assert.equal(scheduling(ids[39]!)?.position, 40)
+    const favored = submit({ cores: 1_000, priority: 2_000 })
+    const pending = tables.get('pendingJobs')!
+    const keys = pending.keys.bind(pending)
+    let scans = 0
+    pending.keys = () => (scans++, keys())
+    assert.equal([scheduling(favored)?.position, scheduling(ids[39]!)?.pendingJobs], [1, 41])
+    assert.equal(scans, 0)
+    assert.equal([scheduling(ids[39]!, world.nowMs + 1_000)?.position, scans], [41, 1])
+  },
+)
 
 t('the advice shown for a job that lacks budget names that job, not a similar one', () => {
   const { world, tables, job, submit } = setUp()
@@ -111,21 +114,24 @@ t('the advice shown for a job that lacks budget names that job, not a similar on
   assert.ok(jobSummary(tables, job(ids[0]!)).wait?.obstacle)
 })
 
-t("shows a queued task's host, the scheduler's pending reason, and its recall history", () => {
-  const { world, host, tables, job, submit, patch, scheduling } = setUp()
-  const id = submit()
-  carry(world)
-  assert.equal(jobSummary(tables, job(id)).note, `1 queued at ${host.name}`)
-  assert.equal(scheduling(id), undefined)
-  const recalled = { times: 2, site: 'c.example', reason: 'overdue' } as const
-  const report = { state: 'queued', detail: 'ReqNodeNotAvail' }
-  patch('homeTasks', taskKey(id, 0), { report, recalled })
-  const { note, taskRows } = jobDetail(tables, job(id))
-  assert.equal(note, `1 queued at ${host.name} (ReqNodeNotAvail)`)
-  assert.equal(
-    recallText(taskRows[0]!.recalled!),
-    'recalled 2 times, last from c.example: it did not start there on time',
-  )
-  patch('auctions', auctionKey(id, 1), { isRevision: true })
-  assert.equal(whyResponse(tables, job(id)).rounds[0]!.isRevision, true)
-})
+t(
+  "shows where a task is queued, the scheduler's pending reason, and how often it was recalled",
+  () => {
+    const { world, host, tables, job, submit, patch, scheduling } = setUp()
+    const id = submit()
+    carry(world)
+    assert.equal(jobSummary(tables, job(id)).note, `1 queued at ${host.name}`)
+    assert.equal(scheduling(id), undefined)
+    const recalled = { times: 2, site: 'c.example', reason: 'overdue' } as const
+    const report = { state: 'queued', detail: 'ReqNodeNotAvail' }
+    patch('homeTasks', taskKey(id, 0), { report, recalled })
+    const { note, taskRows } = jobDetail(tables, job(id))
+    assert.equal(note, `1 queued at ${host.name} (ReqNodeNotAvail)`)
+    assert.equal(
+      recallText(taskRows[0]!.recalled!),
+      'recalled 2 times, last from c.example: it did not start there on time',
+    )
+    patch('auctions', auctionKey(id, 1), { isRevision: true })
+    assert.equal(whyResponse(tables, job(id)).rounds[0]!.isRevision, true)
+  },
+)

@@ -30,7 +30,7 @@ function site(stored: Readonly<Record<string, number>>, bytes: number) {
 }
 
 t(
-  "[SHARE-2] a result that exceeds its user's share is deferred, but other users' are not",
+  "[SHARE-2] a result is deferred if its user's storage share is full, but other users' results are not",
   async () => {
     const { share, why } = site({ ada: 880, bob: 20, eve: 0 }, 900)
     assert.equal(share('ada'), { resultBytes: 880, resultBytesMax: 882 })

@@ -21,7 +21,7 @@ async function kindOf(signatures: number, signatureBytes: number): Promise<strin
 }
 
 t(
-  'accepts more than sixteen signatures and long signatures, but rejects 65 signatures',
+  'a checkpoint with 17 signatures or with ML-DSA-sized ones is accepted, but one with 65 is rejected',
   async () => {
     assert.equal(await kindOf(17, 72), 'head')
     // An ML-DSA-44 signature, preceded by its timestamp.

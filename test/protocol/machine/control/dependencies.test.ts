@@ -81,7 +81,7 @@ t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done
   assert.equal(jobOf(home!, child).round, 1)
 })
 
-t("[INHERIT-4] a job that sets inherits receives its parents' outputs as inputs", () => {
+t("[INHERIT-4] a job with the inherits option receives its dependencies' outputs as inputs", () => {
   const [world, home, host] = federation(2)
   const parent = remoteJob({ name: 'parent' })
   const after = [{ kind: 'afterok', job: parent.id, delay_seconds: 0 }] as const
@@ -211,28 +211,34 @@ t('singleton jobs of one owner and name run one at a time, in submission order',
   assert.equal(rounds(), [1, 0, 1])
 })
 
-t('a job waits for its begin time, and a parent is not purged while a job waits for it', () => {
-  const [world, home] = federation(2)
-  const later = world.nowMs + 100_000
-  const parent = remoteJob({ name: 'parent', tasks: '1', hold: 1 })
-  submitJob(world, home!, parent)
-  const job = remoteJob({
-    begin_ms: later,
-    after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
-    after_any: 1,
-  })
-  const timed = remoteJob({ name: 'timed', begin_ms: later })
-  submitJob(world, home!, job)
-  submitJob(world, home!, timed)
-  ask(world, home!, parent, request({ verb: 'cancel' }))
-  pass(world, 99_000)
-  assert.equal(jobOf(home!, timed).round, 0)
-  pass(world, 4_000)
-  assert.equal([jobOf(home!, timed).round, jobOf(home!, job).round], [1, 0])
-  world.nowMs += 86_400_000 * 2
-  pass(world, 2_000)
-  assert.ok(view(home!).get('jobs', parent.id), 'the parent is not purged while a job waits for it')
-  const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
-  const bad = request({ verb: 'alter', change: early })
-  assert.match(detail(ask(world, home!, job, bad)), 'within one year')
-})
+t(
+  'a job waits for its begin time, and a finished job is not purged while another depends on it',
+  () => {
+    const [world, home] = federation(2)
+    const later = world.nowMs + 100_000
+    const parent = remoteJob({ name: 'parent', tasks: '1', hold: 1 })
+    submitJob(world, home!, parent)
+    const job = remoteJob({
+      begin_ms: later,
+      after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
+      after_any: 1,
+    })
+    const timed = remoteJob({ name: 'timed', begin_ms: later })
+    submitJob(world, home!, job)
+    submitJob(world, home!, timed)
+    ask(world, home!, parent, request({ verb: 'cancel' }))
+    pass(world, 99_000)
+    assert.equal(jobOf(home!, timed).round, 0)
+    pass(world, 4_000)
+    assert.equal([jobOf(home!, timed).round, jobOf(home!, job).round], [1, 0])
+    world.nowMs += 86_400_000 * 2
+    pass(world, 2_000)
+    assert.ok(
+      view(home!).get('jobs', parent.id),
+      'the parent is not purged while a job waits for it',
+    )
+    const early = { begin_ms: world.nowMs + 367 * 86_400_000 }
+    const bad = request({ verb: 'alter', change: early })
+    assert.match(detail(ask(world, home!, job, bad)), 'within one year')
+  },
+)

@@ -143,7 +143,7 @@ t('[RUN-16] the owner sees why a queued task is delayed, until it starts', () =>
 })
 
 t(
-  '[FAILOVER-10] a forced failover restages tasks in a new tranche, without using an attempt',
+  '[FAILOVER-10] after a forced failover at the host, staging restarts in a new tranche without using a retry',
   () => {
     const [world, home, host] = federation(2)
     const job = remoteJob()
@@ -166,7 +166,7 @@ t(
 )
 
 t(
-  '[CONTROL-6] tasks put on hold during staging return to the home without using an attempt',
+  '[CONTROL-6] tasks put on hold during staging return to the home without using up a retry',
   () => {
     const [world, home, host] = federation(2)
     const job = remoteJob()
@@ -214,20 +214,26 @@ t(
   },
 )
 
-t('reports to the owner which commands a host cannot perform, and why', () => {
-  const [world, home, host] = federation(2)
-  const job = remoteJob()
-  submitJob(world, home!, job)
-  assert.match(detail(ask(world, home!, job, request({ verb: 'suspend' }))), 'none of these tasks')
-  start(world, host!, [1, 2])
-  assert.equal(ask(world, home!, job, request({ verb: 'suspend' })).kind, 'done')
-  did(world, host!, ordersAt(host!)[0]!, 'unable: not here')
-  const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
-  assert.equal(
-    told.map(({ state, words, tasks }) => [state, words, tasks]),
-    [['refused', 'unable: not here', '1-2']],
-  )
-})
+t(
+  "if a host cannot perform a control command such as suspend, the job's owner sees the reason",
+  () => {
+    const [world, home, host] = federation(2)
+    const job = remoteJob()
+    submitJob(world, home!, job)
+    assert.match(
+      detail(ask(world, home!, job, request({ verb: 'suspend' }))),
+      'none of these tasks',
+    )
+    start(world, host!, [1, 2])
+    assert.equal(ask(world, home!, job, request({ verb: 'suspend' })).kind, 'done')
+    did(world, host!, ordersAt(host!)[0]!, 'unable: not here')
+    const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
+    assert.equal(
+      told.map(({ state, words, tasks }) => [state, words, tasks]),
+      [['refused', 'unable: not here', '1-2']],
+    )
+  },
+)
 
 t(
   '[CONTROL-3] [CONTROL-4] a signal is sent at most once, but other commands are retried until done',
@@ -294,26 +300,29 @@ function endTask(world: World, host: Site, tranche: TrancheId, task: number): vo
   carry(world)
 }
 
-t('[VERB-2] [RUN-8] requeue charges the usage, uses no attempt, and closes no contract', () => {
-  const [world, home, host] = federation(2)
-  const job = remoteJob({ tasks: '1-2' })
-  submitJob(world, home!, job)
-  const tranche = start(world, host!, [1, 2])
-  pass(world, 10_000)
-  assert.equal(ask(world, home!, job, request({ verb: 'requeue', tasks: '1' })).kind, 'done')
-  did(world, host!, ordersAt(host!)[0]!)
-  endTask(world, host!, tranche, 1)
-  const reported = view(home!).get('homeTranches', tranche)!.reported
-  assert.equal([reported.tasks, reported.core_s], [1, 10])
-  const known = view(home!).get('homeTasks', taskKey(job.id, 1))!
-  assert.ok(known.attempts <= 1, `${known.attempts}`)
-  pass(world, 5_000)
-  const again = view(home!).get('homeTasks', taskKey(job.id, 1))!
-  assert.equal([again.state, again.attempts, again.tranche === tranche], ['queued', 1, false])
-  // If the host later stops the task on its own and reports a requeue, that does not count as the
-  // owner's request.
-  assert.equal(formatRanges(view(home!).get('jobOrders', job.id)!.again), '')
-})
+t(
+  '[VERB-2] [RUN-8] a requeued task is charged for its usage and queued again, without using up a retry',
+  () => {
+    const [world, home, host] = federation(2)
+    const job = remoteJob({ tasks: '1-2' })
+    submitJob(world, home!, job)
+    const tranche = start(world, host!, [1, 2])
+    pass(world, 10_000)
+    assert.equal(ask(world, home!, job, request({ verb: 'requeue', tasks: '1' })).kind, 'done')
+    did(world, host!, ordersAt(host!)[0]!)
+    endTask(world, host!, tranche, 1)
+    const reported = view(home!).get('homeTranches', tranche)!.reported
+    assert.equal([reported.tasks, reported.core_s], [1, 10])
+    const known = view(home!).get('homeTasks', taskKey(job.id, 1))!
+    assert.ok(known.attempts <= 1, `${known.attempts}`)
+    pass(world, 5_000)
+    const again = view(home!).get('homeTasks', taskKey(job.id, 1))!
+    assert.equal([again.state, again.attempts, again.tranche === tranche], ['queued', 1, false])
+    // If the host later stops the task on its own and reports a requeue, that does not count as the
+    // owner's request.
+    assert.equal(formatRanges(view(home!).get('jobOrders', job.id)!.again), '')
+  },
+)
 
 t('[JOB-10] a job that is not rerunnable is neither requeued nor placed again after it ran', () => {
   const [world, home, host] = federation(2)
@@ -414,7 +423,7 @@ t('[VERB-3] [VERB-4] alters waiting tasks, and rejects invalid changes', () => {
   assert.match(detail(ask(world, home!, job, late)), /^all tasks of job \w+ are already placed/)
 })
 
-t('[VERB-3] waiting tasks receive the inputs that their owner sent after submission', () => {
+t("[VERB-3] if the owner replaces a pending job's inputs, its tasks receive the new inputs", () => {
   const [world, home, host] = federation(2)
   const job = remoteJob({ begin_ms: world.nowMs + 60_000, inherits: 1, inputs: sha256Hex('first') })
   submitJob(world, home!, job)
@@ -440,20 +449,23 @@ t('[VERB-3] waiting tasks receive the inputs that their owner sent after submiss
   assert.equal([...inputTrees(view(home!), job.id)], [sha256Hex('first'), inputs.tree])
 })
 
-t('[INHERIT-5] the inputs of a job that does not set inherits cannot be altered', () => {
-  const [world, home, host] = federation(2)
-  const job = remoteJob({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
-  submitJob(world, home!, job)
-  const change = { inputs: sha256Hex('second'), inputs_bytes: job.document.inputs_bytes }
-  const altered = ask(world, home!, job, request({ verb: 'alter', change }))
-  assert.match(detail(altered), 'does not set inherits')
-  // An earlier version accepted the change. The host then ends the tasks with a reason.
-  const orders = home!.tables.get('jobOrders') as Map<string, object>
-  orders.set(job.id, { ...orders.get(job.id), changed: change })
-  pass(world, 10_000)
-  const tranches = hostTranches(host!)
-  assert.ok(tranches.length > 0)
-  for (const tranche of tranches) assert.equal(tranche.inputs, undefined)
-  const tasks = [...view(home!).entries('homeTasks')].map(([, task]) => task.report?.detail)
-  assert.match(tasks.join(), 'cannot stage inputs other than the signed ones')
-})
+t(
+  "[INHERIT-5] altering inputs is refused unless the job is set to inherit its dependencies' outputs",
+  () => {
+    const [world, home, host] = federation(2)
+    const job = remoteJob({ begin_ms: world.nowMs + 1_000, inputs: sha256Hex('first') })
+    submitJob(world, home!, job)
+    const change = { inputs: sha256Hex('second'), inputs_bytes: job.document.inputs_bytes }
+    const altered = ask(world, home!, job, request({ verb: 'alter', change }))
+    assert.match(detail(altered), 'does not set inherits')
+    // An earlier version accepted the change. The host then ends the tasks with a reason.
+    const orders = home!.tables.get('jobOrders') as Map<string, object>
+    orders.set(job.id, { ...orders.get(job.id), changed: change })
+    pass(world, 10_000)
+    const tranches = hostTranches(host!)
+    assert.ok(tranches.length > 0)
+    for (const tranche of tranches) assert.equal(tranche.inputs, undefined)
+    const tasks = [...view(home!).entries('homeTasks')].map(([, task]) => task.report?.detail)
+    assert.match(tasks.join(), 'cannot stage inputs other than the signed ones')
+  },
+)

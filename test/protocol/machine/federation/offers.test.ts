@@ -30,17 +30,20 @@ t('[GOSSIP-3] an offer is sent directly to all sites in a full mesh, and relayed
   ])
 })
 
-t('[DIRECTORY-3] free capacity and new limits are published sooner than a higher load', () => {
-  // With 8 members, the two intervals are 500 ms and 800 ms.
-  const [world, site] = federation(8) as [World, Site]
-  const publishedAfter = (milliseconds: number, change: Partial<CapacityRecord>): number => {
-    world.nowMs += milliseconds
-    return observe(world, site, change).length
-  }
-  assert.equal(publishedAfter(1_000, { coresFree: 4 }), 1, 'the first change is not delayed')
-  assert.equal(publishedAfter(500, { coresFree: 2 }), 0)
-  world.nowMs += 300
-  assert.equal(offersIn(dispatch(world, site, { kind: 'woken' })).length, 1)
-  assert.equal(publishedAfter(500, { coresFree: 3 }), 1)
-  assert.equal(publishedAfter(500, { coresFree: 3, coresPerTaskMax: 1 }), 1)
-})
+t(
+  '[DIRECTORY-3] a rise in free cores or a changed task limit is published sooner than a drop in free cores',
+  () => {
+    // With 8 members, the two intervals are 500 ms and 800 ms.
+    const [world, site] = federation(8) as [World, Site]
+    const publishedAfter = (milliseconds: number, change: Partial<CapacityRecord>): number => {
+      world.nowMs += milliseconds
+      return observe(world, site, change).length
+    }
+    assert.equal(publishedAfter(1_000, { coresFree: 4 }), 1, 'the first change is not delayed')
+    assert.equal(publishedAfter(500, { coresFree: 2 }), 0)
+    world.nowMs += 300
+    assert.equal(offersIn(dispatch(world, site, { kind: 'woken' })).length, 1)
+    assert.equal(publishedAfter(500, { coresFree: 3 }), 1)
+    assert.equal(publishedAfter(500, { coresFree: 3, coresPerTaskMax: 1 }), 1)
+  },
+)

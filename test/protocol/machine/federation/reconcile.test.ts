@@ -37,7 +37,7 @@ function oneJob(world: World, home: Site, host: Site): void {
   takeAll(world, home)
 }
 
-t('[RECONCILE-1] two idle sites reconcile once, and purge their closed credit holds', () => {
+t('[RECONCILE-1] two idle sites reconcile once, and purge their closed credit reservations', () => {
   const [world, home, host] = federation(2)
   oneJob(world, home!, host!)
   assert.equal([holds(home!), holds(host!)], [1, 1])
@@ -104,7 +104,7 @@ t(
   },
 )
 
-t('[RECONCILE-4] a host releases a credit hold whose tranche no longer exists', () => {
+t('[RECONCILE-4] a host releases a credit reservation whose tranche no longer exists', () => {
   const [world, home, host] = federation(2)
   dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity() })
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))

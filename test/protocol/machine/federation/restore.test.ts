@@ -162,7 +162,7 @@ function work(world: World, home: Site, host: Site, nonce: string): void {
 }
 
 t(
-  '[RECOVER-1] a site quarantines itself when a peer presents a statement lost in the restore',
+  '[RECOVER-1] a restored site quarantines itself when a peer shows it a statement that it signed but lost',
   () => {
     const [world, a, b] = federation(2) as [World, Site, Site]
     const old = backup(a)
@@ -276,7 +276,7 @@ t('[RECOVER-2] [RECOVER-3] a restored host recovers its accounts, and is paid ag
   mirrored(home, host)
 })
 
-t('[RECOVER-3] two sites restored at the same time agree on the statements that both hold', () => {
+t('[RECOVER-3] two sites restored at the same time end up with matching accounts', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
   const first = backup(home)
   work(world, home, host, '1')
@@ -296,40 +296,43 @@ t('[RECOVER-3] two sites restored at the same time agree on the statements that 
   mirrored(home, host)
 })
 
-t("[RECOVER-2] a recovering site logs only the tariffs among a peer's public statements", () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  recover(world, a)
-  restart(world, a)
-  dispatch(world, a, { kind: 'peerCameUp', site: b.name })
-  const before = openHead(view(a)).frontier.size
-  const trial = view(b)
-  const publics = Array.from(
-    { length: 20 },
-    (_, day) =>
-      must(
-        issueStatement(trial, b.self.signer, {
-          kind: 'digest',
-          to: '*',
-          at: world.nowMs,
-          day,
-          count: 0,
-          root: '00'.repeat(32) as Hash,
-        }),
-      ).note,
-  )
-  tell(world, b, a, {
-    kind: 'history',
-    issued: [],
-    issued_end: 1,
-    received: [],
-    received_end: 1,
-    publics,
-    publics_end: 0,
-    pruned: 0,
-    cursor: 'b',
-  })
-  assert.equal(openHead(view(a)).frontier.size, before)
-})
+t(
+  "[RECOVER-2] a recovering site does not add a peer's public statements to its ledger, except price lists",
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    recover(world, a)
+    restart(world, a)
+    dispatch(world, a, { kind: 'peerCameUp', site: b.name })
+    const before = openHead(view(a)).frontier.size
+    const trial = view(b)
+    const publics = Array.from(
+      { length: 20 },
+      (_, day) =>
+        must(
+          issueStatement(trial, b.self.signer, {
+            kind: 'digest',
+            to: '*',
+            at: world.nowMs,
+            day,
+            count: 0,
+            root: '00'.repeat(32) as Hash,
+          }),
+        ).note,
+    )
+    tell(world, b, a, {
+      kind: 'history',
+      issued: [],
+      issued_end: 1,
+      received: [],
+      received_end: 1,
+      publics,
+      publics_end: 0,
+      pruned: 0,
+      cursor: 'b',
+    })
+    assert.equal(openHead(view(a)).frontier.size, before)
+  },
+)
 
 t('[RECOVER-2] unsolicited history from a peer is not accepted in place of lost statements', () => {
   const [world, home, host] = federation(2) as [World, Site, Site]
@@ -441,7 +444,7 @@ t('[PEER-3] after a key rotation, statements signed with the old key are rejecte
 })
 
 t(
-  '[CHARTER-1] [RECOVER-1] a site quarantines itself when a non-neighbor presents a policy it lost',
+  '[CHARTER-1] [RECOVER-1] a restored founder quarantines itself when shown a federation policy that it lost',
   () => {
     const sparse = Array.from({ length: 5 }, () => ({ linkedToAll: 1 }))
     const [world, founder, , distant] = federation(5, sparse) as [World, Site, Site, Site]

@@ -73,7 +73,7 @@ function call(world: World, sites: [Site, Site], user: string, daysAhead?: numbe
 }
 
 t(
-  '[ACCOUNT-3] a user keeps the same account, and a new user takes the least recently used one',
+  '[ACCOUNT-3] a returning user reuses the same account, and a new user is given the least recently used one',
   () => {
     const [world, home, host] = withPool(3, { reserved: 0 })
     const users = ['ada', 'bob', 'ada', 'cy', 'dan', 'ada', 'bob']

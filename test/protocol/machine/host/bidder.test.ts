@@ -118,44 +118,47 @@ t("[BIDDER-1] the program's price factor applies to the bid and to the contract"
   )
 })
 
-t('[BIDDER-1] the program may select any price row, which applies while its hours last', () => {
-  const partners: PriceRow = {
-    name: 'partners',
-    hours: ['mon-sun 00:00-24:00'],
-    homes: ['x.example' as SiteName],
-    task: microcredits(0n),
-    core_hour: microcredits(900_000n),
-    gib_hour: microcredits(0n),
-    gpu_hour: microcredits(0n),
-    factor_permille_max: 1_500,
-  }
-  const prices = { offset_minutes: 0, rows: [partners] }
-  const [made, home, host] = world('refuse', 30, { prices })
-  assert.equal(
-    askedOfCalls(host).map(({ about }) => about.row),
-    ['default'],
-  )
-  answer(made, host, { kind: 'price', row: 'partners' })
-  const [call] = calls(host)
-  assert.equal(
-    [call?.by, call?.row, call?.asked],
-    [
-      'program',
-      'partners',
-      {
-        factorPermille: 1_000,
-        task: 900_000n,
-      },
-    ],
-  )
-  const [[, contract]] = [...view(host).entries('hostContracts')] as [[string, HostContract]]
-  made.nowMs += 60_000
-  const isOver = (): boolean => within(made, host, (turn) => isPriceOver(turn, contract))
-  assert.equal(isOver(), false)
-  host.self = { ...host.self, prices: { offset_minutes: 0, rows: [{ ...partners, hours: [] }] } }
-  assert.equal(isOver(), true)
-  assert.equal(home.name, call?.home)
-})
+t(
+  "[BIDDER-1] the program may select any configured price, which is valid only during that price's hours",
+  () => {
+    const partners: PriceRow = {
+      name: 'partners',
+      hours: ['mon-sun 00:00-24:00'],
+      homes: ['x.example' as SiteName],
+      task: microcredits(0n),
+      core_hour: microcredits(900_000n),
+      gib_hour: microcredits(0n),
+      gpu_hour: microcredits(0n),
+      factor_permille_max: 1_500,
+    }
+    const prices = { offset_minutes: 0, rows: [partners] }
+    const [made, home, host] = world('refuse', 30, { prices })
+    assert.equal(
+      askedOfCalls(host).map(({ about }) => about.row),
+      ['default'],
+    )
+    answer(made, host, { kind: 'price', row: 'partners' })
+    const [call] = calls(host)
+    assert.equal(
+      [call?.by, call?.row, call?.asked],
+      [
+        'program',
+        'partners',
+        {
+          factorPermille: 1_000,
+          task: 900_000n,
+        },
+      ],
+    )
+    const [[, contract]] = [...view(host).entries('hostContracts')] as [[string, HostContract]]
+    made.nowMs += 60_000
+    const isOver = (): boolean => within(made, host, (turn) => isPriceOver(turn, contract))
+    assert.equal(isOver(), false)
+    host.self = { ...host.self, prices: { offset_minutes: 0, rows: [{ ...partners, hours: [] }] } }
+    assert.equal(isOver(), true)
+    assert.equal(home.name, call?.home)
+  },
+)
 
 t('[BIDDER-1] the program receives the load of the queue in which the tasks would run', () => {
   const [made, home, host] = federation(2)
@@ -195,14 +198,17 @@ t('[BIDDER-1] the program receives the load of the queue in which the tasks woul
   )
 })
 
-t('[BIDDER-1] a response that names an unknown price row is treated as a program failure', () => {
-  const [made, , host] = world('refuse')
-  answer(made, host, { kind: 'price', row: 'friends' })
-  assert.equal(
-    calls(host).map(({ by, trouble }) => [by, trouble]),
-    [['nobody', 'price list row "friends" does not exist']],
-  )
-})
+t(
+  '[BIDDER-1] a response that names an unknown price list entry is treated as a program failure',
+  () => {
+    const [made, , host] = world('refuse')
+    answer(made, host, { kind: 'price', row: 'friends' })
+    assert.equal(
+      calls(host).map(({ by, trouble }) => [by, trouble]),
+      [['nobody', 'price list row "friends" does not exist']],
+    )
+  },
+)
 
 t("[BIDDER-1] the site's load determines the price factor if the program returns none", () => {
   const [made, , host] = world('refuse')
@@ -213,16 +219,19 @@ t("[BIDDER-1] the site's load determines the price factor if the program returns
   )
 })
 
-t("[BIDDER-1] the program's refusal reaches the home as busy, with its message", () => {
-  const [made, home, host] = world('refuse')
-  answer(made, host, { kind: 'refuse', words: 'not this week' })
-  const refusal = { kind: 'refused', reason: 'busy', detail: 'not this week' } as const
-  assert.equal(heard(home, host), refusal)
-  assert.equal(
-    calls(host).map(({ by, outcome }) => [by, outcome]),
-    [['program', refusal]],
-  )
-})
+t(
+  "[BIDDER-1] if the program declines to bid, the home receives a busy refusal with the program's message",
+  () => {
+    const [made, home, host] = world('refuse')
+    answer(made, host, { kind: 'refuse', words: 'not this week' })
+    const refusal = { kind: 'refused', reason: 'busy', detail: 'not this week' } as const
+    assert.equal(heard(home, host), refusal)
+    assert.equal(
+      calls(host).map(({ by, outcome }) => [by, outcome]),
+      [['program', refusal]],
+    )
+  },
+)
 
 for (const fails of ['refuse', 'posted'] as const) {
   t(
@@ -268,7 +277,7 @@ t('[BIDDER-3] the host checks again that it can bid after the program responds',
 })
 
 t(
-  '[BIDDER-3] the program is not consulted on jobs that the host refuses, or on its own jobs',
+  "[BIDDER-3] the program is not run for jobs that the host refuses anyway, or for the site's own jobs",
   () => {
     const [made, home, host] = federation(2)
     const market = { ...host!.self.market, bidderFails: 'refuse' } as const
@@ -296,31 +305,34 @@ t('[BIDDER-4] a repeated call for bids causes one request to the program, and on
   )
 })
 
-t("[BIDDER-5] the program's general price factor is published in the offer and refreshed", () => {
-  const [made, , host] = federation(2)
-  const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
-  const market = { ...host!.self.market, bidderFails: 'refuse' } as const
-  host!.self = { ...host!.self, tariff, market }
-  dispatch(made, host!, { kind: 'configured' })
-  const offered = () => view(host!).get('offers', host!.name)?.offer.factor_permille
-  const [first] = asked(host!)
-  assert.equal([first?.question, first?.about.home, first?.about.slots], ['offer', '', 1])
-  const say = (said: BidderResponse): void => {
-    dispatch(made, host!, { kind: 'bidderAnswered', question: 'offer', answer: said })
-    pass(made, 1_000)
-  }
-  say({ kind: 'price', factorPermille: 700 })
-  assert.equal([offered(), asked(host!).length], [700, 1])
-  pass(made, 61_000)
-  assert.equal(asked(host!).length, 2)
-  say({ kind: 'price', factorPermille: 2_500 })
-  assert.equal(offered(), 2_000, "the factor is capped at the tariff's maximum")
-  const byProgram = () =>
-    pricesResponse(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
-  assert.equal(byProgram(), true)
-  say({ kind: 'nothing', why: 'it ended with 1' })
-  assert.equal([offered(), byProgram()], [1_000, undefined], 'the load sets the factor again')
-})
+t(
+  "[BIDDER-5] the site's offer publishes a price factor from the program, which is queried periodically",
+  () => {
+    const [made, , host] = federation(2)
+    const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
+    const market = { ...host!.self.market, bidderFails: 'refuse' } as const
+    host!.self = { ...host!.self, tariff, market }
+    dispatch(made, host!, { kind: 'configured' })
+    const offered = () => view(host!).get('offers', host!.name)?.offer.factor_permille
+    const [first] = asked(host!)
+    assert.equal([first?.question, first?.about.home, first?.about.slots], ['offer', '', 1])
+    const say = (said: BidderResponse): void => {
+      dispatch(made, host!, { kind: 'bidderAnswered', question: 'offer', answer: said })
+      pass(made, 1_000)
+    }
+    say({ kind: 'price', factorPermille: 700 })
+    assert.equal([offered(), asked(host!).length], [700, 1])
+    pass(made, 61_000)
+    assert.equal(asked(host!).length, 2)
+    say({ kind: 'price', factorPermille: 2_500 })
+    assert.equal(offered(), 2_000, "the factor is capped at the tariff's maximum")
+    const byProgram = () =>
+      pricesResponse(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
+    assert.equal(byProgram(), true)
+    say({ kind: 'nothing', why: 'it ended with 1' })
+    assert.equal([offered(), byProgram()], [1_000, undefined], 'the load sets the factor again')
+  },
+)
 
 t('a response to a request from before a crash is ignored', () => {
   const [made, , host] = world('refuse')

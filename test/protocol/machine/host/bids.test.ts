@@ -19,7 +19,7 @@ import { ask, responseTo } from './calls.ts'
 
 const t = suite('bids of a host')
 
-t("[NEED-8] a job is not placed if it needs one queue's cores and another queue's walltime", () => {
+t('[NEED-8] a job is not placed if no single queue allows both its cores and its walltime', () => {
   const [world, home, host] = federation(2)
   const largest = [
     { cores: 8, memory_mib: 8_192, walltime_seconds: 3_600 },
@@ -47,7 +47,7 @@ t('[BUY-1] a site without a scheduler does not respond to a call for bids', () =
 const remoteJob = { place: 'remote', inputs: '', inputs_bytes: 0 } as const
 
 t(
-  "[BID-14] a home that has reached its share of the host's contracts is refused, but not others",
+  '[BID-14] a host refuses to bid for a home that has its maximum number of contracts, but bids for others',
   () => {
     const [world, home, host, other] = federation(3)
     const fill = (count: number): void => {

@@ -75,7 +75,7 @@ function submitted(world: World, host: Site): TrancheId {
 }
 
 t(
-  '[GUEST-2] queued tasks that can no longer finish in guest hours are returned, not running ones',
+  '[GUEST-2] queued tasks that cannot finish within guest hours return to the home, and running ones continue',
   () => {
     const [world, home, host] = two('sun 15:00-18:00', 0)
     submitJob(world, home, work({ tasks: '1-3', array: 1, walltime_seconds: 3_600 }))
@@ -189,10 +189,13 @@ function staged(...jobs: Parameters<typeof work>[0][]): [World, Site, () => stri
   return [world, host, () => ordered().map(({ open, phase }) => `${open} ${phase}`)]
 }
 
-t('[GUEST-3] a tranche with more tasks than free cores does not wait for a long task', () => {
-  const [, , phases] = staged({ walltime_seconds: 600 }, { tasks: '1-4', array: 1 })
-  assert.equal(phases(), ['1 submitting', '4 submitting'])
-})
+t(
+  '[GUEST-3] a tranche with more tasks than free guest cores is submitted without waiting for a long task',
+  () => {
+    const [, , phases] = staged({ walltime_seconds: 600 }, { tasks: '1-4', array: 1 })
+    assert.equal(phases(), ['1 submitting', '4 submitting'])
+  },
+)
 
 t('[GUEST-3] small tasks overtake a large one only while older tranches keep it waiting', () => {
   const [world, host, phases] = staged({}, { cores: 4 }, {})

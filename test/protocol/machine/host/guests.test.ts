@@ -70,23 +70,26 @@ t("a guest job is listed with its owner, its cores and the scheduler's job id", 
   assert.refused(guestNamed(host.tables, host.name, '471'), 'not_found')
 })
 
-t('[RUN-11] ending a guest job stops its running tasks, and sends the reason to the home', () => {
-  const [world, home, host] = withJob(true)
-  const { id } = hostTranches(host)[0]!
-  endAll(world, host)
-  assert.ok(host.effects.some((one) => one.kind === 'cancelTranche' && one.tranche === id))
-  const { nowMs } = world
-  observe(world, host, id, {
-    kind: 'ended',
-    how: 'cancelled',
-    exitCode: 143,
-    startedEpochMs: nowMs - 5_000,
-    endedEpochMs: nowMs,
-  })
-  const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
-  assert.equal(job?.state.kind, 'open')
-  assert.equal(job?.refusedBy, [{ site: host.name, epochMs: nowMs, words }])
-})
+t(
+  "[RUN-11] when the host's operator ends a guest job, its tasks are stopped and the home receives the reason",
+  () => {
+    const [world, home, host] = withJob(true)
+    const { id } = hostTranches(host)[0]!
+    endAll(world, host)
+    assert.ok(host.effects.some((one) => one.kind === 'cancelTranche' && one.tranche === id))
+    const { nowMs } = world
+    observe(world, host, id, {
+      kind: 'ended',
+      how: 'cancelled',
+      exitCode: 143,
+      startedEpochMs: nowMs - 5_000,
+      endedEpochMs: nowMs,
+    })
+    const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
+    assert.equal(job?.state.kind, 'open')
+    assert.equal(job?.refusedBy, [{ site: host.name, epochMs: nowMs, words }])
+  },
+)
 
 t(
   "[RUN-6] a task cancelled directly in the host's scheduler is placed again, with the reason",
@@ -108,16 +111,19 @@ t(
   },
 )
 
-t('[RUN-11] ending a guest job returns its waiting tasks, and bars the job for a day', () => {
-  const [world, home, host] = withJob(false)
-  endAll(world, host)
-  pass(world, 300_000)
-  const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
-  assert.equal(job?.refusedBy?.[0]?.words, words)
-  const started = host.effects.filter(({ kind }) => kind === 'submitTranche')
-  assert.equal(started, [])
-  assert.equal([...view(host).entries('guestsEnded')].length, 1)
-  world.nowMs += 24 * 3_600_000
-  dispatch(world, host, { kind: 'woken' })
-  assert.equal([...view(host).entries('guestsEnded')], [])
-})
+t(
+  "[RUN-11] when the host's operator ends a guest job that has not started, the host refuses it for a day",
+  () => {
+    const [world, home, host] = withJob(false)
+    endAll(world, host)
+    pass(world, 300_000)
+    const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
+    assert.equal(job?.refusedBy?.[0]?.words, words)
+    const started = host.effects.filter(({ kind }) => kind === 'submitTranche')
+    assert.equal(started, [])
+    assert.equal([...view(host).entries('guestsEnded')].length, 1)
+    world.nowMs += 24 * 3_600_000
+    dispatch(world, host, { kind: 'woken' })
+    assert.equal([...view(host).entries('guestsEnded')], [])
+  },
+)

@@ -96,7 +96,7 @@ t('[PRICE-7] a default budget ignores a price whose time window is too short for
 })
 
 t(
-  "[PRICE-7] an older gridnode version sees a price's remaining hours as its walltime limit",
+  "[PRICE-7] an older gridnode version sees the time left in a price's window as that price's walltime limit",
   () => {
     const [world, home, host] = two()
     const limit = () => released(offerAt(home, host).prices!).rows[0]?.walltime_seconds_max
@@ -108,35 +108,38 @@ t(
   },
 )
 
-t("[PRICE-7] a queued task that can no longer end within its price's hours is returned", () => {
-  const [world, home, host] = two()
-  submitJob(
-    world,
-    home,
-    jobWith({
-      place: 'remote',
-      inputs: '',
-      inputs_bytes: 0,
-      budget: microcredits(10n ** 12n),
-      tasks: '1-2',
-      array: 1,
-      walltime_seconds: 3_600,
-    }),
-  )
-  pass(world, 2_000)
-  const { id: tranche } = hostTranches(host)[0]!
-  dispatch(world, host, { kind: 'trancheStaged', tranche })
-  dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
-  const status = { kind: 'running', startedEpochMs: world.nowMs } as const
-  dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
-  carry(world)
-  const cancelled = (): unknown[] =>
-    host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
-  pass(world, sunday(16, 59) - world.nowMs)
-  assert.equal(cancelled(), [])
-  pass(world, 20_000)
-  assert.equal(cancelled(), [[[2, 2]]])
-})
+t(
+  "[PRICE-7] a queued task returns to the home if it can no longer finish within its price's time window",
+  () => {
+    const [world, home, host] = two()
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        budget: microcredits(10n ** 12n),
+        tasks: '1-2',
+        array: 1,
+        walltime_seconds: 3_600,
+      }),
+    )
+    pass(world, 2_000)
+    const { id: tranche } = hostTranches(host)[0]!
+    dispatch(world, host, { kind: 'trancheStaged', tranche })
+    dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+    const status = { kind: 'running', startedEpochMs: world.nowMs } as const
+    dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
+    carry(world)
+    const cancelled = (): unknown[] =>
+      host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
+    pass(world, sunday(16, 59) - world.nowMs)
+    assert.equal(cancelled(), [])
+    pass(world, 20_000)
+    assert.equal(cancelled(), [[[2, 2]]])
+  },
+)
 
 t(
   "[PRICE-7] a task whose inputs arrive too late to end within its price's hours is not submitted",

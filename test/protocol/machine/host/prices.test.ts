@@ -134,34 +134,40 @@ const said = (site: Site): bigint[] =>
     .map(([, one]) => one.core_hour as bigint)
     .toSorted((a, b) => Number(a - b))
 
-t('[PRICE-4] an array that runs across a price change pays both prices', () => {
-  // It is 15:06 on a Sunday.
-  const [world, home, host] = two(row({ name: 'late', hours: ['sun 15:10-23:00'] }))
-  submitJob(world, home, work({ tasks: '1-40', array: 1 }))
-  go(world, home, host, 30)
-  assert.equal(Object.keys(paid(host)).toSorted(), ['1000000', '3600000'])
-  assert.equal(noteOf(home), '40 of 40 tasks done')
-})
-
-t('[PRICE-4] an array that runs across a change of the config pays both prices', () => {
-  const [world, home, host] = two()
-  submitJob(world, home, work({ tasks: '1-40', array: 1 }))
-  go(world, home, host, 2)
-  const before = [...view(host).entries('ledgerHolds')].reduce(
-    (sum, [, { tasks }]) => sum + tasks,
-    0,
-  )
-  const tariff = { ...host.self.tariff, coreHour: microcredits(7_200_000n) }
-  configure(world, host, { tariff })
-  go(world, home, host, 30)
-  assert.equal(noteOf(home), '40 of 40 tasks done')
-  const all = paid(host)
-  assert.equal(Object.keys(all).toSorted(), ['3600000', '7200000'])
-  assert.equal(all['3600000'], before)
-})
+t(
+  '[PRICE-4] an array that spans a time-of-day price change pays the old price, and then the new one',
+  () => {
+    // It is 15:06 on a Sunday.
+    const [world, home, host] = two(row({ name: 'late', hours: ['sun 15:10-23:00'] }))
+    submitJob(world, home, work({ tasks: '1-40', array: 1 }))
+    go(world, home, host, 30)
+    assert.equal(Object.keys(paid(host)).toSorted(), ['1000000', '3600000'])
+    assert.equal(noteOf(home), '40 of 40 tasks done')
+  },
+)
 
 t(
-  '[PRICE-5, PRICE-6] the offered price changes by time of day, and a partner pays its own price',
+  '[PRICE-4] an array that spans a price change in the config pays the old price, and then the new one',
+  () => {
+    const [world, home, host] = two()
+    submitJob(world, home, work({ tasks: '1-40', array: 1 }))
+    go(world, home, host, 2)
+    const before = [...view(host).entries('ledgerHolds')].reduce(
+      (sum, [, { tasks }]) => sum + tasks,
+      0,
+    )
+    const tariff = { ...host.self.tariff, coreHour: microcredits(7_200_000n) }
+    configure(world, host, { tariff })
+    go(world, home, host, 30)
+    assert.equal(noteOf(home), '40 of 40 tasks done')
+    const all = paid(host)
+    assert.equal(Object.keys(all).toSorted(), ['3600000', '7200000'])
+    assert.equal(all['3600000'], before)
+  },
+)
+
+t(
+  '[PRICE-5, PRICE-6] the advertised price changes by time of day, and a partner site pays its special price',
   () => {
     const partner = row({ name: 'partner', homes: ['site-a.example' as never] })
     const [world, home, host] = two(partner, row({ name: 'late', hours: ['sun 15:10-23:00'] }))
@@ -246,7 +252,7 @@ function keep(site: Site, table: string, records: Readonly<Record<string, unknow
 }
 
 t(
-  '[PRICE-1] a price row that names a queue applies to tasks that fit it, and they run there',
+  '[PRICE-1] a price tied to a queue applies to tasks that fit that queue, and they are submitted to it',
   () => {
     const bigmem = row({
       name: 'large',
@@ -305,16 +311,19 @@ t(
   },
 )
 
-t('[PRICE-3] on-demand tariffs are limited across all homes, and cannot fill the log', () => {
-  const [world, home, host] = two()
-  const recent = Array(tariffsOnDemandMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
-  keep(host, 'tariffsAsked', { own: recent })
-  assert.match(ask(world, [home, host], {}, 1), /^busy: .* try again in 1h$/)
-  world.nowMs += 3_600_000
-  const notes = Array.from({ length: tariffsStoredMax }, (_, at) => [String(at), 'a note'])
-  keep(host, 'tariffNotes', Object.fromEntries(notes))
-  assert.match(
-    ask(world, [home, host], {}, 1),
-    /^busy: .* the site's ledger has reached its tariff limit$/,
-  )
-})
+t(
+  '[PRICE-3] a host refuses to bid once it reaches its hourly or total limit on tariffs issued on demand',
+  () => {
+    const [world, home, host] = two()
+    const recent = Array(tariffsOnDemandMax.all).fill({ home: 'c.example', epochMs: world.nowMs })
+    keep(host, 'tariffsAsked', { own: recent })
+    assert.match(ask(world, [home, host], {}, 1), /^busy: .* try again in 1h$/)
+    world.nowMs += 3_600_000
+    const notes = Array.from({ length: tariffsStoredMax }, (_, at) => [String(at), 'a note'])
+    keep(host, 'tariffNotes', Object.fromEntries(notes))
+    assert.match(
+      ask(world, [home, host], {}, 1),
+      /^busy: .* the site's ledger has reached its tariff limit$/,
+    )
+  },
+)

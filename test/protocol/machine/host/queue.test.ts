@@ -63,7 +63,7 @@ t(
 )
 
 t(
-  "an array's last running tasks each occupy a core in the estimate, however short earlier ones were",
+  "each of an array's last running tasks is assumed to occupy a core, even if finished tasks were short",
   () => {
     const [world, home, host] = federation(2)
     submitJob(

@@ -86,7 +86,7 @@ t('[PEERS-2] lost messages are repeated, and a changed address is distributed', 
 })
 
 t(
-  '[PEERS-3] a rental runs while the home is unreachable, and the host stops requesting addresses',
+  '[PEERS-3] if the home is unreachable, a rental keeps running and the host stops requesting addresses',
   () => {
     const { world, b } = confirmed()
     const timer = `peers/${contractAt(b).id}`

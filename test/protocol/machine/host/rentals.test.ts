@@ -30,7 +30,7 @@ import {
 } from '../pair.ts'
 import { ask, bidFor, openResponseTo } from './calls.ts'
 
-const t = suite('rentals at the host')
+const t = suite('machine rentals at the host')
 const plain = selfOf({} as never, '' as never)
 const rentals = { cores: 6, soonestSeconds: 60, aheadSeconds: 86_400, bookedCoreHoursMax: 0 }
 /** It is 15:06:40 UTC on this day. */
@@ -113,32 +113,38 @@ t('bids never exceed rentals.cores, and state when more machines become availabl
   assert.equal(booked(host), 0)
 })
 
-t('jobs may use booked cores until a rental starts, and rentals are booked around jobs', () => {
-  const [world, pair, host] = two()
-  const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
-  openResponseTo(world, pair, machines(3, at(16)))
-  assert.equal(view(host).get('offers', host.name)!.offer.cores_free, 8)
-  assert.equal(bid({ tasks: 8, walltime_seconds: 3_000 }), '8')
-  assert.equal(bid({ tasks: 8, walltime_seconds: 3_600 }), '2+4')
-  const wide = bidFor(world, pair, { cores: 4, walltime_seconds: 3_600 })
-  assert.equal(wide.kind === 'bid' && world.nowMs + wide.queue_seconds * 1_000, at(17))
+t(
+  'jobs may use cores booked for a rental until it starts, and rental bids exclude cores that jobs need',
+  () => {
+    const [world, pair, host] = two()
+    const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
+    openResponseTo(world, pair, machines(3, at(16)))
+    assert.equal(view(host).get('offers', host.name)!.offer.cores_free, 8)
+    assert.equal(bid({ tasks: 8, walltime_seconds: 3_000 }), '8')
+    assert.equal(bid({ tasks: 8, walltime_seconds: 3_600 }), '2+4')
+    const wide = bidFor(world, pair, { cores: 4, walltime_seconds: 3_600 })
+    assert.equal(wide.kind === 'bid' && world.nowMs + wide.queue_seconds * 1_000, at(17))
 
-  const [busy, busyPair] = two()
-  openResponseTo(busy, busyPair, { tasks: 5, walltime_seconds: 7_200 })
-  assert.equal(summary(bidFor(busy, busyPair, machines(3, at(16)))), '1, next 17:07')
-})
+    const [busy, busyPair] = two()
+    openResponseTo(busy, busyPair, { tasks: 5, walltime_seconds: 7_200 })
+    assert.equal(summary(bidFor(busy, busyPair, machines(3, at(16)))), '1, next 17:07')
+  },
+)
 
-t('with Slurm, rental bids ignore batch jobs, and require time margins and whole nodes', () => {
-  const [world, pair, host] = two({ scheduler: 'slurm' })
-  const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
-  openResponseTo(world, pair, { tasks: 8, walltime_seconds: 7_200 })
-  assert.equal(summary(openResponseTo(world, pair, machines(3, at(16)))), '3')
-  assert.equal(bid(machines(1, at(17))), 'busy: no machine is free, next 17:10')
-  const nodes = capacity({ coresPerTaskMax: 4, reservesWholeNodes: 'always' })
-  dispatch(world, host, { kind: 'capacityObserved', capacity: nodes })
-  assert.equal(bid(machines(1, at(20))), 'cores: rents whole nodes of 4 cores')
-  assert.equal(bid({ ...machines(2, at(20)), cores: 4 }), '1')
-})
+t(
+  'with Slurm, rental bids ignore batch jobs, leave a gap between rentals, and may require whole nodes',
+  () => {
+    const [world, pair, host] = two({ scheduler: 'slurm' })
+    const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
+    openResponseTo(world, pair, { tasks: 8, walltime_seconds: 7_200 })
+    assert.equal(summary(openResponseTo(world, pair, machines(3, at(16)))), '3')
+    assert.equal(bid(machines(1, at(17))), 'busy: no machine is free, next 17:10')
+    const nodes = capacity({ coresPerTaskMax: 4, reservesWholeNodes: 'always' })
+    dispatch(world, host, { kind: 'capacityObserved', capacity: nodes })
+    assert.equal(bid(machines(1, at(20))), 'cores: rents whole nodes of 4 cores')
+    assert.equal(bid({ ...machines(2, at(20)), cores: 4 }), '1')
+  },
+)
 
 t(
   'a rental must fit within guest hours, and gets a time-of-day price only within its hours',
@@ -185,28 +191,31 @@ t('a home may book only booked_max core-hours ahead', () => {
   assert.equal(summary(bidFor(world, pair, machines(1, at(22)))), `busy: ${limit(4)}`)
 })
 
-t('a confirmed rental survives an unreachable home, but is cancelled if it starts too late', () => {
-  const [world, pair, host] = two()
-  const { job, accept, observe, isCancelled } = book(world, pair, at(15, 10))
-  const isConfirmed = () => view(pair[0]).get('jobs', job)!.rental!.confirmed
-  assert.equal(isConfirmed(), false)
-  accept()
-  carry(world)
-  assert.equal(isConfirmed(), true)
-  assert.equal(guestsResponse(host.tables, host.name, 1).guests[0]!.rental, {
-    startEpochMs: at(15, 10),
-    endEpochMs: at(15, 20),
-    cores: 6,
-  })
-  pass(world, at(15, 12) - 1_000 - world.nowMs, cutOff)
-  assert.equal([isCancelled(), booked(host)], [false, 6])
-  pass(world, 1_000, cutOff)
-  assert.equal(isCancelled(), true)
-  const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs }
-  observe({ kind: 'ended', how: 'cancelled', exitCode: -1, ...times })
-  const [[, task] = []] = view(host).entries('hostTasks')
-  assert.equal([task?.how, task?.core_s, booked(host)], ['stopped', 0, 0])
-})
+t(
+  'a confirmed rental stays booked while the home is unreachable, but is cancelled if not started on time',
+  () => {
+    const [world, pair, host] = two()
+    const { job, accept, observe, isCancelled } = book(world, pair, at(15, 10))
+    const isConfirmed = () => view(pair[0]).get('jobs', job)!.rental!.confirmed
+    assert.equal(isConfirmed(), false)
+    accept()
+    carry(world)
+    assert.equal(isConfirmed(), true)
+    assert.equal(guestsResponse(host.tables, host.name, 1).guests[0]!.rental, {
+      startEpochMs: at(15, 10),
+      endEpochMs: at(15, 20),
+      cores: 6,
+    })
+    pass(world, at(15, 12) - 1_000 - world.nowMs, cutOff)
+    assert.equal([isCancelled(), booked(host)], [false, 6])
+    pass(world, 1_000, cutOff)
+    assert.equal(isCancelled(), true)
+    const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs }
+    observe({ kind: 'ended', how: 'cancelled', exitCode: -1, ...times })
+    const [[, task] = []] = view(host).entries('hostTasks')
+    assert.equal([task?.how, task?.core_s, booked(host)], ['stopped', 0, 0])
+  },
+)
 
 t('a rented machine that started while the daemon was down is not cancelled', () => {
   const [world, pair, host] = two()
@@ -246,7 +255,7 @@ t('an unconfirmed rental is stopped when its lease ends', () => {
 })
 
 t(
-  'a reservation that the scheduler refuses is unbooked, and is not counted as a site failure',
+  "if the scheduler refuses a rental's reservation, its cores are freed and no site failure is recorded",
   () => {
     const [world, pair, host] = two()
     const { id } = book(world, pair, at(18))

@@ -142,22 +142,25 @@ t('contracts and credit holds are archived, included in snapshots, and later pur
   }
 })
 
-t('a purged credit hold awaiting deletion is absent from lookups and snapshots', () => {
-  const [world, home, host] = pair()
-  pass(world, untilHeardMs)
-  runJobs(world, home, host, 4)
-  const [name] = [...home.tables.get('archive')!.keys()].filter((key) =>
-    key.startsWith('ledgerHolds/'),
-  )
-  const sid = name!.slice('ledgerHolds/'.length) as Sid
-  assert.equal(holdOf(view(home), sid)?.state, 'done')
-  // A pending timer defers the deletion.
-  const deferred = { table: 'timers', key: 'ledger/own', value: world.nowMs + dayMs }
-  commit(home, [deferred])
-  reconcile(world, home, host)
-  assert.equal([stored(home, 'ledgerHolds'), holdOf(view(home), sid)], [[0, 2], undefined])
-  checkSnapshot(world, home)
-})
+t(
+  'a purged credit hold is absent from lookups and snapshots even before its record is deleted',
+  () => {
+    const [world, home, host] = pair()
+    pass(world, untilHeardMs)
+    runJobs(world, home, host, 4)
+    const [name] = [...home.tables.get('archive')!.keys()].filter((key) =>
+      key.startsWith('ledgerHolds/'),
+    )
+    const sid = name!.slice('ledgerHolds/'.length) as Sid
+    assert.equal(holdOf(view(home), sid)?.state, 'done')
+    // A pending timer defers the deletion.
+    const deferred = { table: 'timers', key: 'ledger/own', value: world.nowMs + dayMs }
+    commit(home, [deferred])
+    reconcile(world, home, host)
+    assert.equal([stored(home, 'ledgerHolds'), holdOf(view(home), sid)], [[0, 2], undefined])
+    checkSnapshot(world, home)
+  },
+)
 
 t(
   'records left unarchived by an older gridnode version are archived in batches after startup',
@@ -181,7 +184,7 @@ t(
   },
 )
 
-t('[DAY-3] the ledger pauses for a snapshot, and work continues afterwards', async (ctx) => {
+t('[DAY-3] the ledger pauses while a snapshot is written, and resumes afterwards', async (ctx) => {
   const [world, home, host] = pair()
   pass(world, untilHeardMs)
   runJobs(world, home, host, 5)
@@ -219,20 +222,23 @@ t('[DAY-3] the ledger pauses for a snapshot, and work continues afterwards', asy
   checkSnapshot(world, home)
 })
 
-t('[DAY-3] a snapshot that cannot be written ends the pause with an error', () => {
-  const [world, home, host] = pair()
-  pass(world, untilHeardMs)
-  runJobs(world, home, host, 5)
-  dispatch(world, home, { kind: 'snapshotRequested', request: 's' })
-  const effects = dispatch(world, home, { kind: 'snapshotWritten', detail: 'the disk is full' })
-  const detail = 'cannot write the snapshot: the disk is full'
-  assert.equal(
-    effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : [])),
-    [{ kind: 'refused', code: 'not_written', detail }],
-  )
-  runJobs(world, home, host, 1)
-  assert.equal(stored(home, 'ledgerHolds'), [2, 4])
-})
+t(
+  '[DAY-3] if a snapshot cannot be written, an error is reported and the paused ledger resumes',
+  () => {
+    const [world, home, host] = pair()
+    pass(world, untilHeardMs)
+    runJobs(world, home, host, 5)
+    dispatch(world, home, { kind: 'snapshotRequested', request: 's' })
+    const effects = dispatch(world, home, { kind: 'snapshotWritten', detail: 'the disk is full' })
+    const detail = 'cannot write the snapshot: the disk is full'
+    assert.equal(
+      effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : [])),
+      [{ kind: 'refused', code: 'not_written', detail }],
+    )
+    runJobs(world, home, host, 1)
+    assert.equal(stored(home, 'ledgerHolds'), [2, 4])
+  },
+)
 
 t('[DAY-3] an administrator is notified that a snapshot is still being written', async () => {
   const [world, home, host] = pair()
@@ -248,25 +254,28 @@ t('[DAY-3] an administrator is notified that a snapshot is still being written',
   )
 })
 
-t('[RECONCILE-3] busy sites retry reconciliation every 30 s until no statement interferes', () => {
-  const [world, home, host] = pair()
-  runJobs(world, home, host, 5)
-  const stream = (seconds: number, crosses: boolean): void => {
-    for (let second = 0; second < seconds; second += 5) {
-      world.nowMs += 5_000
-      const limit = BigInt(world.nowMs) as never
-      dispatch(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
-      if (!crosses) carry(world)
-      for (const site of [home, host]) dispatch(world, site, { kind: 'woken' })
-      carry(world)
+t(
+  '[RECONCILE-3] ledger reconciliation is retried every 30 s while new statements keep invalidating it',
+  () => {
+    const [world, home, host] = pair()
+    runJobs(world, home, host, 5)
+    const stream = (seconds: number, crosses: boolean): void => {
+      for (let second = 0; second < seconds; second += 5) {
+        world.nowMs += 5_000
+        const limit = BigInt(world.nowMs) as never
+        dispatch(world, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
+        if (!crosses) carry(world)
+        for (const site of [home, host]) dispatch(world, site, { kind: 'woken' })
+        carry(world)
+      }
     }
-  }
-  const counted = (name: string): number => view(home).get('counters', name) ?? 0
-  stream(600, true)
-  assert.equal([counted('reconcile_offered'), counted('reconciled')], [20, 0])
-  stream(30, false)
-  assert.equal(counted('reconciled'), 1)
-})
+    const counted = (name: string): number => view(home).get('counters', name) ?? 0
+    stream(600, true)
+    assert.equal([counted('reconcile_offered'), counted('reconciled')], [20, 0])
+    stream(30, false)
+    assert.equal(counted('reconciled'), 1)
+  },
+)
 
 t('archived job usage can still be reported, refunded, anonymized and purged', async () => {
   const [world, home, host] = pair()
@@ -309,7 +318,7 @@ t('archived job usage can still be reported, refunded, anonymized and purged', a
 })
 
 t(
-  'the supporting records of final usage claims are retained for 90 days, however many exist',
+  "the records that support a host's final payment claims are retained for 90 days, then deleted",
   () => {
     const [world, home, host] = pair()
     runJobs(world, home, host, 7)

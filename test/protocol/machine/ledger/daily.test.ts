@@ -71,7 +71,7 @@ function records(site: Site): string[] {
     .map(([, line]) => line as string)
 }
 
-t("a day's local work is published as one root hash over salted records", () => {
+t("a site publishes the usage records of a day's local jobs as one salted Merkle root", () => {
   const [world, home] = federation(2) as [World, Site]
   const today = dayOf(world.nowMs)
   runHere(world, home, 'local')
@@ -114,7 +114,7 @@ t('the records behind a daily digest are deleted after their retention period', 
   assert.equal([records(home), [...view(home).entries('digests')]], [[], []])
 })
 
-t('the stored ledger checkpoints of other sites are published once a day', () => {
+t('a site publishes the ledger checkpoints that it has stored for other sites once a day', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const origin = `${b.name}/gridnode/${a.self.federation.slice(0, 16)}/e1`
   const head = { origin, size: 3, root: 'ab'.repeat(32) as never }
@@ -142,7 +142,7 @@ t('the stored ledger checkpoints of other sites are published once a day', () =>
   assert.equal(said(a, 'heads').length, 1)
 })
 
-t('300 ledger checkpoints are published in rotation, in at most four statements a day', () => {
+t('300 checkpoints of other sites are published over two days, in four statements a day', () => {
   const [world, a] = federation(2) as [World, Site]
   const heads = new Map(
     Array.from({ length: 300 }, (_, at) => {
@@ -187,7 +187,7 @@ t(
   },
 )
 
-t('a peer that requests pruned entries is notified that they were pruned', () => {
+t('a peer that requests pruned ledger entries is notified that they were pruned', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const asked = {
     kind: 'sendHistory',

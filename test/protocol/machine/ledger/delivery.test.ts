@@ -71,25 +71,31 @@ t(
   },
 )
 
-t("[DELIVER-3] a peer's sequence number that was lost on reconnection is requested again", () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  reconnect(world, a, b)
-  grant(world, a, b, 9n)
-  a.out.length = 0
-  b.out.length = 0
-  pass(world, 10_000)
-  assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
-})
+t(
+  "[DELIVER-3] if a peer's sequence number report is lost, it is requested again and delivery resumes",
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    reconnect(world, a, b)
+    grant(world, a, b, 9n)
+    a.out.length = 0
+    b.out.length = 0
+    pass(world, 10_000)
+    assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))
+  },
+)
 
-t("[DELIVER-3] a peer's lost sequence number is requested again, even with nothing to send", () => {
-  const [world, a, b] = federation(2) as [World, Site, Site]
-  a.tables.get('heardPeers')?.clear()
-  reconnect(world, a, b)
-  a.out.length = 0
-  b.out.length = 0
-  pass(world, 60_000)
-  assert.ok(view(a).get('heardPeers', b.name))
-})
+t(
+  "[DELIVER-3] a peer's lost sequence number report is requested again, even with no statement to send",
+  () => {
+    const [world, a, b] = federation(2) as [World, Site, Site]
+    a.tables.get('heardPeers')?.clear()
+    reconnect(world, a, b)
+    a.out.length = 0
+    b.out.length = 0
+    pass(world, 60_000)
+    assert.ok(view(a).get('heardPeers', b.name))
+  },
+)
 
 t(
   "[DELIVER-3] a site with a stale database sends no statement that conflicts with the peer's copy",

@@ -73,40 +73,43 @@ function exchange(world: World, left: Site, right: Site): void {
   }
 }
 
-t("[RECEIPT-1] every statement that needs a receipt is proven by its addressee's log", () => {
-  const [world, home, host] = walked()
-  pass(world, 70_000)
-  exchange(world, home, host)
-  for (const [author, other] of [
-    [home, host],
-    [host, home],
-  ] as const) {
-    assert.equal(wanted(author), 0)
-    assert.equal(view(author).get('receiptsMissing', other.name), undefined)
-    assert.equal(view(author).get('timers', `wanted/${other.name}`), undefined)
-    const { federation: fed, epoch } = openHead(view(other))
-    const log = {
-      name: logOrigin(other.name, fed, epoch),
-      publicKey: other.identity.log.publicKey,
+t(
+  "[RECEIPT-1] home and host each obtain proof that their statements are in the other's ledger",
+  () => {
+    const [world, home, host] = walked()
+    pass(world, 70_000)
+    exchange(world, home, host)
+    for (const [author, other] of [
+      [home, host],
+      [host, home],
+    ] as const) {
+      assert.equal(wanted(author), 0)
+      assert.equal(view(author).get('receiptsMissing', other.name), undefined)
+      assert.equal(view(author).get('timers', `wanted/${other.name}`), undefined)
+      const { federation: fed, epoch } = openHead(view(other))
+      const log = {
+        name: logOrigin(other.name, fed, epoch),
+        publicKey: other.identity.log.publicKey,
+      }
+      const entries = [...author.cold]
+        .filter(([key]) => key.startsWith('ledgerEntries/'))
+        .map(([, note]) => parseStatement(note as string))
+        .filter((one) => one.ok)
+      const kinds = new Set<string>()
+      for (const [key] of [...author.cold].filter(([name]) => name.startsWith('receipts/'))) {
+        const receipt = author.cold.get(key) as StoredReceipt
+        const said = entries.find(({ value }) => value.sid === key.slice('receipts/'.length))!.value
+        kinds.add(said.statement.kind)
+        const proof = assert.accepted(parseTlogProof(receipt.proof))
+        const at = assert.accepted(verifyTlogProof(proof, { leaf: Buffer.from(said.note), log }))
+        assert.equal(at.index, receipt.index)
+      }
+      for (const kind of author === home ? ['hold', 'accept'] : ['held', 'usage']) {
+        assert.ok(kinds.has(kind), `${author.name} has receipts of: ${[...kinds].join(' ')}`)
+      }
     }
-    const entries = [...author.cold]
-      .filter(([key]) => key.startsWith('ledgerEntries/'))
-      .map(([, note]) => parseStatement(note as string))
-      .filter((one) => one.ok)
-    const kinds = new Set<string>()
-    for (const [key] of [...author.cold].filter(([name]) => name.startsWith('receipts/'))) {
-      const receipt = author.cold.get(key) as StoredReceipt
-      const said = entries.find(({ value }) => value.sid === key.slice('receipts/'.length))!.value
-      kinds.add(said.statement.kind)
-      const proof = assert.accepted(parseTlogProof(receipt.proof))
-      const at = assert.accepted(verifyTlogProof(proof, { leaf: Buffer.from(said.note), log }))
-      assert.equal(at.index, receipt.index)
-    }
-    for (const kind of author === home ? ['hold', 'accept'] : ['held', 'usage']) {
-      assert.ok(kinds.has(kind), `${author.name} has receipts of: ${[...kinds].join(' ')}`)
-    }
-  }
-})
+  },
+)
 
 t('receipts for statements issued seconds apart share one ledger checkpoint', () => {
   const [world, , host] = walked()
@@ -155,7 +158,7 @@ t('a missing receipt is requested on the next connection if the peer was unreach
   assert.equal([wanted(home), wanted(host)], [0, 0])
 })
 
-t('a receipt that has not arrived within a month is abandoned', () => {
+t('a site stops requesting a receipt that has not arrived within a month', () => {
   const [world, home] = walked()
   const before = wanted(home)
   assert.ok(before > 0)

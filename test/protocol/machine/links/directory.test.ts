@@ -32,30 +32,36 @@ function withMembers(count: number): ReturnType<typeof draft<CoreTables>> {
   return view
 }
 
-t('[DIRECTORY-4] with few members, every page number returns all sites', () => {
-  for (const count of [0, 1, 2, limits.sitesPerPage]) {
-    for (const number of [0, 1, 77]) assert.equal(pageOf(withMembers(count), number), everySite)
-  }
-})
+t(
+  '[DIRECTORY-4] if all members fit on one page, every page number returns the whole directory',
+  () => {
+    for (const count of [0, 1, 2, limits.sitesPerPage]) {
+      for (const number of [0, 1, 77]) assert.equal(pageOf(withMembers(count), number), everySite)
+    }
+  },
+)
 
-t('[DIRECTORY-4] with many members, pages are bounded and list each site once per round', () => {
-  for (const count of [limits.sitesPerPage + 1, 2 * limits.sitesPerPage, 150, 1_000]) {
-    const view = withMembers(count)
-    const pages = Math.ceil(count / limits.sitesPerPage)
-    const names = [...view.entries('members')].map(([site]) => site)
-    for (const first of [0, 1, 5 * pages + 1]) {
-      const round = Array.from({ length: pages }, (_, at) => pageOf(view, first + at))
-      for (const name of [...names, 'a', 'site-5000.exampl', 'zz.example']) {
-        assert.equal(round.filter((page) => isOn(page, name)).length, 1, name)
-      }
-      for (const page of round) {
-        assert.ok(names.filter((name) => isOn(page, name)).length <= limits.sitesPerPage)
+t(
+  '[DIRECTORY-4] a large directory is split into bounded pages, with each site on exactly one page',
+  () => {
+    for (const count of [limits.sitesPerPage + 1, 2 * limits.sitesPerPage, 150, 1_000]) {
+      const view = withMembers(count)
+      const pages = Math.ceil(count / limits.sitesPerPage)
+      const names = [...view.entries('members')].map(([site]) => site)
+      for (const first of [0, 1, 5 * pages + 1]) {
+        const round = Array.from({ length: pages }, (_, at) => pageOf(view, first + at))
+        for (const name of [...names, 'a', 'site-5000.exampl', 'zz.example']) {
+          assert.equal(round.filter((page) => isOn(page, name)).length, 1, name)
+        }
+        for (const page of round) {
+          assert.ok(names.filter((name) => isOn(page, name)).length <= limits.sitesPerPage)
+        }
       }
     }
-  }
-})
+  },
+)
 
-t('the roster lists the members in sorted order, regardless of when they joined', () => {
+t('the cached member list stays sorted and matches the member table as sites join', () => {
   const [kept, read] = [withMembers(100), withMembers(100)]
   openRoster(kept)
   for (const site of ['a', 'site-5.example', 'site-50.example', 'zz'] as SiteName[]) {

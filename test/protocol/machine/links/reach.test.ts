@@ -87,7 +87,7 @@ t('[LINK-2] a link that breaks before all statements are acknowledged is reopene
   assert.equal(reached(again), [c.name])
 })
 
-t('[LINK-2] a link is requested again if the first request had no result', () => {
+t('[LINK-2] a connection attempt is repeated if the first one neither succeeds nor fails', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
   a.effects.length = 0
@@ -95,30 +95,33 @@ t('[LINK-2] a link is requested again if the first request had no result', () =>
   assert.ok(reached(a.effects).includes(c.name))
 })
 
-t('[CLOSE-1] the account with a site is closed only after a recent attempt to reach it', () => {
-  const [world, a, , c] = circle()
-  const close = (request: string): Effect[] =>
-    dispatch(world, a, {
-      kind: 'operatorRequested',
-      request,
-      asked: { verb: 'close', site: c.name, forgive: false },
-    })
-  const answerOf = (effects: readonly Effect[]): string[] =>
-    effects.flatMap((one) => (one.kind === 'answer' ? [one.answer.kind] : []))
-  const first = close('1')
-  assert.equal([reached(first), answerOf(first)], [[c.name], ['refused']])
-  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
-  pass(world, 1_200_000)
-  const late = close('2')
-  assert.equal(
-    [reached(late), answerOf(late)],
-    [[c.name], ['refused']],
-    'the failed attempt is too old',
-  )
-  dispatch(world, a, { kind: 'peerNotReached', site: c.name })
-  pass(world, 60_000)
-  assert.ok(!answerOf(close('3')).includes('refused'))
-})
+t(
+  '[CLOSE-1] closing the account with a peer is refused unless a recent connection attempt failed',
+  () => {
+    const [world, a, , c] = circle()
+    const close = (request: string): Effect[] =>
+      dispatch(world, a, {
+        kind: 'operatorRequested',
+        request,
+        asked: { verb: 'close', site: c.name, forgive: false },
+      })
+    const answerOf = (effects: readonly Effect[]): string[] =>
+      effects.flatMap((one) => (one.kind === 'answer' ? [one.answer.kind] : []))
+    const first = close('1')
+    assert.equal([reached(first), answerOf(first)], [[c.name], ['refused']])
+    dispatch(world, a, { kind: 'peerNotReached', site: c.name })
+    pass(world, 1_200_000)
+    const late = close('2')
+    assert.equal(
+      [reached(late), answerOf(late)],
+      [[c.name], ['refused']],
+      'the failed attempt is too old',
+    )
+    dispatch(world, a, { kind: 'peerNotReached', site: c.name })
+    pass(world, 60_000)
+    assert.ok(!answerOf(close('3')).includes('refused'))
+  },
+)
 
 t('[LINK-3] each failed connection attempt marks a site as unreachable for longer', () => {
   const [world, a, , c] = circle()
@@ -141,7 +144,7 @@ t('[LINK-3] each failed connection attempt marks a site as unreachable for longe
 })
 
 t(
-  '[LINK-4] a site in a new ledger epoch connects to every non-neighbor to close the old epoch',
+  '[LINK-4] a site that starts a new ledger epoch connects to non-neighbors so that they close the old one',
   () => {
     const [world, a, , c, d] = circle()
     assert.equal(
@@ -192,7 +195,7 @@ t(
 )
 
 t(
-  '[ANNOUNCE-2] an auction waits one extra bidding window for a link, then a full one for the bid',
+  '[ANNOUNCE-2] an auction is extended while a site connects, then gives that site a full bidding window',
   () => {
     const [world, a, , c] = circle()
     const job = jobWith({ place: 'anywhere', sites: [a.name, c.name], nonce: 'ef'.repeat(16) })
@@ -221,18 +224,21 @@ t('[ANNOUNCE-2] an auction does not wait for an unreachable site', () => {
   assert.equal(entry?.kind === 'unfit' && entry.reason, 'unreachable')
 })
 
-t("[PEER-6] a member's update is forwarded from neighbor to neighbor, once", () => {
-  const [world, a, b, c, , e] = circle()
-  const { genesis, policy, addresses } = view(a).get('members', c.name)!
-  const news = { genesis, policy, addresses, renewals: renewals(c, 1) }
-  const told = (): SiteName[] =>
-    a.out.splice(0).flatMap(({ to, message }) => (message.kind === 'members' ? [to] : []))
-  a.out.length = 0
-  tell(world, b, a, { kind: 'members', members: [news] })
-  assert.equal(told(), [e.name])
-  tell(world, e, a, { kind: 'members', members: [news] })
-  assert.equal(told(), [])
-})
+t(
+  "[PEER-6] a site forwards a member's updated record to its other neighbor, but not a duplicate",
+  () => {
+    const [world, a, b, c, , e] = circle()
+    const { genesis, policy, addresses } = view(a).get('members', c.name)!
+    const news = { genesis, policy, addresses, renewals: renewals(c, 1) }
+    const told = (): SiteName[] =>
+      a.out.splice(0).flatMap(({ to, message }) => (message.kind === 'members' ? [to] : []))
+    a.out.length = 0
+    tell(world, b, a, { kind: 'members', members: [news] })
+    assert.equal(told(), [e.name])
+    tell(world, e, a, { kind: 'members', members: [news] })
+    assert.equal(told(), [])
+  },
+)
 
 t(
   "[HEAD-5] a site forwards a trading partner's ledger checkpoint to a neighbor of that partner",

@@ -23,7 +23,7 @@ import {
   type World,
 } from '../pair.ts'
 
-const t = suite('submissions that a scheduler refuses')
+const t = suite("submissions that a host's scheduler refuses")
 const cheap = { ...federation(1)[1]!.self.tariff, coreHour: 1n as never }
 
 /** Returns the scheduler's reason for refusing a tranche, or undefined if it accepts it. */
@@ -87,19 +87,22 @@ const away = (change: Partial<JobDocument> = {}) =>
     ...change,
   })
 
-t('[RUN-9] [ANNOUNCE-18] refused tasks move to another site without using an attempt', () => {
-  const [world, home, broken, sound] = federation(3, [{}, { tariff: cheap }])
-  const job = away()
-  submitJob(world, home!, job)
-  const asked: string[] = []
-  const ended = run(world, home!, job.id, (tranche, host) => {
-    asked.push(host.name)
-    return host === broken ? 'refused: expired account' : undefined
-  })
-  assert.equal(ended.state.kind === 'ended' && ended.state.how, 'done')
-  assert.equal(asked, [broken!.name, sound!.name])
-  assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
-})
+t(
+  '[RUN-9] [ANNOUNCE-18] refused tasks move to another site without counting toward the retry limit',
+  () => {
+    const [world, home, broken, sound] = federation(3, [{}, { tariff: cheap }])
+    const job = away()
+    submitJob(world, home!, job)
+    const asked: string[] = []
+    const ended = run(world, home!, job.id, (tranche, host) => {
+      asked.push(host.name)
+      return host === broken ? 'refused: expired account' : undefined
+    })
+    assert.equal(ended.state.kind === 'ended' && ended.state.how, 'done')
+    assert.equal(asked, [broken!.name, sound!.name])
+    assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 1)
+  },
+)
 
 t("[RUN-9] a job that no other site accepts fails with the scheduler's message", () => {
   const [world, home] = federation(2)
@@ -128,7 +131,7 @@ t('tasks refused for a temporary limit are resubmitted in smaller tranches', () 
 })
 
 t(
-  "[RUN-10] three consecutive site-level refusals suspend the host's bidding, with the reason",
+  '[RUN-10] a host suspends bidding after three consecutive refusals that are not caused by job size',
   () => {
     const [world, , host] = federation(2)
     const refuse = (words: string): void =>

@@ -8,7 +8,7 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('record updates in the state machine')
 
-t('an update preserves earlier updates to the record in the same step', () => {
+t('two updates to different fields of one record in one step both take effect', () => {
   const invite = { expiresEpochMs: 5, usedBy: '' }
   const tables: Tables = new Map([['invites', new Map([['a', invite]])]])
   const view = draft<CoreTables>(tables)

@@ -132,7 +132,7 @@ function agreeOn(sites: readonly Site[], sid: Sid, wanted: { state: string; acce
 }
 
 t(
-  'a claim above the reported usage is listed with advice, and a dispute pays the uncontested part',
+  'an overcharge is listed with a suggested command, and disputing it pays only the uncontested part',
   () => {
     const [world, home, host, , sid] = overclaimed()
     const [row] = openRows(home.tables, home.name, world.nowMs)
@@ -201,7 +201,7 @@ t('a preview shows the ledger statements of a command without issuing them', () 
   assert.match(refused.ok ? '' : refused.refusal.detail, /more than the 0.061 cr claimed/)
 })
 
-t('an operator can accept a claim above the reported usage in part or in full', () => {
+t('an operator can accept part or all of a charge that exceeds the reported usage', () => {
   const [world, home, host, , sid] = overclaimed()
   refuses(world, host, { verb: 'accept', hold: sid }, /only site-a.example can accept/)
   refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /hold ffffffff not found/)
@@ -219,7 +219,7 @@ t('an operator can accept a claim above the reported usage in part or in full', 
   agreeOn([home, host], sid, { state: 'done', accepted: 61_000 })
 })
 
-t('after the host forgives the excess of its claim, the home pays automatically', () => {
+t('after the host waives the excess of an overcharge, the home pays the rest automatically', () => {
   const [world, home, host, , sid] = overclaimed()
   const gift: OperatorRequest = { verb: 'forgive_claim', hold: sid, amount: credits(1) }
   refuses(world, home, gift, /only site-b.example/)
@@ -229,7 +229,7 @@ t('after the host forgives the excess of its claim, the home pays automatically'
   does(world, host, { verb: 'forgive_claim', hold: sid, amount: credits(59_000) }, 0)
 })
 
-t('an arbiter rules once, and either site can submit the ruling', () => {
+t('an arbiter cannot change its ruling on a charge, and either site can submit the ruling', () => {
   const [world, home, host, third, sid] = overclaimed({ arbiter: 'site-c.example' as never })
   const ruled = word(world, third, { verb: 'rule', hold: sid, amount: credits(7_000) })
   assert.equal(ruled.kind, 'issued')
@@ -250,20 +250,23 @@ t('an arbiter rules once, and either site can submit the ruling', () => {
   agreeOn([home, host], sid, { state: 'done', accepted: 7_000 })
 })
 
-t('[CLAUSE-2] [CLAUSE-3] an unresponsive home pays the pre-agreed share when it is due', () => {
-  const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
-  refuses(world, home, { verb: 'clause', hold: sid }, /only site-b.example, the host of/)
-  refuses(world, host, { verb: 'clause', hold: sid }, /has 35\d\d s to respond/)
-  pass(world, 3_600_000)
-  const [row] = openRows(host.tables, host.name, world.nowMs)
-  assert.equal([row!.pastDue, row!.todo[0]], [true, `resolve ${sid.slice(0, 16)} --clause`])
-  does(world, host, { verb: 'clause', hold: sid }, 1)
-  agreeOn([home, host], sid, { state: 'held', accepted: 30_500 })
-  refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr is already accepted/)
-})
+t(
+  '[CLAUSE-2] [CLAUSE-3] a host can collect the agreed share of a charge that the home ignores past the deadline',
+  () => {
+    const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
+    refuses(world, home, { verb: 'clause', hold: sid }, /only site-b.example, the host of/)
+    refuses(world, host, { verb: 'clause', hold: sid }, /has 35\d\d s to respond/)
+    pass(world, 3_600_000)
+    const [row] = openRows(host.tables, host.name, world.nowMs)
+    assert.equal([row!.pastDue, row!.todo[0]], [true, `resolve ${sid.slice(0, 16)} --clause`])
+    does(world, host, { verb: 'clause', hold: sid }, 1)
+    agreeOn([home, host], sid, { state: 'held', accepted: 30_500 })
+    refuses(world, host, { verb: 'clause', hold: sid }, /0.0305 cr is already accepted/)
+  },
+)
 
 t(
-  '[CLAUSE-2] a non-response clause invoked early is deferred, and never pays a disputed claim',
+  "[CLAUSE-2] a host's early demand for an ignored charge is paid only at the deadline, and not if disputed",
   () => {
     for (const disputed of [false, true]) {
       const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
@@ -301,7 +304,7 @@ t(
 )
 
 t(
-  'an external payment needs both sites and a new reference, but forgiving a debt needs no consent',
+  'recording an external payment needs both sites and an unused reference; forgiving a debt needs one site',
   () => {
     const [world, home, host] = three()
     submitJob(
@@ -356,7 +359,7 @@ t(
 )
 
 t(
-  '[CLOSE-1] closing the account with a disconnected site cuts its credit and lists open claims',
+  '[CLOSE-1] closing the account with a disconnected site zeroes its credit limit and lists unpaid charges',
   () => {
     for (const forgive of [false, true]) {
       const [world, home, host, , sid] = overclaimed()

@@ -94,7 +94,7 @@ function prove(world: World, home: Site, host: Site): void {
 }
 
 t(
-  '[GRANT-5] a host refuses allocations of an authority without credit until its config allows them',
+  "[GRANT-5] a host refuses an allocation-funded job until its config gives the allocation's issuer credit",
   () => {
     const [world, home, host, authority] = funded()
     configure(world, host, { defaultLimit: microcredits(0n) })
@@ -108,7 +108,7 @@ t(
 )
 
 t(
-  "[GRANT-5] a credit hold beyond the host's limit for an authority's allocations is declined",
+  "[GRANT-5] a host declines a credit hold that exceeds its credit limit for the allocation's issuer",
   () => {
     const [world, home, host, authority] = funded()
     submitTo(world, home, host, { allocation: 'sky' })
@@ -120,7 +120,7 @@ t(
 )
 
 t(
-  '[GRANT-6] the authority owes for allocation-funded work, and paying it changes no site balance',
+  "[GRANT-6] an allocation's issuer owes the host for the work, separately from the sites' own balance",
   () => {
     const [world, home, host, authority] = funded()
     submitTo(world, home, host, { allocation: 'sky' })
@@ -193,7 +193,7 @@ t('[BLOCK-1] a blocked site gets no bid until it is unblocked', () => {
 })
 
 t(
-  "[BLOCK-1] a blocked remote user's job is never staged, although the auction names no user",
+  "[BLOCK-1] a host refuses a blocked remote user's job before staging, and accepts other users' jobs",
   () => {
     const [world, home, host] = federation(2)
     const staged = (): number => host!.effects.filter(({ kind }) => kind === 'stageTranche').length
@@ -225,7 +225,7 @@ t('[CLOSE-2] a retired site gets no credit and no work when it reconnects', () =
 })
 
 t(
-  '[SLICE-6] credit reserved at a lost host returns to the project once the authority closes that host',
+  "[SLICE-6] an allocation's issuer reclaims credit reserved at a lost host by closing that host's account",
   () => {
     const [world, home, host, authority] = funded()
     const given = (): bigint[] =>

@@ -27,7 +27,7 @@ import {
   type TestSite,
 } from '../ledger/sites.ts'
 
-const t = suite('audit of private documents')
+const t = suite('audit of off-ledger records')
 
 const salt = '11'.repeat(16)
 const report = (task: number, core_s: number) =>
@@ -60,14 +60,14 @@ function world(tasks: string, meterCoreSeconds: number) {
   return { home, host, deal, tranche, meter }
 }
 
-t('tranche, meter and bid documents are matched to their hashes in the ledger', () => {
+t('task lists, usage records and bids are matched to their hashes in the ledger', () => {
   const { host, home, deal, tranche, meter } = world('1-2', 1)
   const bid = { kind: 'bid', note: 'a bid\n' } as const
   tell(home, host, offerInput(host, deal.tariff, { bid: sha256Hex(bid.note) }))
   assert.equal(audited(host, [tranche, meter, bid]), { findings: [], opened: [true, true, true] })
 })
 
-t('a document with a different salt or content matches no hash in the ledger', () => {
+t('a record with a different salt or content matches no hash in the ledger', () => {
   const { host, tranche, meter } = world('1-2', 1)
   const others = [
     { ...tranche, salt: '22'.repeat(16) },
@@ -77,7 +77,7 @@ t('a document with a different salt or content matches no hash in the ledger', (
   assert.equal(audited(host, others), { findings: [], opened: [false, false, false] })
 })
 
-t('a document that contradicts its ledger statement is reported', () => {
+t('a record that contradicts its ledger statement is reported', () => {
   const { host, tranche, meter } = world('1-3', 0)
   const entries = [...view(host).entries('ledgerEntries')].map(([, note]) => note)
   const at = (kind: string): number =>
@@ -91,7 +91,7 @@ t('a document that contradicts its ledger statement is reported', () => {
   ])
 })
 
-t('a line that is not a document is rejected', () => {
+t('an input line that is not a valid job, bid, task list or usage record is rejected', () => {
   for (const [line, said] of [
     ['', /not JSON/],
     ['{"kind":"other"}', /expected one of job, bid, tranche, meter/],

@@ -70,7 +70,7 @@ function pair(): Deal {
   return agreedDeal(home, host)
 }
 
-t('disputed and claimed amounts are reported separately, and settled ones are not owed', () => {
+t('the report separates agreed, unaccepted and disputed charges, and deducts forgiven debt', () => {
   const deal = pair()
   const { home, host } = deal
   const paid = claimed(deal, 1_000)
@@ -102,75 +102,81 @@ t('disputed and claimed amounts are reported separately, and settled ones are no
   )
 })
 
-t('two ledgers count as complete up to the older of their latest statements to each other', () => {
-  const deal = pair()
-  const { home, host } = deal
-  const credit = { kind: 'credit', limit: credits(1) } as const
-  tell(home, host, { ...credit, to: host.name, at: start + 10 })
-  tell(host, home, { ...credit, to: home.name, at: start + 30 })
-  const until = () => reportPairs(summaries(home, host))[0]?.completeUntilEpochMs
-  assert.equal(until(), start + 10)
-  const root = hashOf('nothing')
-  say(home, { kind: 'digest', to: '*', at: start + 20, day: 1, count: 0, root })
-  assert.equal(until(), start + 20)
-  // Still in transit: the host's copy of the home's sequence ends at the last statement received.
-  say(home, { ...credit, to: host.name, at: start + 40 })
-  assert.equal(until(), start + 10)
-})
+t(
+  'a report on two ledgers is complete only up to the older of the last statements received from each site',
+  () => {
+    const deal = pair()
+    const { home, host } = deal
+    const credit = { kind: 'credit', limit: credits(1) } as const
+    tell(home, host, { ...credit, to: host.name, at: start + 10 })
+    tell(host, home, { ...credit, to: home.name, at: start + 30 })
+    const until = () => reportPairs(summaries(home, host))[0]?.completeUntilEpochMs
+    assert.equal(until(), start + 10)
+    const root = hashOf('nothing')
+    say(home, { kind: 'digest', to: '*', at: start + 20, day: 1, count: 0, root })
+    assert.equal(until(), start + 20)
+    // Still in transit: the host's copy of the home's sequence ends at the last statement received.
+    say(home, { ...credit, to: host.name, at: start + 40 })
+    assert.equal(until(), start + 10)
+  },
+)
 
-t('an allocation that is overspent across several hosts is attributed to its grantee', () => {
-  const sites = federation('home.example', 'host-a.example', 'host-b.example') as [
-    TestSite,
-    TestSite,
-    TestSite,
-  ]
-  const [home, a, b] = sites
-  const policy: StatementInput = {
-    kind: 'policy',
-    to: '*',
-    at: start,
-    about: 'federation',
-    version: 1,
-    witnesses: [],
-    quorum: 0,
-    authorities: [home.name],
-  }
-  const deals = [agreedDeal(home, a), agreedDeal(home, b)]
-  const grantInput: StatementInput = {
-    kind: 'grant',
-    to: '*',
-    at: start,
-    grantee: home.name,
-    name: 'project',
-    amount: credits(1_000),
-    starts: start,
-    until: start + 1,
-  }
-  const [said, grant] = [say(home, policy), say(home, grantInput)]
-  const branches = deals.map((deal) => {
-    // The dishonest site keeps one log for each host, so neither host sees the other's hold.
-    const branch: TestSite = { ...home, tables: copyOf(home) }
-    for (const { note } of [said, grant]) hearPublic(deal.host, note)
-    const hold = tell(
-      branch,
-      deal.host,
-      holdInput({ ...deal, home: branch }, 700, { grant: grant.sid }),
-    ).sid
-    tell(deal.host, branch, heldInput(deal, hold))
-    return branch
-  })
-  assert.equal(branches.length, 2)
-  const found = crossCheck(summaries(a, b), () => undefined)
-  assert.equal(
-    found.map(({ site, rule }) => [site, rule]),
-    [[home.name, 'I7']],
-  )
-  assert.match(found[0]?.detail ?? '', /allocation project is 0\.001 cr.*0\.0014 cr/)
-  assert.equal(
-    crossCheck(summaries(a), () => undefined),
-    [],
-  )
-})
+t(
+  'an overspent allocation is detected across the ledgers of two hosts, and blamed on the spending site',
+  () => {
+    const sites = federation('home.example', 'host-a.example', 'host-b.example') as [
+      TestSite,
+      TestSite,
+      TestSite,
+    ]
+    const [home, a, b] = sites
+    const policy: StatementInput = {
+      kind: 'policy',
+      to: '*',
+      at: start,
+      about: 'federation',
+      version: 1,
+      witnesses: [],
+      quorum: 0,
+      authorities: [home.name],
+    }
+    const deals = [agreedDeal(home, a), agreedDeal(home, b)]
+    const grantInput: StatementInput = {
+      kind: 'grant',
+      to: '*',
+      at: start,
+      grantee: home.name,
+      name: 'project',
+      amount: credits(1_000),
+      starts: start,
+      until: start + 1,
+    }
+    const [said, grant] = [say(home, policy), say(home, grantInput)]
+    const branches = deals.map((deal) => {
+      // The dishonest site keeps one log for each host, so neither host sees the other's hold.
+      const branch: TestSite = { ...home, tables: copyOf(home) }
+      for (const { note } of [said, grant]) hearPublic(deal.host, note)
+      const hold = tell(
+        branch,
+        deal.host,
+        holdInput({ ...deal, home: branch }, 700, { grant: grant.sid }),
+      ).sid
+      tell(deal.host, branch, heldInput(deal, hold))
+      return branch
+    })
+    assert.equal(branches.length, 2)
+    const found = crossCheck(summaries(a, b), () => undefined)
+    assert.equal(
+      found.map(({ site, rule }) => [site, rule]),
+      [[home.name, 'I7']],
+    )
+    assert.match(found[0]?.detail ?? '', /allocation project is 0\.001 cr.*0\.0014 cr/)
+    assert.equal(
+      crossCheck(summaries(a), () => undefined),
+      [],
+    )
+  },
+)
 
 t('an audit error caused by an earlier bad entry names that entry as its cause', () => {
   const deal = pair()

@@ -189,7 +189,7 @@ t('a host that grants a credit hold above its credit limit is detected in its ow
   assert.equal(brief(replayed(host, rewritten).findings), [[notes.length - 1, 'I6']])
 })
 
-t('a timestamp that decreases within a sequence is reported', () => {
+t('a statement with an earlier timestamp than its predecessor is reported', () => {
   const { home, host } = pair()
   const credit = { kind: 'credit', to: host.name, limit: credits(1) } as const
   say(home, { ...credit, at: start + 10 })

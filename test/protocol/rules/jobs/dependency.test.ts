@@ -70,7 +70,7 @@ t(
 )
 
 t(
-  "[JOB-8] a dependency delay runs from the parent's end or start, and its expiry is reported",
+  "[JOB-8] a dependency's delay is measured from the parent's end or start, and yields the eligible time",
   () => {
     assert.equal(stand([on('afterany', 4)], { [id]: ends('failed') }), '1-3||')
     assert.equal(stand([on('afterok', 6)], { [id]: ends('done') }), `||${now + 1_000}`)

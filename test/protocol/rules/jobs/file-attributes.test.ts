@@ -25,7 +25,7 @@ import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patt
 import { ownersResults } from '../../../../protocol/rules/jobs/results.ts'
 import { assert, suite } from '../../../harness.ts'
 
-const t = suite('file times and symbolic links')
+const t = suite('modification times and symlinks in transfers')
 
 const file = (path: string, text: string, modifiedEpochUs: number): ManifestFile => ({
   path,
@@ -54,7 +54,7 @@ function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
 }
 
 t(
-  '[STAGE-9] times and links are sent as an extra file, which counts toward the transfer size',
+  '[STAGE-9] times and symlinks are sent in an extra file, which counts toward the transfer size',
   () => {
     const [plain, content] = packed(tree)
     assert.equal(
@@ -70,26 +70,32 @@ t(
   },
 )
 
-t('[STAGE-9] stored times and links are ignored if malformed or if the files have changed', () => {
-  const [, content] = packed(tree)
-  const changed = { ...tree, files: [...tree.files.slice(0, 2), file('z', '3', 5)] }
-  assert.equal(applyAttributes(packed(changed)[0], content), withoutAttributes(changed))
-  assert.equal(applyAttributes(packed(tree)[0], Buffer.from('{')), withoutAttributes(tree))
-})
+t(
+  '[STAGE-9] the file of times and symlinks is ignored if it is malformed or describes other files',
+  () => {
+    const [, content] = packed(tree)
+    const changed = { ...tree, files: [...tree.files.slice(0, 2), file('z', '3', 5)] }
+    assert.equal(applyAttributes(packed(changed)[0], content), withoutAttributes(changed))
+    assert.equal(applyAttributes(packed(tree)[0], Buffer.from('{')), withoutAttributes(tree))
+  },
+)
 
-t('future file times are moved into the past, and all times keep their order', () => {
-  const times = [9_000_000, 5_000_000, 4_999_500, 9_000_000, 1_000_000, 7_000_000]
-  const moved = withTimesUpTo(
-    times.map((modifiedEpochUs) => ({ modifiedEpochUs })),
-    5_000_000,
-  )
-  assert.equal(
-    moved.map(({ modifiedEpochUs }) => modifiedEpochUs),
-    [5_000_000, 4_998_000, 4_997_000, 5_000_000, 1_000_000, 4_999_000],
-  )
-})
+t(
+  "modification times in the future are moved back, and the files' relative ages keep their order",
+  () => {
+    const times = [9_000_000, 5_000_000, 4_999_500, 9_000_000, 1_000_000, 7_000_000]
+    const moved = withTimesUpTo(
+      times.map((modifiedEpochUs) => ({ modifiedEpochUs })),
+      5_000_000,
+    )
+    assert.equal(
+      moved.map(({ modifiedEpochUs }) => modifiedEpochUs),
+      [5_000_000, 4_998_000, 4_997_000, 5_000_000, 1_000_000, 4_999_000],
+    )
+  },
+)
 
-t('a link resolves only if its target cannot leave the transferred directory', () => {
+t('a symlink is resolved only if its target cannot be outside the transferred directory', () => {
   const targets = ['c', './c/', '../c', '..', '../..', '/a', 'c/../../..', 'c/..']
   assert.equal(
     targets.map((target) => linkDestination({ path: 'a/b', target })),
@@ -106,18 +112,21 @@ t('[STAGE-10] the default outputs are the files that differ from the inputs', ()
   )
 })
 
-t('[INHERIT-1] a job inherits the links and the changed file times of its predecessor', () => {
-  const left = {
-    files: [...tree.files.slice(0, 2), file('z', '2', 9_000_000)],
-    directories: [],
-    links: [
-      { path: 'latest', target: 'z' },
-      { path: 'lib64', target: 'lib' },
-    ],
-  }
-  const inheritance = openInheritance()
-  const outputs = assert.accepted(parseOutputPatterns(['**']))
-  const job = '0'.repeat(12) as JobId
-  inheritance.add({ job, outputs, sent: tree, given: tree, past: [], left })
-  assert.equal(assert.accepted(inheritance.over(tree)).manifest, left)
-})
+t(
+  '[INHERIT-1] a job inherits the symlinks and the changed modification times of its parent job',
+  () => {
+    const left = {
+      files: [...tree.files.slice(0, 2), file('z', '2', 9_000_000)],
+      directories: [],
+      links: [
+        { path: 'latest', target: 'z' },
+        { path: 'lib64', target: 'lib' },
+      ],
+    }
+    const inheritance = openInheritance()
+    const outputs = assert.accepted(parseOutputPatterns(['**']))
+    const job = '0'.repeat(12) as JobId
+    inheritance.add({ job, outputs, sent: tree, given: tree, past: [], left })
+    assert.equal(assert.accepted(inheritance.over(tree)).manifest, left)
+  },
+)

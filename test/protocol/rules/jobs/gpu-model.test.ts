@@ -29,14 +29,20 @@ t('a job matches a site that has the requested GPU model, ignoring case', () => 
   assert.equal(valuesNamed('gpu_model == "a10"', site), 'gpu_model = nvidia_a100_80gb or v100')
 })
 
-t('a gpu_model test that the scheduler would not enforce matches no site with mixed models', () => {
-  const requirement = 'gpu_model == "a100" && cores_total > 1'
-  assert.equal(fits(requirement, siteWith('a100', 'v100')), 'missing')
-  assert.equal(fits(requirement, siteWith('a100')), true)
-})
+t(
+  'gpu_model inside a compound requirement does not match a site that has several GPU models',
+  () => {
+    const requirement = 'gpu_model == "a100" && cores_total > 1'
+    assert.equal(fits(requirement, siteWith('a100', 'v100')), 'missing')
+    assert.equal(fits(requirement, siteWith('a100')), true)
+  },
+)
 
-t('a site publishes one model as gpu_model, and many as a truncated gpu_models list', () => {
-  assert.equal(siteWith('a100'), { gpu_model: 'a100' })
-  const many = Array.from({ length: 40 }, (_, at) => `model_${100 + at}`)
-  assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })
-})
+t(
+  'a site with one GPU model publishes gpu_model, and one with 40 a truncated gpu_models list',
+  () => {
+    assert.equal(siteWith('a100'), { gpu_model: 'a100' })
+    const many = Array.from({ length: 40 }, (_, at) => `model_${100 + at}`)
+    assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })
+  },
+)

@@ -47,18 +47,29 @@ t('adjacent windows merge, and close at the end of the last one', () => {
   assert.equal(closesAt([], at(2, 5), utc), undefined)
 })
 
-t('times such as 8:00 and lists of days are normalized to the format of released versions', () => {
-  const texts = (text: string): string[] =>
-    assert.accepted(parseHoursParts(text)).map((part) => part.text)
-  assert.equal(texts('Mon-Fri 8:00-18:00'), ['mon-fri 08:00-18:00'])
-  assert.equal(texts('sat,sun'), ['sat', 'sun'])
-  assert.equal(texts('mon, fri-sun 22:30-6:00'), ['mon 22:30-06:00', 'fri-sun 22:30-06:00'])
-  assert.equal(texts('0:00-24:00'), ['00:00-24:00'])
-  assert.equal(hours('sat,sun'), hours('sat-sun'))
-  for (const wrong of ['sat,', ',sun', 'sat,,sun', 'sat sun', 'mon-tue-wed', '8-18', '8:0-9:00']) {
-    assert.ok(!parseHours(wrong).ok, wrong)
-  }
-})
+t(
+  'times such as 8:00 and lists of days are normalized to the format of released gridnode versions',
+  () => {
+    const texts = (text: string): string[] =>
+      assert.accepted(parseHoursParts(text)).map((part) => part.text)
+    assert.equal(texts('Mon-Fri 8:00-18:00'), ['mon-fri 08:00-18:00'])
+    assert.equal(texts('sat,sun'), ['sat', 'sun'])
+    assert.equal(texts('mon, fri-sun 22:30-6:00'), ['mon 22:30-06:00', 'fri-sun 22:30-06:00'])
+    assert.equal(texts('0:00-24:00'), ['00:00-24:00'])
+    assert.equal(hours('sat,sun'), hours('sat-sun'))
+    for (const wrong of [
+      'sat,',
+      ',sun',
+      'sat,,sun',
+      'sat sun',
+      'mon-tue-wed',
+      '8-18',
+      '8:0-9:00',
+    ]) {
+      assert.ok(!parseHours(wrong).ok, wrong)
+    }
+  },
+)
 
 t('[PRICE-8] windows stay in local time across both daylight saving transitions', () => {
   const [stepMs, dayMs] = [30 * 60_000, 86_400_000]

@@ -99,23 +99,26 @@ t('[INHERIT-1] file creations, changes and deletions are inherited, also along a
   }
 })
 
-t('[INHERIT-1] a file that matches no output pattern is not treated as deleted', () => {
-  const left = tree({ out: 'made', stdout: '' })
-  const given = tree({ in: 'x', out: 'old', tmp: 'y' })
-  const legacy: TaskFiles = {
-    job: '00000000ffff' as JobId,
-    outputs: patterns('out', 'tmp'),
-    sent: given,
-    given,
-    past: [],
-    left,
-  }
-  const sent = { in: 'x', tmp: 'y', mine: 'z' }
-  assert.equal(files(sent, [legacy]), { in: 'x', mine: 'z', out: 'made' })
-})
+t(
+  "[INHERIT-1] a file missing from a parent's results is treated as deleted only if an output pattern matches it",
+  () => {
+    const left = tree({ out: 'made', stdout: '' })
+    const given = tree({ in: 'x', out: 'old', tmp: 'y' })
+    const legacy: TaskFiles = {
+      job: '00000000ffff' as JobId,
+      outputs: patterns('out', 'tmp'),
+      sent: given,
+      given,
+      past: [],
+      left,
+    }
+    const sent = { in: 'x', tmp: 'y', mine: 'z' }
+    assert.equal(files(sent, [legacy]), { in: 'x', mine: 'z', out: 'made' })
+  },
+)
 
 t(
-  '[INHERIT-2] of two parent jobs, the one with the newer file version wins, in either order',
+  "[INHERIT-2] a file changed in one parent's job chain overrides the unchanged copy of another parent",
   () => {
     const sent = { f: '0' }
     const a = ran(sent, [], (at) => void (at['f'] = '1'))
@@ -131,36 +134,46 @@ t(
   },
 )
 
-t("[INHERIT-2] in a conflict the submitted edit wins, or else the first parent's change", () => {
-  const sent = { f: '0' }
-  const [a, b] = ['a', 'b'].map((name) => ran(sent, [], (at) => void (at['f'] = name)))
-  assert.equal(files(sent, [a!, b!]), { f: 'a', [`f.${beside(b!)}`]: 'b' })
-  assert.equal(files({ f: 'edited' }, [a!]), { f: 'edited', [`f.${beside(a!)}`]: 'a' })
-  const gone = ran(sent, [], (at) => void delete at['f'])
-  assert.equal(files({ f: 'edited' }, [gone]), { f: 'edited' })
-  const tasks = ['1', '2', '3'].map((name) => ({
-    ...ran(sent, [], (at) => void (at['f'] = name)),
-    job: a!.job,
-  }))
-  assert.equal(files(sent, tasks), { f: '1', [`f.${beside(a!)}`]: '2', [`f.${beside(a!)}-2`]: '3' })
-})
+t(
+  "[INHERIT-2] on a conflict, the user's edit takes precedence, then the first parent's; others are renamed",
+  () => {
+    const sent = { f: '0' }
+    const [a, b] = ['a', 'b'].map((name) => ran(sent, [], (at) => void (at['f'] = name)))
+    assert.equal(files(sent, [a!, b!]), { f: 'a', [`f.${beside(b!)}`]: 'b' })
+    assert.equal(files({ f: 'edited' }, [a!]), { f: 'edited', [`f.${beside(a!)}`]: 'a' })
+    const gone = ran(sent, [], (at) => void delete at['f'])
+    assert.equal(files({ f: 'edited' }, [gone]), { f: 'edited' })
+    const tasks = ['1', '2', '3'].map((name) => ({
+      ...ran(sent, [], (at) => void (at['f'] = name)),
+      job: a!.job,
+    }))
+    assert.equal(files(sent, tasks), {
+      f: '1',
+      [`f.${beside(a!)}`]: '2',
+      [`f.${beside(a!)}-2`]: '3',
+    })
+  },
+)
 
-t('[INHERIT-2] if many tasks write one file, only 16 conflicting copies are kept, renamed', () => {
-  const first = ran({}, [], (at) => void (at['f'] = '1'))
-  const tasks = Array.from({ length: 40 }, (_, at) => ({
-    ...first,
-    left: tree({ f: `${at + 1}` }),
-  }))
-  const besides = (from: number): Tree =>
-    Object.fromEntries(
-      Array.from({ length: 16 }, (_, at) => [
-        `f.${beside(first)}${at === 0 ? '' : `-${at + 1}`}`,
-        `${from + at}`,
-      ]),
-    )
-  assert.equal(files({}, tasks), { f: '1', ...besides(2) })
-  assert.equal(files({ f: 'edited' }, tasks), { f: 'edited', ...besides(1) })
-})
+t(
+  '[INHERIT-2] if many tasks write the same file, at most 16 conflicting copies are kept under new names',
+  () => {
+    const first = ran({}, [], (at) => void (at['f'] = '1'))
+    const tasks = Array.from({ length: 40 }, (_, at) => ({
+      ...first,
+      left: tree({ f: `${at + 1}` }),
+    }))
+    const besides = (from: number): Tree =>
+      Object.fromEntries(
+        Array.from({ length: 16 }, (_, at) => [
+          `f.${beside(first)}${at === 0 ? '' : `-${at + 1}`}`,
+          `${from + at}`,
+        ]),
+      )
+    assert.equal(files({}, tasks), { f: '1', ...besides(2) })
+    assert.equal(files({ f: 'edited' }, tasks), { f: 'edited', ...besides(1) })
+  },
+)
 
 t('[INHERIT-3] a conflict between a file and a directory renames the inherited file', () => {
   const a = ran({ f: '0' }, [], (at) => {

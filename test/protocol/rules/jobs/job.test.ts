@@ -352,26 +352,29 @@ t('[JOB-1] a job with a missing or unknown field is rejected', () => {
   assert.match(detail, 'more: unknown key')
 })
 
-t('[JOB-1] a job is rejected unless it is canonically encoded, of kind job and signed once', () => {
-  const { note } = signJob(good, owner)
-  const line = note.slice(note.indexOf('— '))
-  const body = note.slice(note.indexOf('{'), note.indexOf('\n\n'))
-  const wrong: readonly (readonly [string, string])[] = [
-    ['', 'no empty line'],
-    ['{}', 'no empty line'],
-    [note.slice(0, -1), ''],
-    [`${note}\n`, ''],
-    [`${note}${line}`, 'expected one signature, got 2'],
-    [seal('offer', unshape(good), owner).note, 'expected a job, got offer'],
-    [seal('job', [], owner).note, 'expected a record'],
-    [signNote(`gridnode/v1/job\n${body.replace(':', ': ')}\n`, owner), 'not canonical'],
-    [signNote(`gridnode/v2/job\n${body}\n`, owner), 'first line'],
-  ]
-  for (const [text, expected] of wrong) {
-    const detail = refusedAs(text, 'malformed')
-    assert.ok(detail.includes(expected), `${JSON.stringify(text)}: ${detail}`)
-  }
-})
+t(
+  '[JOB-1] a non-canonical job, another message type, or a job with two signatures is rejected',
+  () => {
+    const { note } = signJob(good, owner)
+    const line = note.slice(note.indexOf('— '))
+    const body = note.slice(note.indexOf('{'), note.indexOf('\n\n'))
+    const wrong: readonly (readonly [string, string])[] = [
+      ['', 'no empty line'],
+      ['{}', 'no empty line'],
+      [note.slice(0, -1), ''],
+      [`${note}\n`, ''],
+      [`${note}${line}`, 'expected one signature, got 2'],
+      [seal('offer', unshape(good), owner).note, 'expected a job, got offer'],
+      [seal('job', [], owner).note, 'expected a record'],
+      [signNote(`gridnode/v1/job\n${body.replace(':', ': ')}\n`, owner), 'not canonical'],
+      [signNote(`gridnode/v2/job\n${body}\n`, owner), 'first line'],
+    ]
+    for (const [text, expected] of wrong) {
+      const detail = refusedAs(text, 'malformed')
+      assert.ok(detail.includes(expected), `${JSON.stringify(text)}: ${detail}`)
+    }
+  },
+)
 
 /** Returns a note of exactly this many bytes. */
 function noteOfBytes(bytes: number, change: Readonly<Record<string, unknown>> = {}): string {
@@ -395,22 +398,25 @@ t('[JOB-2] the size limit of a signed job is in bytes, not characters', () => {
   assert.refused(readJob(note), 'too_large')
 })
 
-t("[JOB-3] a job must be signed by the key that it names, under its user's name", () => {
-  const foreign = [
-    noteWith({}, stranger),
-    noteWith({}, { ...owner, name: 'ada/gridnode/users' }),
-    noteWith({}, { ...owner, name: userSignerName('eve') }),
-    noteWith({ user: 'eve' }),
-    noteWith({ key: Buffer.from(stranger.key.publicKey).toString('hex') }),
-    noteWith({ key: '00'.repeat(32) }),
-    noteWith({ key: 'ff'.repeat(32) }),
-    signJob(good, owner).note.replace('"cores":1', '"cores":2'),
-  ]
-  for (const note of foreign) {
-    const detail = refusedAs(note, 'bad_signature')
-    assert.match(detail, /not signed by the key of (ada|eve)/)
-  }
-})
+t(
+  '[JOB-3] a job is rejected unless its signature matches the key and the user name in the job',
+  () => {
+    const foreign = [
+      noteWith({}, stranger),
+      noteWith({}, { ...owner, name: 'ada/gridnode/users' }),
+      noteWith({}, { ...owner, name: userSignerName('eve') }),
+      noteWith({ user: 'eve' }),
+      noteWith({ key: Buffer.from(stranger.key.publicKey).toString('hex') }),
+      noteWith({ key: '00'.repeat(32) }),
+      noteWith({ key: 'ff'.repeat(32) }),
+      signJob(good, owner).note.replace('"cores":1', '"cores":2'),
+    ]
+    for (const note of foreign) {
+      const detail = refusedAs(note, 'bad_signature')
+      assert.match(detail, /not signed by the key of (ada|eve)/)
+    }
+  },
+)
 
 t('[JOB-4] a task list must have 1 to 100,000 indexes below 10^9, as canonical ranges', () => {
   const cases: readonly (readonly [string, number])[] = [

@@ -58,44 +58,47 @@ function unpackWhole(manifest: Manifest): Manifest {
   return assert.accepted(unpackManifest(root, Buffer.concat(pieces)))
 }
 
-t('a directory manifest round-trips through its chunks and has one hash [STAGE-1]', () => {
-  const found = {
-    files: [
-      file('b/c', 5, [hashB]),
-      file('b-c'),
-      { ...file('a', 5, [hashB]), executable: 1 as const },
-      file('ü ü/ 名 😀', limits.chunkBytes + 1, [hashA, sha256Hex('rest')]),
-    ],
-    directories: ['z', 'b/d'],
-  }
-  const manifest = assert.accepted(manifestOf(found))
-  assert.equal(
-    manifest.files.map((one) => one.path),
-    ['a', 'b/c', 'b-c', 'ü ü/ 名 😀'],
-  )
-  assert.equal(unpackWhole(manifest), manifest)
-  const reversed = assert.accepted(
-    manifestOf({
-      files: found.files.toReversed(),
-      directories: found.directories.toReversed(),
-    }),
-  )
-  assert.equal(
-    assert.accepted(packTree(reversed)).treeHash,
-    assert.accepted(packTree(manifest)).treeHash,
-  )
-  assert.equal(
-    chunksOf(manifest),
-    new Map([
-      [hashB, 5],
-      [hashA, limits.chunkBytes],
-      [sha256Hex('rest'), 1],
-    ]),
-  )
-  assert.equal(sizeOf(manifest), 10 + limits.chunkBytes + 1)
-  const empty = assert.accepted(manifestOf({ files: [], directories: [] }))
-  assert.equal(unpackWhole(empty), empty)
-})
+t(
+  'a manifest survives encoding and decoding, and its hash is independent of file order [STAGE-1]',
+  () => {
+    const found = {
+      files: [
+        file('b/c', 5, [hashB]),
+        file('b-c'),
+        { ...file('a', 5, [hashB]), executable: 1 as const },
+        file('ü ü/ 名 😀', limits.chunkBytes + 1, [hashA, sha256Hex('rest')]),
+      ],
+      directories: ['z', 'b/d'],
+    }
+    const manifest = assert.accepted(manifestOf(found))
+    assert.equal(
+      manifest.files.map((one) => one.path),
+      ['a', 'b/c', 'b-c', 'ü ü/ 名 😀'],
+    )
+    assert.equal(unpackWhole(manifest), manifest)
+    const reversed = assert.accepted(
+      manifestOf({
+        files: found.files.toReversed(),
+        directories: found.directories.toReversed(),
+      }),
+    )
+    assert.equal(
+      assert.accepted(packTree(reversed)).treeHash,
+      assert.accepted(packTree(manifest)).treeHash,
+    )
+    assert.equal(
+      chunksOf(manifest),
+      new Map([
+        [hashB, 5],
+        [hashA, limits.chunkBytes],
+        [sha256Hex('rest'), 1],
+      ]),
+    )
+    assert.equal(sizeOf(manifest), 10 + limits.chunkBytes + 1)
+    const empty = assert.accepted(manifestOf({ files: [], directories: [] }))
+    assert.equal(unpackWhole(empty), empty)
+  },
+)
 
 t('the hash of a known directory manifest is stable', () => {
   const files = [file('a', 1, [hashA])]
@@ -180,7 +183,7 @@ t('unsorted and duplicate entries are rejected [STAGE-4]', () => {
   assert.refused(manifestOf({ files: [file('a'), file('a')], directories: [] }), 'unsorted')
 })
 
-t('an entry below a file or an empty directory is rejected [STAGE-5]', () => {
+t('a path nested under a file, or under a directory listed as empty, is rejected [STAGE-5]', () => {
   const conflicts: [string[], string[]][] = [
     [['a', 'a/b'], []],
     [['a', 'a/b/c'], []],
@@ -197,22 +200,25 @@ t('an entry below a file or an empty directory is rejected [STAGE-5]', () => {
   assert.accepted(unpackDocument(documentOf([file('a'), file('a-/b'), file('a.b')], ['a ', 'b'])))
 })
 
-t('file sizes must be consistent with their chunks [STAGE-6] [STAGE-7]', () => {
-  const bad: ManifestFile[] = [
-    file('f', 0, [hashA]),
-    file('f', 1),
-    file('f', limits.chunkBytes, [hashA, hashB]),
-    file('f', limits.chunkBytes + 1, [hashA]),
-    file('f', Number.MAX_SAFE_INTEGER, [hashA]),
-  ]
-  for (const one of bad) assert.refused(unpackDocument(documentOf([one])), 'size_mismatch')
-  const twice = [file('f', 1, [hashA]), file('g', 2, [hashA])]
-  assert.refused(unpackDocument(documentOf(twice)), 'chunk_conflict')
-  assert.refused(
-    unpackDocument(documentOf([file('f', limits.chunkBytes + 1, [hashA, hashA])])),
-    'chunk_conflict',
-  )
-})
+t(
+  'a file whose size does not match its list of content chunks is rejected [STAGE-6] [STAGE-7]',
+  () => {
+    const bad: ManifestFile[] = [
+      file('f', 0, [hashA]),
+      file('f', 1),
+      file('f', limits.chunkBytes, [hashA, hashB]),
+      file('f', limits.chunkBytes + 1, [hashA]),
+      file('f', Number.MAX_SAFE_INTEGER, [hashA]),
+    ]
+    for (const one of bad) assert.refused(unpackDocument(documentOf([one])), 'size_mismatch')
+    const twice = [file('f', 1, [hashA]), file('g', 2, [hashA])]
+    assert.refused(unpackDocument(documentOf(twice)), 'chunk_conflict')
+    assert.refused(
+      unpackDocument(documentOf([file('f', limits.chunkBytes + 1, [hashA, hashA])])),
+      'chunk_conflict',
+    )
+  },
+)
 
 t('a manifest with too many entries is rejected [STAGE-2]', () => {
   const files = Array.from({ length: limits.filesPerManifest }, (_, i) => file(`${i}`))

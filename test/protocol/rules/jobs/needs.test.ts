@@ -72,12 +72,15 @@ t('[NEED-4] [NEED-5] [NEED-6] more nodes, GPUs or licenses than a site has are r
   assert.equal(lack({ ...small, licences: [{ name: 'idl', count: 1 }] }), 'licences')
 })
 
-t("[NEED-7] a job's resources must equal the sum of its chunks", () => {
-  assert.equal(chunkMismatch(small), undefined)
-  assert.equal(chunkMismatch(wide), undefined)
-  assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks total 16 cores')
-  assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job requests')
-})
+t(
+  "[NEED-7] a job's total cores and GPUs must equal the sum over its per-node resource chunks",
+  () => {
+    assert.equal(chunkMismatch(small), undefined)
+    assert.equal(chunkMismatch(wide), undefined)
+    assert.match(chunkMismatch({ ...wide, cores: 15 }) ?? '', 'the chunks total 16 cores')
+    assert.match(chunkMismatch({ ...wide, gpus: 1 }) ?? '', 'the job requests')
+  },
+)
 
 t("[NEED-8] a task's cores, memory and walltime must all fit the same queue or node type", () => {
   const largest = [

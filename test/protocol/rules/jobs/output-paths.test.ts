@@ -46,20 +46,23 @@ t('default file names follow the convention of each scheduler', () => {
   assert.equal(paths('lsf'), { out: '7/stdout', error: '7/stderr' })
 })
 
-t('Slurm patterns support zero padding, and both streams share a file unless two are given', () => {
-  assert.equal(
-    paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
-    `logs/count-0007-${id}.alice.b.example.%`,
-  )
-  assert.equal(paths('slurm', { out: 'o%j', error: 'e%j', array: false }), {
-    out: `o${id}`,
-    error: `e${id}`,
-  })
-  assert.equal(paths('slurm', { out: 'a', error: 'a' }).error, 'a')
-  assert.equal(paths('slurm', { out: '/dev/null', error: 'e' }), { out: undefined, error: 'e' })
-})
+t(
+  'Slurm patterns are expanded with zero padding, and stdout and stderr can be the same or separate files',
+  () => {
+    assert.equal(
+      paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
+      `logs/count-0007-${id}.alice.b.example.%`,
+    )
+    assert.equal(paths('slurm', { out: 'o%j', error: 'e%j', array: false }), {
+      out: `o${id}`,
+      error: `e${id}`,
+    })
+    assert.equal(paths('slurm', { out: 'a', error: 'a' }).error, 'a')
+    assert.equal(paths('slurm', { out: '/dev/null', error: 'e' }), { out: undefined, error: 'e' })
+  },
+)
 
-t("detects whether a file name pattern contains the task's site", () => {
+t('a file name pattern is recognized as site-dependent if it contains %N or $HOSTNAME', () => {
   const named = [
     { out: '%N/o' },
     { out: 'o', error: 'e.%N' },

@@ -30,7 +30,7 @@ const listOf = (names: readonly string[], separators = '.') =>
   ).modules
 
 t(
-  '[PLATFORM-1] the platform clause evaluates to true, precedes the GPU model, and survives edits',
+  '[PLATFORM-1] platform needs embedded in a requirement expression can be read back, and do not affect its value',
   () => {
     const needs = { ...none, libc: '2.28', cpuFeatures: ['avx2|sve'], modules: ['gcc/9', 'R'] }
     for (const own of [undefined, 'arch == "a" || true']) {
@@ -72,7 +72,7 @@ t('[PLATFORM-3] module names match by leading path components and by version pre
 })
 
 t(
-  "[PLATFORM-3] a site's list of 5,000 modules matches exactly; an oversized list is truncated",
+  "[PLATFORM-3] lookups among a site's 5,000 modules have no false matches; an oversized list is truncated",
   () => {
     const names = Array.from({ length: 10_000 }, (_, at) => `tool${at % 777}/${at}.0-foss-2023a`)
     const modules = listOf(names.filter((_, at) => at % 2 === 0))

@@ -80,46 +80,52 @@ t("[QUEUE-3] [QUEUE-4] a job beyond the queue's size or job count limit is rejec
   assert.equal(reason(rules({ jobsPerUser: 2 }), {}, { all: { jobs: 9, tasks: 0 } }), 'normal')
 })
 
-t('[QUEUE-5] task limits determine how many tasks may start, and a full queue states why', () => {
-  const room = (queue: Partial<QueueRule>, all: number, own: number) =>
-    queueHeadroom(
-      rules(),
-      { ...open, ...queue },
-      {
-        user: 'ada',
-        all: { jobs: 1, tasks: all },
-        own: { jobs: 1, tasks: own },
-      },
-      { most: 1_000, nowMs: at(0, 0) },
+t(
+  '[QUEUE-5] queue and per-user task limits cap how many tasks start, and the limit reached is reported',
+  () => {
+    const room = (queue: Partial<QueueRule>, all: number, own: number) =>
+      queueHeadroom(
+        rules(),
+        { ...open, ...queue },
+        {
+          user: 'ada',
+          all: { jobs: 1, tasks: all },
+          own: { jobs: 1, tasks: own },
+        },
+        { most: 1_000, nowMs: at(0, 0) },
+      )
+    assert.equal(room({}, 500, 500).tasks, 1_000)
+    assert.equal(room({ tasks: 10 }, 7, 0).tasks, 3)
+    assert.equal(room({ tasks: 10, tasksPerUser: 5 }, 7, 4).tasks, 1)
+    assert.match(room({ tasks: 10 }, 12, 0).why, 'has reached its task limit (12 active)')
+    assert.match(
+      room({ tasksPerUser: 5 }, 12, 5).why,
+      'ada has reached the per-user task limit of queue normal (5 active)',
     )
-  assert.equal(room({}, 500, 500).tasks, 1_000)
-  assert.equal(room({ tasks: 10 }, 7, 0).tasks, 3)
-  assert.equal(room({ tasks: 10, tasksPerUser: 5 }, 7, 4).tasks, 1)
-  assert.match(room({ tasks: 10 }, 12, 0).why, 'has reached its task limit (12 active)')
-  assert.match(
-    room({ tasksPerUser: 5 }, 12, 5).why,
-    'ada has reached the per-user task limit of queue normal (5 active)',
-  )
-  const closed = room({ hours: hours('tue') }, 0, 0)
-  assert.equal([closed.tasks, closed.wait?.untilEpochMs], [0, at(1, 0)])
-})
+    const closed = room({ hours: hours('tue') }, 0, 0)
+    assert.equal([closed.tasks, closed.wait?.untilEpochMs], [0, at(1, 0)])
+  },
+)
 
 const points = (...asked: Parameters<typeof pointParts>): number => pointsOf(pointParts(...asked))
 
-t('[QUEUE-6] job priority sums the queue, owner, age and job points, minus past usage', () => {
-  const by = { ...rules({}), owners: new Map([['ada', 50]]) }
-  const job = { user: 'ada', submittedEpochMs: 0, priority: 1_024, usedPermille: 0 }
-  assert.equal(points(by, open, job, 0), 150)
-  assert.equal(points(by, open, job, 2 * 3_600_000), 170)
-  assert.equal(
-    points(by, open, job, 10_000 * 3_600_000),
-    150 + 10 * 168,
-    'the points for age are capped',
-  )
-  assert.equal(points(by, open, { ...job, priority: 1_000 }, 0), 126)
-  assert.equal(points(by, open, { ...job, usedPermille: 500 }, 0), -100)
-  assert.equal(points(by, open, { ...job, user: 'bob' }, 0), 100)
-})
+t(
+  '[QUEUE-6] priority is the sum of queue, owner, age and job factors, minus a fair-share penalty',
+  () => {
+    const by = { ...rules({}), owners: new Map([['ada', 50]]) }
+    const job = { user: 'ada', submittedEpochMs: 0, priority: 1_024, usedPermille: 0 }
+    assert.equal(points(by, open, job, 0), 150)
+    assert.equal(points(by, open, job, 2 * 3_600_000), 170)
+    assert.equal(
+      points(by, open, job, 10_000 * 3_600_000),
+      150 + 10 * 168,
+      'the points for age are capped',
+    )
+    assert.equal(points(by, open, { ...job, priority: 1_000 }, 0), 126)
+    assert.equal(points(by, open, { ...job, usedPermille: 500 }, 0), -100)
+    assert.equal(points(by, open, { ...job, user: 'bob' }, 0), 100)
+  },
+)
 
 t('fair-share usage halves with each half-life', () => {
   const used = { coreSeconds: 1_000, atEpochMs: 0 }

@@ -37,16 +37,19 @@ const sign = (body: JobRequest, by = key): string =>
 const read = (note: string, change: Partial<Parameters<typeof readRequest>[1]> = {}) =>
   readRequest(note, { site: home!, from: via!, nowMs, ...change })
 
-t("[ASK-1] a request is accepted only at the job's home, from the forwarding site it names", () => {
-  const body = request({ tasks: '1-3', change: { walltime_seconds: 60 } })
-  assert.equal(assert.accepted(read(sign(body))), body)
-  assert.refused(read(sign(request()), { from: third! }), 'not_here')
-  assert.refused(read(sign(request()), { site: third! }), 'not_here')
-  assert.refused(read(sign(request({ home: '' }))), 'not_here')
-  const search = sign(request({ verb: 'locate', home: '' }))
-  assert.accepted(read(search, { site: third! }))
-  assert.refused(read(search, { site: third!, from: home! }), 'not_here')
-})
+t(
+  "[ASK-1] a request is accepted only at the job's home, and only from the forwarding site named in it",
+  () => {
+    const body = request({ tasks: '1-3', change: { walltime_seconds: 60 } })
+    assert.equal(assert.accepted(read(sign(body))), body)
+    assert.refused(read(sign(request()), { from: third! }), 'not_here')
+    assert.refused(read(sign(request()), { site: third! }), 'not_here')
+    assert.refused(read(sign(request({ home: '' }))), 'not_here')
+    const search = sign(request({ verb: 'locate', home: '' }))
+    assert.accepted(read(search, { site: third! }))
+    assert.refused(read(search, { site: third!, from: home! }), 'not_here')
+  },
+)
 
 t('[ASK-1] a request that has expired or is signed with another key is rejected', () => {
   const note = sign(request())

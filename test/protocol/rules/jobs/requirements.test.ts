@@ -322,7 +322,7 @@ requirements('any character is accepted, and the compiler never throws', () => {
 })
 
 requirements(
-  'GLUE 2 values such as amd64 match native values only in attributes with GLUE 2 names',
+  'GLUE 2 aliases such as amd64 for x86_64 match only in attributes that have GLUE 2 names',
   () => {
     const glue = { ...site, scheduler: 'grid-engine' }
     for (const text of [

@@ -17,18 +17,21 @@ function errorOf(change: Partial<Roots>, place = 'home'): string | undefined {
   return rootsError({ seen_at: seenAt, roots: { ...roots, ...change }, place })
 }
 
-t('[ROOT-2] valid paths are accepted, except in job types that cannot use them', () => {
-  assert.equal(
-    [errorOf({}, 'anywhere'), errorOf(original('/lustre/ada/big'))],
-    [undefined, undefined],
-  )
-  assert.equal(rootsError({ roots, place: 'home' }), 'roots require seen_at')
-  assert.equal(
-    rootsError({ ...withRoots, place: 'home', data: { image: {} } }),
-    'a job in an image cannot have roots',
-  )
-  assert.equal(errorOf(original('/big'), 'anywhere'), 'in_place requires the place home')
-})
+t(
+  '[ROOT-2] extra paths are rejected for a container job, and in-place paths for a job that may run remotely',
+  () => {
+    assert.equal(
+      [errorOf({}, 'anywhere'), errorOf(original('/lustre/ada/big'))],
+      [undefined, undefined],
+    )
+    assert.equal(rootsError({ roots, place: 'home' }), 'roots require seen_at')
+    assert.equal(
+      rootsError({ ...withRoots, place: 'home', data: { image: {} } }),
+      'a job in an image cannot have roots',
+    )
+    assert.equal(errorOf(original('/big'), 'anywhere'), 'in_place requires the place home')
+  },
+)
 
 t('[ROOT-2] a malformed, reserved or system path is rejected in every path field', () => {
   const paths = [
@@ -82,7 +85,7 @@ t('[ROOT-2] duplicate, nested or overlong paths are rejected', () => {
   for (const [change, error] of cases) assert.equal(errorOf(change), error)
 })
 
-t('mount points and hidden entries of the home directory are not collected as results', () => {
+t('mounted inputs and hidden directories such as ~/.cache are not collected as results', () => {
   const home = '.gridnode-roots/home/ada'
   const discarded = [
     `${home}/run`,
@@ -109,20 +112,23 @@ t('mount points and hidden entries of the home directory are not collected as re
   assert.equal(isDiscarded('/home/ada/.work', roots, 'a'), false)
 })
 
-t('[INHERIT-7] inherited files keep their absolute paths in a job with another directory', () => {
-  const fileAt = (path: string) => ({ path, executable: 0 as const, sizeBytes: 0, chunks: [] })
-  const tree = {
-    files: ['a', '.gridnode-roots/lustre/ada/b', '.gridnode-roots/other/c'].map(fileAt),
-    directories: ['d', '.gridnode-roots/lustre/ada'],
-    links: [{ path: 'l', target: 'a' }],
-  }
-  const moved = '.gridnode-roots/home/ada/run'
-  assert.equal(
-    rebased(tree, withRoots, { seen_at: '/lustre/ada', roots: { directories: ['/home/ada'] } }),
-    {
-      files: [`${moved}/a`, 'b'].map(fileAt),
-      directories: [`${moved}/d`],
-      links: [{ path: `${moved}/l`, target: 'a' }],
-    },
-  )
-})
+t(
+  '[INHERIT-7] inherited files keep their absolute paths if the child job has another submission directory',
+  () => {
+    const fileAt = (path: string) => ({ path, executable: 0 as const, sizeBytes: 0, chunks: [] })
+    const tree = {
+      files: ['a', '.gridnode-roots/lustre/ada/b', '.gridnode-roots/other/c'].map(fileAt),
+      directories: ['d', '.gridnode-roots/lustre/ada'],
+      links: [{ path: 'l', target: 'a' }],
+    }
+    const moved = '.gridnode-roots/home/ada/run'
+    assert.equal(
+      rebased(tree, withRoots, { seen_at: '/lustre/ada', roots: { directories: ['/home/ada'] } }),
+      {
+        files: [`${moved}/a`, 'b'].map(fileAt),
+        directories: [`${moved}/d`],
+        links: [{ path: `${moved}/l`, target: 'a' }],
+      },
+    )
+  },
+)

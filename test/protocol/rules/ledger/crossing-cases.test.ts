@@ -42,7 +42,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('ledger statements crossing in transit: regressions')
+const t = suite('regressions with concurrent ledger statements')
 
 function deal(): Deal {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
@@ -84,7 +84,7 @@ function offered({ home, host }: Deal, from: TestSite): StatementInput {
 }
 
 t(
-  'a final usage equal to the accepted amount closes the credit hold, in either arrival order',
+  'a final charge equal to the amount already accepted closes the credit hold, in either arrival order',
   () => {
     const at = deal()
     const hold = heldOf(at)
@@ -100,44 +100,47 @@ t(
   },
 )
 
-t("a site retains its payment proposal while the peer's agreement may be in transit", () => {
-  const { home, host } = deal()
-  const pay = (): StatementInput => ({
-    kind: 'settle',
-    to: host.name,
-    at: start,
-    side: 'offer',
-    amount: credits(1),
-    payer: 'author',
-    reference: 'ref',
-  })
-  const first = tell(home, host, pay())
-  const newer = Array.from({ length: 20 }, () => say(home, pay()))
-  const agreed = say(host, {
-    kind: 'settle',
-    to: home.name,
-    at: start,
-    side: 'agree',
-    settle: first.sid,
-  })
-  must(hear(home, host, agreed.note))
-  for (const { note } of newer) must(hear(host, home, note))
-  assert.equal(balanceOf(view(home), host.name, home.name), -1n)
-  assert.equal(balanceOf(view(host), host.name, home.name), -1n)
-  const [oldest] = newer
-  assert.refused(
-    trySay(host, {
+t(
+  "a peer's agreement to a payment proposal still applies if 20 newer proposals were in transit",
+  () => {
+    const { home, host } = deal()
+    const pay = (): StatementInput => ({
+      kind: 'settle',
+      to: host.name,
+      at: start,
+      side: 'offer',
+      amount: credits(1),
+      payer: 'author',
+      reference: 'ref',
+    })
+    const first = tell(home, host, pay())
+    const newer = Array.from({ length: 20 }, () => say(home, pay()))
+    const agreed = say(host, {
       kind: 'settle',
       to: home.name,
       at: start,
       side: 'agree',
-      settle: oldest?.sid as Sid,
-    }),
-    'unknown_reference',
-  )
-  for (let more = newer.length; more < ownProposalsMax; more++) say(home, pay())
-  assert.refused(trySay(home, pay()), 'too_much')
-})
+      settle: first.sid,
+    })
+    must(hear(home, host, agreed.note))
+    for (const { note } of newer) must(hear(host, home, note))
+    assert.equal(balanceOf(view(home), host.name, home.name), -1n)
+    assert.equal(balanceOf(view(host), host.name, home.name), -1n)
+    const [oldest] = newer
+    assert.refused(
+      trySay(host, {
+        kind: 'settle',
+        to: home.name,
+        at: start,
+        side: 'agree',
+        settle: oldest?.sid as Sid,
+      }),
+      'unknown_reference',
+    )
+    for (let more = newer.length; more < ownProposalsMax; more++) say(home, pay())
+    assert.refused(trySay(home, pay()), 'too_much')
+  },
+)
 
 t(
   'balances that a peer drives to the maximum neither crash a daemon nor make ledgers diverge',
@@ -181,72 +184,78 @@ t(
   },
 )
 
-t('a reconciliation purges proposals about a closed credit hold, so agreeing to one fails', () => {
-  const at = deal()
-  const { home, host } = at
-  const hold = heldOf(at)
-  const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
-  const resolve = (side: 'offer' | 'forgive', amount: number): Omit<StatementInput, 'to'> =>
-    ({ kind: 'resolve', at: start, side, hold, amount: credits(amount) }) as StatementInput
-  const proposal = tell(home, host, { ...resolve('offer', 800), to: host.name } as StatementInput)
-  tell(host, home, { ...resolve('forgive', 500), to: home.name } as StatementInput)
-  tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 500 }))
-  const reconcile = tell(host, home, offered(at, host))
-  tell(home, host, {
-    kind: 'reconcile',
-    to: host.name,
-    at: start,
-    side: 'agree',
-    reconcile: reconcile.sid,
-  })
-  assert.equal([...view(home).entries('ledgerProposals')], [])
-  assert.equal([...view(host).entries('ledgerProposals')], [])
-  assert.refused(
-    trySay(host, {
-      kind: 'resolve',
-      to: home.name,
+t(
+  'a settlement proposal for a closed credit hold is purged by reconciliation, and cannot be accepted',
+  () => {
+    const at = deal()
+    const { home, host } = at
+    const hold = heldOf(at)
+    const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
+    const resolve = (side: 'offer' | 'forgive', amount: number): Omit<StatementInput, 'to'> =>
+      ({ kind: 'resolve', at: start, side, hold, amount: credits(amount) }) as StatementInput
+    const proposal = tell(home, host, { ...resolve('offer', 800), to: host.name } as StatementInput)
+    tell(host, home, { ...resolve('forgive', 500), to: home.name } as StatementInput)
+    tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 500 }))
+    const reconcile = tell(host, home, offered(at, host))
+    tell(home, host, {
+      kind: 'reconcile',
+      to: host.name,
       at: start,
       side: 'agree',
-      resolve: proposal.sid,
-    }),
-    'unknown_reference',
-  )
-})
+      reconcile: reconcile.sid,
+    })
+    assert.equal([...view(home).entries('ledgerProposals')], [])
+    assert.equal([...view(host).entries('ledgerProposals')], [])
+    assert.refused(
+      trySay(host, {
+        kind: 'resolve',
+        to: home.name,
+        at: start,
+        side: 'agree',
+        resolve: proposal.sid,
+      }),
+      'unknown_reference',
+    )
+  },
+)
 
-t('agreeing to a proposal about a closed credit hold fails even before a reconciliation', () => {
-  const at = deal()
-  const { home, host } = at
-  const hold = heldOf(at)
-  const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
-  const proposal = tell(home, host, {
-    kind: 'resolve',
-    to: host.name,
-    at: start,
-    side: 'offer',
-    hold,
-    amount: credits(800),
-  })
-  tell(host, home, {
-    kind: 'resolve',
-    to: home.name,
-    at: start,
-    side: 'forgive',
-    hold,
-    amount: credits(500),
-  })
-  tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 500 }))
-  say(host, offered(at, host))
-  assert.refused(
-    trySay(host, {
+t(
+  'a settlement proposal for a closed credit hold cannot be accepted, even before reconciliation',
+  () => {
+    const at = deal()
+    const { home, host } = at
+    const hold = heldOf(at)
+    const final = tell(host, home, usageInput(at, hold, { ...worth(833), core_s: 3, final: 1 }))
+    const proposal = tell(home, host, {
+      kind: 'resolve',
+      to: host.name,
+      at: start,
+      side: 'offer',
+      hold,
+      amount: credits(800),
+    })
+    tell(host, home, {
       kind: 'resolve',
       to: home.name,
       at: start,
-      side: 'agree',
-      resolve: proposal.sid,
-    }),
-    'wrong_state',
-  )
-})
+      side: 'forgive',
+      hold,
+      amount: credits(500),
+    })
+    tell(home, host, acceptInput(at, hold, { usage: final.sid, amount: 500 }))
+    say(host, offered(at, host))
+    assert.refused(
+      trySay(host, {
+        kind: 'resolve',
+        to: home.name,
+        at: start,
+        side: 'agree',
+        resolve: proposal.sid,
+      }),
+      'wrong_state',
+    )
+  },
+)
 
 t('agreeing to a long-superseded reconciliation offer leaves both ledgers equal', () => {
   const at = deal()
@@ -265,74 +274,77 @@ t('agreeing to a long-superseded reconciliation offer leaves both ledgers equal'
   assert.equal(stateAt(home, at), stateAt(host, at))
 })
 
-t('a restored site recovers credit holds that exceed an allocation until a decline arrives', () => {
-  const sites = () =>
-    federation('home.example', 'one.example', 'two.example') as [TestSite, TestSite, TestSite]
-  const all = sites()
-  const restored = sites()
-  // Both federations produce identical bytes up to the backup.
-  const [first, again] = [all, restored].map(([home, one, two]) => {
-    const others = [home, one, two]
-    const spread = (from: TestSite, input: StatementInput): Sid => {
-      const { note, sid } = say(from, input)
-      for (const at of others) if (at !== from) must(step(at, (v) => logPublic(v, at.name, note)))
-      return sid
+t(
+  'a site restored from backup recovers its credit holds, even if their sum exceeds their allocation',
+  () => {
+    const sites = () =>
+      federation('home.example', 'one.example', 'two.example') as [TestSite, TestSite, TestSite]
+    const all = sites()
+    const restored = sites()
+    // Both federations produce identical bytes up to the backup.
+    const [first, again] = [all, restored].map(([home, one, two]) => {
+      const others = [home, one, two]
+      const spread = (from: TestSite, input: StatementInput): Sid => {
+        const { note, sid } = say(from, input)
+        for (const at of others) if (at !== from) must(step(at, (v) => logPublic(v, at.name, note)))
+        return sid
+      }
+      spread(home, {
+        kind: 'policy',
+        to: '*',
+        at: start,
+        about: 'federation',
+        version: 1,
+        witnesses: [],
+        quorum: 0,
+        authorities: [one.name],
+      })
+      const grant = spread(one, {
+        kind: 'grant',
+        to: '*',
+        at: start,
+        grantee: home.name,
+        name: 'a',
+        amount: credits(100),
+        starts: start,
+        until: start + 1,
+      })
+      return { grant, deals: [agreedDeal(home, one), agreedDeal(home, two)] as const }
+    })
+    const [one, two] = first?.deals ?? []
+    if (!one || !two || !again) throw new Error('two deals each')
+    const { home, host } = one
+    const lost = say(home, holdInput(one, 80, { grant: first?.grant }))
+    must(hear(host, home, lost.note))
+    tell(host, home, { kind: 'declined', to: home.name, at: start, hold: lost.sid, reason: '-' })
+    const next = say(home, holdInput(two, 80, { grant: first?.grant }))
+    const [back] = restored
+    const genesis = must(
+      sealGenesis(rootSigner(back.name, back.root), {
+        fed: ledgerHead(view(back))?.federation as never,
+        site: back.name,
+        at: start,
+        keys: {
+          ...back.keys,
+          log: toHex(keyFor(back.name, 'log 2').publicKey),
+          statement: toHex(keyFor(back.name, 'statement 2').publicKey),
+        },
+        after: {
+          epoch: 1,
+          genesis: view(back).get('ledgerMembers', back.name)?.genesis as Sid,
+          closes: [],
+        },
+      }),
+    ).note
+    must(step(back, (v) => openEpoch(v, back.name, genesis)))
+    for (const [{ note }, peer] of [
+      [lost, one.host],
+      [next, two.host],
+    ] as const) {
+      must(step(back, (v) => restoreStatement(v, back.name, peer.name, note)))
     }
-    spread(home, {
-      kind: 'policy',
-      to: '*',
-      at: start,
-      about: 'federation',
-      version: 1,
-      witnesses: [],
-      quorum: 0,
-      authorities: [one.name],
-    })
-    const grant = spread(one, {
-      kind: 'grant',
-      to: '*',
-      at: start,
-      grantee: home.name,
-      name: 'a',
-      amount: credits(100),
-      starts: start,
-      until: start + 1,
-    })
-    return { grant, deals: [agreedDeal(home, one), agreedDeal(home, two)] as const }
-  })
-  const [one, two] = first?.deals ?? []
-  if (!one || !two || !again) throw new Error('two deals each')
-  const { home, host } = one
-  const lost = say(home, holdInput(one, 80, { grant: first?.grant }))
-  must(hear(host, home, lost.note))
-  tell(host, home, { kind: 'declined', to: home.name, at: start, hold: lost.sid, reason: '-' })
-  const next = say(home, holdInput(two, 80, { grant: first?.grant }))
-  const [back] = restored
-  const genesis = must(
-    sealGenesis(rootSigner(back.name, back.root), {
-      fed: ledgerHead(view(back))?.federation as never,
-      site: back.name,
-      at: start,
-      keys: {
-        ...back.keys,
-        log: toHex(keyFor(back.name, 'log 2').publicKey),
-        statement: toHex(keyFor(back.name, 'statement 2').publicKey),
-      },
-      after: {
-        epoch: 1,
-        genesis: view(back).get('ledgerMembers', back.name)?.genesis as Sid,
-        closes: [],
-      },
-    }),
-  ).note
-  must(step(back, (v) => openEpoch(v, back.name, genesis)))
-  for (const [{ note }, peer] of [
-    [lost, one.host],
-    [next, two.host],
-  ] as const) {
-    must(step(back, (v) => restoreStatement(v, back.name, peer.name, note)))
-  }
-})
+  },
+)
 
 t('a host cannot agree to a contract so old that the home may have purged it', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]

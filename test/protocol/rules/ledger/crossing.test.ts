@@ -33,7 +33,7 @@ import {
   type TestSite,
 } from './sites.ts'
 
-const t = suite('ledger statements crossing in transit')
+const t = suite('concurrent ledger statements of two sites')
 
 interface Pair {
   readonly a: TestSite

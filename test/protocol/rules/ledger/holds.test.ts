@@ -135,17 +135,20 @@ t('disputing part of a charge accepts the uncontested amount', () => {
   assert.equal(end(all), ['done', 500_000n, 500_000n])
 })
 
-t('only the home can dispute, only a final usage statement, and at most the charged amount', () => {
-  const all = claimed()
-  const { home, host } = all.deal
-  assert.refused(trySay(home, disputed(all, 500_001)), 'too_much')
-  assert.refused(trySay(home, disputed({ ...all, usage: hashOf('-') }, 1)), 'unknown_reference')
-  assert.refused(trySay(home, disputed({ ...all, hold: hashOf('-') }, 1)), 'unknown_reference')
-  const turned = { ...disputed(all, 1), to: home.name } as StatementInput
-  assert.refused(trySay(host, turned), 'unknown_reference')
-  tell(host, home, resolved(all, home.name, 'forgive', 0))
-  assert.refused(trySay(home, disputed(all, 1)), 'wrong_state')
-})
+t(
+  'a dispute is rejected if it comes from the host, exceeds the charge, or names an unknown or closed charge',
+  () => {
+    const all = claimed()
+    const { home, host } = all.deal
+    assert.refused(trySay(home, disputed(all, 500_001)), 'too_much')
+    assert.refused(trySay(home, disputed({ ...all, usage: hashOf('-') }, 1)), 'unknown_reference')
+    assert.refused(trySay(home, disputed({ ...all, hold: hashOf('-') }, 1)), 'unknown_reference')
+    const turned = { ...disputed(all, 1), to: home.name } as StatementInput
+    assert.refused(trySay(host, turned), 'unknown_reference')
+    tell(host, home, resolved(all, home.name, 'forgive', 0))
+    assert.refused(trySay(home, disputed(all, 1)), 'wrong_state')
+  },
+)
 
 t('a settlement proposal that the peer agrees to closes the credit hold at that amount', () => {
   const all = claimed()
@@ -160,7 +163,7 @@ t('a settlement proposal that the peer agrees to closes the credit hold at that 
 })
 
 t(
-  'a hold cannot be settled before its final usage, once it is closed, or with a third site',
+  'a settlement is rejected before the final charge, after the credit hold closes, or with a third site',
   () => {
     const [home, host, third] = federation('home.example', 'host.example', 'third.example')
     const deal = dealOf(home!, host!, {})
@@ -195,26 +198,32 @@ t('only the host can reduce the amount that it has charged', () => {
   assert.equal(end(all), ['done', 100_000n, 100_000n])
 })
 
-t("a ruling is valid only from the contract's arbiter, and only for its hold and amount", () => {
-  const all = claimed()
-  const { home, host } = all.deal
-  const said = ruling(all, host.name, 250_000)
-  assert.refused(trySay(home, { ...said, amount: credits(250_001) } as never), 'wrong_state')
-  assert.refused(trySay(home, { ...said, note: 'x' } as never), 'malformed')
-  assert.refused(
-    trySay(home, ruling(all, host.name, 250_000, { hold: hashOf('-') })),
-    'wrong_state',
-  )
-  assert.refused(trySay(home, ruling(all, host.name, 250_000, { fed: hashOf('-') })), 'wrong_state')
-  assert.refused(trySay(home, ruling({ ...all, third: home }, host.name, 1)), 'bad_signature')
-  tell(home, host, said)
-  assert.equal(end(all), ['done', 250_000n, 250_000n])
-  const nobody = claimed({ arbiter: '' })
-  assert.refused(trySay(nobody.deal.home, ruling(nobody, host.name, 1)), 'wrong_state')
-})
+t(
+  "a ruling is rejected unless the contract's arbiter signed it for that credit hold and that amount",
+  () => {
+    const all = claimed()
+    const { home, host } = all.deal
+    const said = ruling(all, host.name, 250_000)
+    assert.refused(trySay(home, { ...said, amount: credits(250_001) } as never), 'wrong_state')
+    assert.refused(trySay(home, { ...said, note: 'x' } as never), 'malformed')
+    assert.refused(
+      trySay(home, ruling(all, host.name, 250_000, { hold: hashOf('-') })),
+      'wrong_state',
+    )
+    assert.refused(
+      trySay(home, ruling(all, host.name, 250_000, { fed: hashOf('-') })),
+      'wrong_state',
+    )
+    assert.refused(trySay(home, ruling({ ...all, third: home }, host.name, 1)), 'bad_signature')
+    tell(home, host, said)
+    assert.equal(end(all), ['done', 250_000n, 250_000n])
+    const nobody = claimed({ arbiter: '' })
+    assert.refused(trySay(nobody.deal.home, ruling(nobody, host.name, 1)), 'wrong_state')
+  },
+)
 
 t(
-  '[LEDGER-12] only the host can invoke the non-response clause, up to its cap; no credit moves',
+  '[LEDGER-12] only the host can demand payment of an ignored charge, up to a cap; the demand itself pays nothing',
   () => {
     const all = claimed()
     const { home, host } = all.deal
@@ -231,7 +240,7 @@ t(
 )
 
 t(
-  '[CLAUSE-1] the non-response clause is due only if two timestamps prove the deadline passed',
+  '[CLAUSE-1] payment of an ignored charge is due only if timestamps prove that the response deadline passed',
   () => {
     const due = (existsBySeconds?: number, notBeforeSeconds?: number): boolean =>
       clauseDue({ existsBySeconds, notBeforeSeconds, acceptSeconds: 100 })
@@ -267,7 +276,7 @@ function granted(): { readonly deal: Deal; readonly grant: Sid } {
 }
 
 t(
-  '[LEDGER-11] a hold on an allocation is charged to it, not to the balance between the sites',
+  '[LEDGER-11] allocation-funded work is charged to the allocation, not to the balance between the sites',
   () => {
     const { deal, grant } = granted()
     const { home, host } = deal

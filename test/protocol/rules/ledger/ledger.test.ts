@@ -227,17 +227,20 @@ t('a statement to or from a third site is rejected as misdirected', () => {
   )
 })
 
-t('[LEDGER-2] a statement verifies only with the key of its site, epoch and purpose', () => {
-  const { home, host } = pair()
-  const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
-  const wrongKey = forge(home, said, {}, keyFor(home.name, 'log'))
-  assert.refused(hear(host, home, wrongKey), 'bad_signature')
-  assert.refused(hear(host, home, said.note.replace('"1"', '"2"')), 'bad_signature')
-  const asHost = must(sealStatement(said.statement, host.signer.statement)).note
-  assert.refused(hear(host, home, asHost), 'bad_signature')
-  assert.refused(hear(host, home, forge(home, said, { e: 2 })), 'wrong_epoch')
-  must(hear(host, home, said.note))
-})
+t(
+  '[LEDGER-2] a statement that is altered, signed with the wrong key or from the wrong ledger epoch is rejected',
+  () => {
+    const { home, host } = pair()
+    const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
+    const wrongKey = forge(home, said, {}, keyFor(home.name, 'log'))
+    assert.refused(hear(host, home, wrongKey), 'bad_signature')
+    assert.refused(hear(host, home, said.note.replace('"1"', '"2"')), 'bad_signature')
+    const asHost = must(sealStatement(said.statement, host.signer.statement)).note
+    assert.refused(hear(host, home, asHost), 'bad_signature')
+    assert.refused(hear(host, home, forge(home, said, { e: 2 })), 'wrong_epoch')
+    must(hear(host, home, said.note))
+  },
+)
 
 t('[LEDGER-3] a statement of another federation is rejected', () => {
   const { home, host } = pair()
@@ -245,35 +248,38 @@ t('[LEDGER-3] a statement of another federation is rejected', () => {
   assert.refused(hear(host, home, forge(home, said, { fed: hashOf('other') })), 'wrong_federation')
 })
 
-t('[LEDGER-4] gaps, forks and decreasing timestamps in a sequence are rejected', () => {
-  const { home, host } = pair()
-  const said = [1, 2, 3].map((limit) =>
-    say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) }),
-  )
-  const [first, second, third] = said as [Said, Said, Said]
-  const expected = first.statement.n
-  assert.equal(hear(host, home, second.note), {
-    ok: false,
-    refusal: { reason: 'gap', expected, found: expected + 1 },
-  })
-  assert.refused(hear(host, home, forge(home, first, { prev: hashOf('x') })), 'wrong_prev')
-  assert.refused(hear(host, home, forge(home, first, { at: start - 1 })), 'time_fell')
-  must(hear(host, home, first.note))
-  assert.equal(must(hear(host, home, first.note)), {
-    kind: 'duplicate',
-    sid: first.sid,
-    n: expected,
-    compared: true,
-  })
-  assert.refused(hear(host, home, forge(home, first, { limit: credits(9) })), 'fork')
-  must(hear(host, home, second.note))
-  const late = must(hear(host, home, first.note))
-  assert.equal(late, { kind: 'duplicate', sid: first.sid, n: expected, compared: false })
-  must(hear(host, home, third.note))
-  const [before, after] = [ledgerHead(view(host)), creditLimit(view(host), home.name, host.name)]
-  assert.equal(before?.frontier.size, ledgerHead(view(host))?.frontier.size)
-  assert.equal(after, credits(3))
-})
+t(
+  '[LEDGER-4] a statement with a skipped or reused sequence number, or a decreasing timestamp, is rejected',
+  () => {
+    const { home, host } = pair()
+    const said = [1, 2, 3].map((limit) =>
+      say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) }),
+    )
+    const [first, second, third] = said as [Said, Said, Said]
+    const expected = first.statement.n
+    assert.equal(hear(host, home, second.note), {
+      ok: false,
+      refusal: { reason: 'gap', expected, found: expected + 1 },
+    })
+    assert.refused(hear(host, home, forge(home, first, { prev: hashOf('x') })), 'wrong_prev')
+    assert.refused(hear(host, home, forge(home, first, { at: start - 1 })), 'time_fell')
+    must(hear(host, home, first.note))
+    assert.equal(must(hear(host, home, first.note)), {
+      kind: 'duplicate',
+      sid: first.sid,
+      n: expected,
+      compared: true,
+    })
+    assert.refused(hear(host, home, forge(home, first, { limit: credits(9) })), 'fork')
+    must(hear(host, home, second.note))
+    const late = must(hear(host, home, first.note))
+    assert.equal(late, { kind: 'duplicate', sid: first.sid, n: expected, compared: false })
+    must(hear(host, home, third.note))
+    const [before, after] = [ledgerHead(view(host)), creditLimit(view(host), home.name, host.name)]
+    assert.equal(before?.frontier.size, ledgerHead(view(host))?.frontier.size)
+    assert.equal(after, credits(3))
+  },
+)
 
 t('after a clock is set back, a new statement reuses the previous timestamp', () => {
   const { home, host } = pair()
@@ -333,20 +339,23 @@ t('an acceptance cannot refer to a usage statement older than the last accepted 
   assert.refused(trySay(home, back), 'unknown_reference')
 })
 
-t('an acceptance stays valid if it crosses a newer usage statement in transit', () => {
-  const { home, host, deal } = pair()
-  const hold = heldHold(deal)
-  const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
-  const second = say(host, usageInput(deal, hold, { amount: 555, core_s: 2, final: 1 }))
-  const accept = say(home, acceptInput(deal, hold, { usage: first.sid, amount: 277 }))
-  must(hear(host, home, accept.note))
-  must(hear(home, host, second.note))
-  tell(home, host, acceptInput(deal, hold, { usage: second.sid, amount: 555, final: 1 }))
-  assert.equal(counters(home, deal), counters(host, deal))
-})
+t(
+  "the home's acceptance of a charge stays valid if the host has concurrently issued a newer charge",
+  () => {
+    const { home, host, deal } = pair()
+    const hold = heldHold(deal)
+    const first = tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 }))
+    const second = say(host, usageInput(deal, hold, { amount: 555, core_s: 2, final: 1 }))
+    const accept = say(home, acceptInput(deal, hold, { usage: first.sid, amount: 277 }))
+    must(hear(host, home, accept.note))
+    must(hear(home, host, second.note))
+    tell(home, host, acceptInput(deal, hold, { usage: second.sid, amount: 555, final: 1 }))
+    assert.equal(counters(home, deal), counters(host, deal))
+  },
+)
 
 t(
-  '[LEDGER-6] a contract is agreed once, and a credit hold gets one response and closes once',
+  '[LEDGER-6] a contract cannot be agreed twice, and a credit hold cannot be granted or closed twice',
   () => {
     const { home, host, deal } = pair()
     const agree = {
@@ -428,7 +437,7 @@ t('a price factor, task count, number of charges or amount above its limit is re
 })
 
 t(
-  '[LEDGER-8] the creditor refuses a hold above its credit limit; the debtor does not recheck',
+  '[LEDGER-8] only the host enforces the credit limit, by refusing a credit hold that exceeds it',
   () => {
     const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
     const deal = agreedDeal(home, host, 1_000)
@@ -448,7 +457,7 @@ t(
   },
 )
 
-t("a site's debt to a peer adds to the credit that the peer can use at that site", () => {
+t('a site can spend what a peer owes it at that peer, even with a credit limit of zero', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
   const back = agreedDeal(b, a)
   const paid = heldHold(back, 400)

@@ -84,14 +84,17 @@ t('[MEMBER-1] a modified, truncated or re-encoded token is rejected', () => {
   assert.match(long, `at most ${joinTokenBytesMax} characters`)
 })
 
-t('a token with one changed character is rejected or is another canonical token', () => {
-  const text = formatJoinToken(token)
-  for (let at = joinTokenPrefix.length; at < text.length; at++) {
-    const changed = text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1)
-    const parsed = parseJoinToken(changed)
-    if (parsed.ok) assert.equal(formatJoinToken(parsed.value), changed)
-  }
-})
+t(
+  'a token with one changed character is rejected, or else re-encodes to exactly the changed string',
+  () => {
+    const text = formatJoinToken(token)
+    for (let at = joinTokenPrefix.length; at < text.length; at++) {
+      const changed = text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1)
+      const parsed = parseJoinToken(changed)
+      if (parsed.ok) assert.equal(formatJoinToken(parsed.value), changed)
+    }
+  },
+)
 
 t('[MEMBER-2] join requests and responses round-trip, and oversized ones are rejected', () => {
   assert.equal(assert.accepted(readJoinRequest(encodeJoinRequest(request))), request)

@@ -142,7 +142,7 @@ t('a payment that would overflow the 64-bit total is rejected', () => {
 })
 
 t(
-  'with too many open proposals, the recipient drops the oldest and the sender issues no more',
+  'at the limit of open payment proposals, the recipient drops the oldest and the sender issues no more',
   () => {
     const { home, host } = pair()
     const sids = Array.from(
@@ -185,16 +185,19 @@ t('a reconciliation requires matching ledgers, and purges closed credit holds', 
   assert.refused(trySay(host, agree(home, offered)), 'unknown_reference')
 })
 
-t('a site cannot agree to a reconciliation offer if it has logged statements since', () => {
-  const deal = pair()
-  const { home, host } = deal
-  const offered = tell(home, host, offer(home, host)).sid
-  tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(5) })
-  assert.refused(trySay(host, agree(home, offered)), 'wrong_state')
-  const again = tell(home, host, offer(home, host)).sid
-  tell(home, host, holdInput(deal, 7))
-  assert.refused(trySay(host, agree(home, again)), 'wrong_state')
-})
+t(
+  'a site cannot agree to a reconciliation offer once either site has issued a later statement',
+  () => {
+    const deal = pair()
+    const { home, host } = deal
+    const offered = tell(home, host, offer(home, host)).sid
+    tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(5) })
+    assert.refused(trySay(host, agree(home, offered)), 'wrong_state')
+    const again = tell(home, host, offer(home, host)).sid
+    tell(home, host, holdInput(deal, 7))
+    assert.refused(trySay(host, agree(home, again)), 'wrong_state')
+  },
+)
 
 t('a reconciliation purges an expired contract unless it has an open credit hold', () => {
   for (const isUsed of [false, true]) {
@@ -214,7 +217,7 @@ t('a reconciliation purges an expired contract unless it has an open credit hold
 })
 
 t(
-  '[LEDGER-13] a new epoch starts at number 1 once the peer has correctly closed the old sequence',
+  '[LEDGER-13] in a new ledger epoch, statement numbers restart at 1 after the peer closes the old epoch',
   () => {
     const deal = pair()
     const { home, host } = deal

@@ -63,45 +63,51 @@ t('[LEDGER-10] only the founder sets the federation policy, and each version onl
   assert.equal(view(a).get('ledgerPolicy', 'federation')!.authorities, [])
 })
 
-t('[LEDGER-10] a quorum must exceed two thirds of the witnesses, which must be distinct', () => {
-  const [a, b, c] = three()
-  const names = [a.name, b.name, c.name]
-  for (const [witnesses, quorum] of [
-    [names, 2],
-    [names, 4],
-    [names, 0],
-    [[], 1],
-    [[a.name, a.name, b.name], 3],
-  ] as const)
-    assert.refused(trySay(a, policy({ witnesses, quorum })), 'wrong_state')
-  assert.ok(trySay(a, policy({ witnesses: names, quorum: 3 })).ok)
-})
-
-t('[LEDGER-11] an allocation must come from an authority, and end after it starts', () => {
-  const [a, b, c] = three()
-  const grant = (change: object = {}): StatementInput =>
-    ({
-      kind: 'grant',
-      to: '*',
-      at: start,
-      grantee: c.name,
-      name: 'year',
-      amount: credits(1_000),
-      starts: start,
-      until: start + 1,
-      ...change,
-    }) as StatementInput
-  assert.refused(trySay(b, grant()), 'wrong_state')
-  tell(a, b, policy({ authorities: [b.name] }))
-  assert.refused(trySay(a, grant()), 'wrong_state')
-  assert.refused(trySay(b, grant({ until: start })), 'wrong_state')
-  const { sid } = say(b, grant())
-  const { amount, held, spent, authority } = view(b).get('ledgerGrants', sid)!
-  assert.equal([amount, held, spent, authority], [1_000n, 0n, 0n, b.name])
-})
+t(
+  '[LEDGER-10] a federation policy needs distinct witness sites, and a quorum above two thirds of them',
+  () => {
+    const [a, b, c] = three()
+    const names = [a.name, b.name, c.name]
+    for (const [witnesses, quorum] of [
+      [names, 2],
+      [names, 4],
+      [names, 0],
+      [[], 1],
+      [[a.name, a.name, b.name], 3],
+    ] as const)
+      assert.refused(trySay(a, policy({ witnesses, quorum })), 'wrong_state')
+    assert.ok(trySay(a, policy({ witnesses: names, quorum: 3 })).ok)
+  },
+)
 
 t(
-  '[LEDGER-14] a site that accuses a peer refuses its credit holds until it sets a new limit',
+  '[LEDGER-11] an allocation is rejected unless the policy authorizes its issuer and it ends after it starts',
+  () => {
+    const [a, b, c] = three()
+    const grant = (change: object = {}): StatementInput =>
+      ({
+        kind: 'grant',
+        to: '*',
+        at: start,
+        grantee: c.name,
+        name: 'year',
+        amount: credits(1_000),
+        starts: start,
+        until: start + 1,
+        ...change,
+      }) as StatementInput
+    assert.refused(trySay(b, grant()), 'wrong_state')
+    tell(a, b, policy({ authorities: [b.name] }))
+    assert.refused(trySay(a, grant()), 'wrong_state')
+    assert.refused(trySay(b, grant({ until: start })), 'wrong_state')
+    const { sid } = say(b, grant())
+    const { amount, held, spent, authority } = view(b).get('ledgerGrants', sid)!
+    assert.equal([amount, held, spent, authority], [1_000n, 0n, 0n, b.name])
+  },
+)
+
+t(
+  "[LEDGER-14] after accusing a peer, a site refuses the peer's credit holds until it sets a new credit limit",
   () => {
     const [home, host, third] = three()
     const deal = agreedDeal(home, host)
@@ -144,7 +150,7 @@ t('[LEDGER-15] a snapshot must cover all preceding entries', () => {
 })
 
 t(
-  'a key change needs the root key; the old key stays valid up to the stated sequence number',
+  "rotating signing keys requires the site's root key; the old key stays valid for earlier statements",
   () => {
     const [a, b] = three()
     const fresh = keyFor(a.name, 'statement anew') // verbatim

@@ -22,31 +22,34 @@ t('a price is computed with one division, rounded down', () => {
   assert.equal(price(hourly, 1_000, { tasks: 0, core_s: 0, gib_s: 0 }), credits(0))
 })
 
-t('the cost cap of a request is never below the price of any usage within that request', () => {
-  always(
-    fc.property(
-      rates,
-      factor,
-      count,
-      count,
-      count,
-      count,
-      fc.integer({ min: 0, max: 100 }),
-      (hourly, permille, tasks, cores, memoryMib, walltimeSeconds, percent) => {
-        const cap = capFor(hourly, permille, { tasks, cores, memoryMib, walltimeSeconds })
-        const part = (value: number) => Math.floor((value * percent) / 100)
-        const usage = {
-          tasks: part(tasks),
-          core_s: part(tasks * cores * walltimeSeconds),
-          gib_s: Math.floor((part(tasks * walltimeSeconds) * memoryMib) / 1_024),
-        }
-        return price(hourly, permille, usage) <= cap
-      },
-    ),
-  )
-})
+t(
+  'the maximum cost of a resource request is at least the price of any usage within that request',
+  () => {
+    always(
+      fc.property(
+        rates,
+        factor,
+        count,
+        count,
+        count,
+        count,
+        fc.integer({ min: 0, max: 100 }),
+        (hourly, permille, tasks, cores, memoryMib, walltimeSeconds, percent) => {
+          const cap = capFor(hourly, permille, { tasks, cores, memoryMib, walltimeSeconds })
+          const part = (value: number) => Math.floor((value * percent) / 100)
+          const usage = {
+            tasks: part(tasks),
+            core_s: part(tasks * cores * walltimeSeconds),
+            gib_s: Math.floor((part(tasks * walltimeSeconds) * memoryMib) / 1_024),
+          }
+          return price(hourly, permille, usage) <= cap
+        },
+      ),
+    )
+  },
+)
 
-t('a price never decreases as usage grows, and never exceeds the exact fraction', () => {
+t('a price never decreases as usage grows, and equals the exact amount rounded down', () => {
   always(
     fc.property(
       rates,

@@ -215,15 +215,18 @@ function audit(at: TestSite): LogSummary {
   return summary
 }
 
-t('for any statements, sums stay consistent, logs converge, and the audit is clean', () => {
-  always(
-    fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))),
-    {
-      numRuns: 15,
-      endOnFailure: true,
-    },
-  )
-})
+t(
+  'for random statements, account totals stay consistent, ledgers converge, and the audit finds no error',
+  () => {
+    always(
+      fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))),
+      {
+        numRuns: 15,
+        endOnFailure: true,
+      },
+    )
+  },
+)
 
 t('the random runs settle credit holds, and produce many accepted and rejected statements', () => {
   const counts = [1, 2, 3, 4, 5].map((seed) => walkThrough(stepsFrom(seed)))

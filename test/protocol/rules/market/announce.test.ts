@@ -211,24 +211,27 @@ t("[ANNOUNCE-6] an unmet requirement is reported with the site's actual values",
   })
 })
 
-t("[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] a task must be within the site's task limits", () => {
-  const cases = [
-    ['cores', { cores: 8 }, { cores: 9 }, /9 cores.*at most 8/],
-    ['memory', { memory_mib: 8_192 }, { memory_mib: 12_288 }, /12 GiB.*at most 8 GiB/],
-    ['walltime', { walltime_seconds: 3_600 }, { walltime_seconds: 7_200 }, /2h.*at most 1h/],
-  ] as const
-  for (const [reason, fits, breaks, said] of cases) {
-    assert.equal(why(goodCase({ job: { ...goodJob, ...fits } })), undefined)
-    const found = ineligibilityOf(
-      { ...goodJob, ...breaks },
-      undefined,
-      microcredits(100n),
-      candidate(),
-    )
-    assert.equal(found?.reason, reason)
-    assert.match(found?.detail ?? '', said)
-  }
-})
+t(
+  '[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] a site is excluded if a task exceeds its core, memory or time limit',
+  () => {
+    const cases = [
+      ['cores', { cores: 8 }, { cores: 9 }, /9 cores.*at most 8/],
+      ['memory', { memory_mib: 8_192 }, { memory_mib: 12_288 }, /12 GiB.*at most 8 GiB/],
+      ['walltime', { walltime_seconds: 3_600 }, { walltime_seconds: 7_200 }, /2h.*at most 1h/],
+    ] as const
+    for (const [reason, fits, breaks, said] of cases) {
+      assert.equal(why(goodCase({ job: { ...goodJob, ...fits } })), undefined)
+      const found = ineligibilityOf(
+        { ...goodJob, ...breaks },
+        undefined,
+        microcredits(100n),
+        candidate(),
+      )
+      assert.equal(found?.reason, reason)
+      assert.match(found?.detail ?? '', said)
+    }
+  },
+)
 
 t(
   "[ANNOUNCE-6] a site is excluded if the job's requirement is false or unknown for its offer",
@@ -299,47 +302,50 @@ t('[ANNOUNCE-11] sites are ordered by whether they have free cores, then price, 
   }
 })
 
-t('[ANNOUNCE-10] a call is accepted only from the member that signed it', () => {
-  const expected = { federation: fed, from: home.site, verifier: verifierFor(home) }
-  const { statement: signer } = home.signer
-  const good = sealAnnouncement(goodCall(), signer)
-  assert.equal(assert.accepted(readAnnouncement(good, expected)), goodCall())
-  const body = members(goodCall())
-  const json = good.split('\n')[1] as string
-  const lies = [
-    '',
-    `${good}\n`,
-    sealAnnouncement(goodCall({ fed: otherFed }), signer),
-    sealAnnouncement(goodCall({ home: host.site }), signer),
-    sealAnnouncement(goodCall(), host.signer.statement),
-    sealAnnouncement(goodCall(), { name: signer.name, key: host.signer.statement.key }),
-    sealAnnouncement(goodCall({ home: host.site }), host.signer.statement),
-    good.replace('"tasks":3', '"tasks":4'),
-    seal('bid', body, signer).note,
-    seal('announce', { ...body, more: 1 }, signer).note,
-    signNote(`gridnode/v1/announce\n${json.replace(':', ': ')}\n`, signer),
-  ]
-  for (const note of lies) assert.refused(readAnnouncement(note, expected), 'malformed')
-  for (const name of Object.keys(body)) {
-    const { [name]: _, ...rest } = body
-    const { note } = seal('announce', rest, signer)
-    assert.refused(readAnnouncement(note, expected), 'malformed')
-  }
-  for (const [name, most] of [
-    ['tasks', 100_000],
-    ['cores', 65_536],
-    ['memory_mib', 2 ** 32],
-    ['walltime_seconds', 366 * 86_400],
-    ['window_ms', 600_000],
-  ] as const) {
-    const read = (value: number) =>
-      readAnnouncement(sealAnnouncement(goodCall({ [name]: value }), signer), expected)
-    for (const value of [1, most]) assert.accepted(read(value))
-    for (const value of [0, most + 1]) {
-      assert.match(assert.refused(read(value), 'malformed').detail, name)
+t(
+  '[ANNOUNCE-10] a call for bids is rejected if it is altered or not signed by the member that sent it',
+  () => {
+    const expected = { federation: fed, from: home.site, verifier: verifierFor(home) }
+    const { statement: signer } = home.signer
+    const good = sealAnnouncement(goodCall(), signer)
+    assert.equal(assert.accepted(readAnnouncement(good, expected)), goodCall())
+    const body = members(goodCall())
+    const json = good.split('\n')[1] as string
+    const lies = [
+      '',
+      `${good}\n`,
+      sealAnnouncement(goodCall({ fed: otherFed }), signer),
+      sealAnnouncement(goodCall({ home: host.site }), signer),
+      sealAnnouncement(goodCall(), host.signer.statement),
+      sealAnnouncement(goodCall(), { name: signer.name, key: host.signer.statement.key }),
+      sealAnnouncement(goodCall({ home: host.site }), host.signer.statement),
+      good.replace('"tasks":3', '"tasks":4'),
+      seal('bid', body, signer).note,
+      seal('announce', { ...body, more: 1 }, signer).note,
+      signNote(`gridnode/v1/announce\n${json.replace(':', ': ')}\n`, signer),
+    ]
+    for (const note of lies) assert.refused(readAnnouncement(note, expected), 'malformed')
+    for (const name of Object.keys(body)) {
+      const { [name]: _, ...rest } = body
+      const { note } = seal('announce', rest, signer)
+      assert.refused(readAnnouncement(note, expected), 'malformed')
     }
-  }
-})
+    for (const [name, most] of [
+      ['tasks', 100_000],
+      ['cores', 65_536],
+      ['memory_mib', 2 ** 32],
+      ['walltime_seconds', 366 * 86_400],
+      ['window_ms', 600_000],
+    ] as const) {
+      const read = (value: number) =>
+        readAnnouncement(sealAnnouncement(goodCall({ [name]: value }), signer), expected)
+      for (const value of [1, most]) assert.accepted(read(value))
+      for (const value of [0, most + 1]) {
+        assert.match(assert.refused(read(value), 'malformed').detail, name)
+      }
+    }
+  },
+)
 
 const remote = (change: Partial<JobDocument> = {}): SignedJob =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
@@ -424,7 +430,7 @@ t(
 )
 
 t(
-  '[ANNOUNCE-19] an array asks as many sites as it can fill, and a single job only the shortlist',
+  '[ANNOUNCE-19] an array is announced to enough sites for all its tasks, a single job only to the shortlist',
   () => {
     const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
     const { coresFree } = capacity()
@@ -447,22 +453,25 @@ t(
   },
 )
 
-t('[ANNOUNCE-19] budget, credit, transfer time and the per-round limit cap the sites asked', () => {
-  const offer = goodOffer({ cores_free: 2 })
-  const called = (change: Partial<Candidate>, budget = 1_000_000n): number => {
-    const site = candidate({ offer, creditLeft: microcredits(1_000n), ...change })
-    const demand = { job: goodJob, tasks: 100, budgetLeft: microcredits(budget) }
-    return sitesToFill(Array<Candidate>(200).fill(site), 8, demand).length
-  }
-  assert.equal(called({}), 50)
-  assert.equal(called({}, 2_000n), 10)
-  assert.equal(called({ creditLeft: microcredits(100n) }), limits.sitesPerRound)
-  assert.equal(called({ offer: goodOffer({ cores_free: 0 }) }), 8)
-  assert.equal(called({ transferSeconds: goodJob.walltime_seconds / 3 }), 8 + 3)
-})
+t(
+  '[ANNOUNCE-19] budget, credit, transfer time and a per-round limit determine how many sites are asked',
+  () => {
+    const offer = goodOffer({ cores_free: 2 })
+    const called = (change: Partial<Candidate>, budget = 1_000_000n): number => {
+      const site = candidate({ offer, creditLeft: microcredits(1_000n), ...change })
+      const demand = { job: goodJob, tasks: 100, budgetLeft: microcredits(budget) }
+      return sitesToFill(Array<Candidate>(200).fill(site), 8, demand).length
+    }
+    assert.equal(called({}), 50)
+    assert.equal(called({}, 2_000n), 10)
+    assert.equal(called({ creditLeft: microcredits(100n) }), limits.sitesPerRound)
+    assert.equal(called({ offer: goodOffer({ cores_free: 0 }) }), 8)
+    assert.equal(called({ transferSeconds: goodJob.walltime_seconds / 3 }), 8 + 3)
+  },
+)
 
 t(
-  "[ANNOUNCE-20] if a bidder is silent, its tasks use another site's free slots, not a queue",
+  '[ANNOUNCE-20] if a site does not respond, a second round finds free slots elsewhere instead of queuing tasks',
   () => {
     const market = { ...selfOf(home, fed).market, shortlistSites: 2 }
     const { coresFree } = capacity()

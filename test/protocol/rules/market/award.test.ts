@@ -101,21 +101,24 @@ function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   return ranked
 }
 
-t('[AWARD-1] the ranking is total, independent of bid order, and matches the reference', () => {
-  const draw = seededRandom(1, 'ranking')
-  for (let round = 0; round < 600; round++) {
-    const count = draw.between(1, 6)
-    const bids = Array.from({ length: count }, (_, at) =>
-      entry('abcdef'[at]!, { cap: draw.int(4), seconds: draw.int(4) }),
-    )
-    for (const policy of policies) {
-      const mixed = shuffled(bids, draw.int)
-      const before = names(mixed)
-      assert.equal(names(rankBids(policy, mixed)), names(slowRank(policy, bids)))
-      assert.equal(names(mixed), before, 'the input is not modified')
+t(
+  '[AWARD-1] the ranking is independent of bid order, and matches a reference implementation',
+  () => {
+    const draw = seededRandom(1, 'ranking')
+    for (let round = 0; round < 600; round++) {
+      const count = draw.between(1, 6)
+      const bids = Array.from({ length: count }, (_, at) =>
+        entry('abcdef'[at]!, { cap: draw.int(4), seconds: draw.int(4) }),
+      )
+      for (const policy of policies) {
+        const mixed = shuffled(bids, draw.int)
+        const before = names(mixed)
+        assert.equal(names(rankBids(policy, mixed)), names(slowRank(policy, bids)))
+        assert.equal(names(mixed), before, 'the input is not modified')
+      }
     }
-  }
-})
+  },
+)
 
 t('[AWARD-1] large prices and times are compared exactly', () => {
   const most = 2n ** 62n
@@ -165,16 +168,19 @@ t('[AWARD-3] the free slots of all sites are filled before any queue slot', () =
   assert.equal(given(9, 4n), 'a2 b1')
 })
 
-t('[AWARD-3] queued tasks are spread in proportion to slots, unless price or rank decides', () => {
-  const a = entry('a', { cap: 1, slots: 1, queue: 5 })
-  const b = entry('b', { cap: 2, slots: 2, queue: 5 })
-  const given = (ranked: readonly RankedBid[], tasks: number): number[] =>
-    allot(ranked, tasks, microcredits(1_000n), 'balanced').map((one) => one.tasks)
-  assert.equal(given([a, b], 6), [2, 4])
-  assert.equal(given([a, b], 9), [3, 6])
-  assert.equal(given([a, b], 99), [6, 7])
-  assert.equal(given([{ ...a, rank: 1n }, b], 9), [6, 3])
-})
+t(
+  '[AWARD-3] queued tasks are spread over hosts in proportion to their slots, unless a host ranks higher',
+  () => {
+    const a = entry('a', { cap: 1, slots: 1, queue: 5 })
+    const b = entry('b', { cap: 2, slots: 2, queue: 5 })
+    const given = (ranked: readonly RankedBid[], tasks: number): number[] =>
+      allot(ranked, tasks, microcredits(1_000n), 'balanced').map((one) => one.tasks)
+    assert.equal(given([a, b], 6), [2, 4])
+    assert.equal(given([a, b], 9), [3, 6])
+    assert.equal(given([a, b], 99), [6, 7])
+    assert.equal(given([{ ...a, rank: 1n }, b], 9), [6, 3])
+  },
+)
 
 /**
  * Allots one task at a time: to the best bid with a free slot, or else to the best with a queue

@@ -127,16 +127,19 @@ t('[BID-2] [BID-3] [BID-4] a task at the per-task limits fits, and a larger one 
   assert.equal(reasonFor({ walltime_seconds: 3_601 }), 'walltime')
 })
 
-t("[BID-5] the home's credit caps the slots in a bid, and a refusal states the shortfall", () => {
-  const poor = considerAnnouncement(goodCall(), standing({ tasksAffordable: 0 }))
-  assert.equal(detailOf(poor, 'credit'), 'one task may cost 5, 4 are left')
-  for (const tasksAffordable of [1, 2]) {
-    const { slots, queueSlots } = assert.accepted(
-      considerAnnouncement(goodCall(), standing({ tasksAffordable })),
-    )
-    assert.equal([slots, queueSlots], [tasksAffordable, 0])
-  }
-})
+t(
+  "[BID-5] a host bids only as many slots as the home's credit covers, and refuses if it covers none",
+  () => {
+    const poor = considerAnnouncement(goodCall(), standing({ tasksAffordable: 0 }))
+    assert.equal(detailOf(poor, 'credit'), 'one task may cost 5, 4 are left')
+    for (const tasksAffordable of [1, 2]) {
+      const { slots, queueSlots } = assert.accepted(
+        considerAnnouncement(goodCall(), standing({ tasksAffordable })),
+      )
+      assert.equal([slots, queueSlots], [tasksAffordable, 0])
+    }
+  },
+)
 
 t('[BID-6] a draining site refuses to bid', () => {
   assert.equal(reasonFor({}, { draining: true }), 'draining')
@@ -320,7 +323,7 @@ function announce(world: World, from: Site, to: Site, change: Partial<Announceme
 }
 
 t(
-  '[BID-1] an unresponsive scheduler precedes other refusal reasons, and nothing is reserved',
+  '[BID-1] an unresponsive scheduler is reported before other refusal reasons, and nothing is reserved',
   () => {
     const [world, asker, asked] = federation(2, [{}, { draining: true }])
     const answer = (): BidResponse => {

@@ -125,17 +125,20 @@ t('[CONTRACT-1] a host agrees only to the exact terms of its bid', () => {
   }
 })
 
-t('[CONTRACT-1] a host accepts any value for the terms that the home sets', () => {
-  const free: readonly Partial<ContractOffer>[] = [
-    { job: sha256Hex('another') },
-    { lease_s: 1 },
-    { accept_s: 1 },
-    { tasks_max: 1 },
-  ]
-  for (const change of free) {
-    assert.equal(disagreement({ ...terms, ...change }, openBid, now), undefined)
-  }
-})
+t(
+  '[CONTRACT-1] a host accepts any job hash, lease time, payment deadline and task limit from the home',
+  () => {
+    const free: readonly Partial<ContractOffer>[] = [
+      { job: sha256Hex('another') },
+      { lease_s: 1 },
+      { accept_s: 1 },
+      { tasks_max: 1 },
+    ]
+    for (const change of free) {
+      assert.equal(disagreement({ ...terms, ...change }, openBid, now), undefined)
+    }
+  },
+)
 
 t('[CONTRACT-1] a host agrees only while its bid is valid', () => {
   const expires = openBid.expiresEpochMs
@@ -280,7 +283,7 @@ t('[CONTRACT-4] a host does not charge automatically after its lease has expired
   assert.ok(hostTranches(host!)[0]!.phase !== 'settled', 'the tranche is not settled')
 })
 
-t('[CONTRACT-4] an unused tranche is voided once both sites know that its lease expired', () => {
+t('[CONTRACT-4] a tranche that never ran is closed at no cost after its lease expires', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   const [{ id } = { id: '' }] = homeTranches(home!)

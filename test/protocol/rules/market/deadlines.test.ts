@@ -24,13 +24,16 @@ t("[AWARD-6] a task's duration is its walltime scaled by the speed of the site",
   assert.equal(timesOf({ deadline_ms: 0, walltime_seconds: 60 }), undefined)
 })
 
-t('[AWARD-6] free slots and queue slots are each checked against their own start time', () => {
-  const at = (ms: number) => capacityInTime(times(now + ms), room, now)
-  assert.equal(at(2 * hour), { slots: 2, queueSlots: 3 })
-  assert.equal(at(1.4 * hour), { slots: 2, queueSlots: 0 })
-  assert.equal(at(hour), { slots: 0, queueSlots: 0 })
-  assert.equal(capacityInTime(times(0, now + 600_000), room, now), { slots: 2, queueSlots: 0 })
-})
+t(
+  "[AWARD-6] a bid's free slots and queue slots are each dropped if their start time would miss the deadline",
+  () => {
+    const at = (ms: number) => capacityInTime(times(now + ms), room, now)
+    assert.equal(at(2 * hour), { slots: 2, queueSlots: 3 })
+    assert.equal(at(1.4 * hour), { slots: 2, queueSlots: 0 })
+    assert.equal(at(hour), { slots: 0, queueSlots: 0 })
+    assert.equal(capacityInTime(times(0, now + 600_000), room, now), { slots: 2, queueSlots: 0 })
+  },
+)
 
 t('a site gets as many tasks as its slots can start consecutively before the deadline', () => {
   const at = (ms: number) => tasksInTime(times(now + ms), room, now)

@@ -11,7 +11,7 @@ import {
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
-const t = suite('guest hours for remote jobs')
+const t = suite('hours in which a host runs remote jobs')
 
 const hours = ['mon-fri 18:00-08:00', 'sat-sun'].flatMap((text) =>
   assert.accepted(parseHours(text)),
@@ -22,7 +22,7 @@ const at = (day: number, hour: number, minute = 0): number =>
   Date.UTC(1970, 0, 5 + day, hour - 1, minute)
 const hour = 3_600
 
-t('[GUEST-1] a task must end within guest hours, and a refusal states those hours', () => {
+t('[GUEST-1] a task must end within the permitted hours, and a refusal states those hours', () => {
   const why = (day: number, time: number, walltime: number): string | undefined =>
     guestBlocker(rules, walltime, at(day, time))
   assert.equal(why(1, 4, 3 * hour), undefined)
@@ -33,7 +33,7 @@ t('[GUEST-1] a task must end within guest hours, and a refusal states those hour
   assert.equal(guestBlocker({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
 })
 
-t('[GUEST-1] a random task that starts at a permitted time never runs outside guest hours', () => {
+t('[GUEST-1] a random task that is allowed to start never runs outside the permitted hours', () => {
   always(
     fc.property(
       fc.nat(7 * 24 * 60 - 1),

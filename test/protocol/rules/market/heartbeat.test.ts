@@ -66,19 +66,22 @@ function hostLease(host: Site, { home, directive, leaseUntilEpochMs }: HostTranc
   return directive === 'go' ? Math.max(together, leaseUntilEpochMs) : 0
 }
 
-t("[PULSE-1] the hash covers each tranche's id, run or stop state and tasks, in any order", () => {
-  const one: Leased = { id: 'a'.repeat(16) as TrancheId, directive: 'go', taken: [] }
-  const two: Leased = { id: 'b'.repeat(16) as TrancheId, directive: 'go', taken: [[1, 3]] }
-  assert.equal(leasedDigest([one, two]), leasedDigest([two, one]))
-  const others: Leased[][] = [
-    [],
-    [one],
-    [two],
-    [one, { ...two, directive: 'stop' }],
-    [one, { ...two, taken: [[1, 2]] }],
-  ]
-  assert.equal(new Set([[one, two], ...others].map(leasedDigest)).size, 6)
-})
+t(
+  "[PULSE-1] the heartbeat hash changes with a tranche's state or tasks, but not with the order of tranches",
+  () => {
+    const one: Leased = { id: 'a'.repeat(16) as TrancheId, directive: 'go', taken: [] }
+    const two: Leased = { id: 'b'.repeat(16) as TrancheId, directive: 'go', taken: [[1, 3]] }
+    assert.equal(leasedDigest([one, two]), leasedDigest([two, one]))
+    const others: Leased[][] = [
+      [],
+      [one],
+      [two],
+      [one, { ...two, directive: 'stop' }],
+      [one, { ...two, taken: [[1, 2]] }],
+    ]
+    assert.equal(new Set([[one, two], ...others].map(leasedDigest)).size, 6)
+  },
+)
 
 t('[PULSE-1] the number of messages per hour is independent of the number of running jobs', () => {
   const costs = [1, 6].map((jobs) => {
@@ -139,7 +142,7 @@ t('[PULSE-2] a lost cancellation is sent again after the next heartbeat', () => 
 })
 
 t(
-  "[PULSE-2] a tranche that its host has lost expires, and the host's other tranche does not",
+  '[PULSE-2] a tranche of which the host has no record expires at the home, but its other tranche does not',
   () => {
     const [world, home, host] = working(2)
     const [lost, kept] = hostTranches(host)

@@ -60,27 +60,36 @@ t('a slow host gets no task that a fast host would finish sooner', () => {
   assert.equal(sharesOf(1_500, [fast, slow]), [1_088, 432])
 })
 
-t('there are no shares without hosts or tasks, and large numbers do not overflow', () => {
-  assert.equal(sharesOf(5, []), [])
-  assert.equal(sharesOf(0, [{ taskMs: 1, freeMs: [0] }]), [0])
-  const far = { taskMs: Number.MAX_SAFE_INTEGER, freeMs: [Number.MAX_SAFE_INTEGER] }
-  assert.equal(sharesOf(100_000, [far, { taskMs: 1_000, freeMs: [0] }]), [0, 100_000])
-})
+t(
+  'no task is distributed if there are no hosts or no tasks, and huge time estimates do not overflow',
+  () => {
+    assert.equal(sharesOf(5, []), [])
+    assert.equal(sharesOf(0, [{ taskMs: 1, freeMs: [0] }]), [0])
+    const far = { taskMs: Number.MAX_SAFE_INTEGER, freeMs: [Number.MAX_SAFE_INTEGER] }
+    assert.equal(sharesOf(100_000, [far, { taskMs: 1_000, freeMs: [0] }]), [0, 100_000])
+  },
+)
 
-t('a slot becomes free when its running and queued tasks have finished', () => {
-  const taskMs = 100
-  assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 0, taskMs }).freeMs, [0, 70])
-  assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 3, taskMs }).freeMs, [200, 170])
-  assert.equal(lanesOf({ slots: 0, ranMs: [], queued: 1, taskMs }).freeMs, [100])
-})
+t(
+  "the time at which a slot becomes free is estimated from the host's running and queued tasks",
+  () => {
+    const taskMs = 100
+    assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 0, taskMs }).freeMs, [0, 70])
+    assert.equal(lanesOf({ slots: 2, ranMs: [30], queued: 3, taskMs }).freeMs, [200, 170])
+    assert.equal(lanesOf({ slots: 0, ranMs: [], queued: 1, taskMs }).freeMs, [100])
+  },
+)
 
-t("running tasks beyond the bid's slots count as extra slots, unless they are due to end", () => {
-  const taskMs = 100
-  const three = lanesOf({ slots: 1, ranMs: [10, 20, 30], queued: 0, taskMs })
-  assert.equal(three.freeMs, [70, 80, 90])
-  const ending = lanesOf({ slots: 2, ranMs: [101, 102, 5, 6], queued: 0, taskMs })
-  assert.equal(ending.freeMs, [94, 95])
-  const unreported = lanesOf({ slots: 2, ranMs: [91, 92, 5, 6], queued: 0, taskMs })
-  assert.equal(unreported.freeMs, [94, 95], 'the next task is reported before the previous end')
-  assert.equal(lanesOf({ slots: 1, ranMs: [250], queued: 0, taskMs }).freeMs, [150])
-})
+t(
+  'a host that runs more tasks than it bid is assumed to have more slots, unless the tasks are about to end',
+  () => {
+    const taskMs = 100
+    const three = lanesOf({ slots: 1, ranMs: [10, 20, 30], queued: 0, taskMs })
+    assert.equal(three.freeMs, [70, 80, 90])
+    const ending = lanesOf({ slots: 2, ranMs: [101, 102, 5, 6], queued: 0, taskMs })
+    assert.equal(ending.freeMs, [94, 95])
+    const unreported = lanesOf({ slots: 2, ranMs: [91, 92, 5, 6], queued: 0, taskMs })
+    assert.equal(unreported.freeMs, [94, 95], 'the next task is reported before the previous end')
+    assert.equal(lanesOf({ slots: 1, ranMs: [250], queued: 0, taskMs }).freeMs, [150])
+  },
+)

@@ -107,22 +107,25 @@ t('[QUOTE-3] a plan is dropped if another is at least as good in every criterion
   assert.equal(undominated(plans), [plans[0]!, plans[3]!], 'the first of equal plans is kept')
 })
 
-t("the policy selects a plan, and the job's rank expression takes precedence", () => {
-  const bids = [
-    bidOf('a', { cap: 1, runs: 100 }),
-    bidOf('b', { cap: 4, runs: 20 }),
-    bidOf('c', { cap: 9 }),
-  ]
-  const best = (policy: Parameters<typeof bestPlan>[0], from = bids): string =>
-    texts([bestPlan(policy, plansFor(from, wishOf({ sitesMax: 1 })))!])[0]!
-  assert.equal(best('cheapest'), 'a1: 0-100 for 1')
-  assert.equal(best('soonest'), 'c1: 0-10 for 9')
-  // (cost + 1) × (seconds + 1): 202, 105, 110.
-  assert.equal(best('balanced'), 'b1: 0-20 for 4')
-  const ranked = [{ ...bids[0]!, rank: -1n }, bids[1]!, bids[2]!]
-  assert.equal(best('cheapest', ranked), 'b1: 0-20 for 4')
-  assert.equal(bestPlan('cheapest', []), undefined)
-})
+t(
+  "the job's policy selects the cheapest, soonest or balanced plan, unless its rank expression overrides it",
+  () => {
+    const bids = [
+      bidOf('a', { cap: 1, runs: 100 }),
+      bidOf('b', { cap: 4, runs: 20 }),
+      bidOf('c', { cap: 9 }),
+    ]
+    const best = (policy: Parameters<typeof bestPlan>[0], from = bids): string =>
+      texts([bestPlan(policy, plansFor(from, wishOf({ sitesMax: 1 })))!])[0]!
+    assert.equal(best('cheapest'), 'a1: 0-100 for 1')
+    assert.equal(best('soonest'), 'c1: 0-10 for 9')
+    // (cost + 1) × (seconds + 1): 202, 105, 110.
+    assert.equal(best('balanced'), 'b1: 0-20 for 4')
+    const ranked = [{ ...bids[0]!, rank: -1n }, bids[1]!, bids[2]!]
+    assert.equal(best('cheapest', ranked), 'b1: 0-20 for 4')
+    assert.equal(bestPlan('cheapest', []), undefined)
+  },
+)
 
 t('[QUOTE-6] in any order of sites, all tasks are placed within the quoted cost', () => {
   const site = fc.record({ cap: fc.integer({ min: 0, max: 5 }), planned: fc.nat({ max: 4 }) })

@@ -86,34 +86,37 @@ t("the first row that matches the task's home, hour, GPUs and size applies", () 
   )
 })
 
-t('GPUs are charged through the core-hour rate, to the microcredit', () => {
-  assert.equal(ratesFor(byDefault, { cores: 4, gpus: 1 }).core_hour, credits(8))
-  assert.equal(ratesFor(byDefault, { cores: 4, gpus: 0 }).core_hour, credits(3))
-  always(
-    fc.property(
-      fc.bigInt(0n, 10n ** 12n),
-      fc.bigInt(0n, 10n ** 12n),
-      fc.integer({ min: 1, max: 256 }),
-      fc.integer({ min: 1, max: 16 }),
-      fc.integer({ min: 0, max: 1_000_000 }),
-      (core, gpu, cores, gpus, seconds) => {
-        const row = { ...byDefault, core_hour: microcredits(core), gpu_hour: microcredits(gpu) }
-        const rates = ratesFor(row, { cores, gpus })
-        const paid = price(rates, 1_000, { tasks: 1, core_s: cores * seconds, gib_s: 0 })
-        const due = (BigInt(seconds) * (core * BigInt(cores) + gpu * BigInt(gpus))) / 3_600n
-        const most = due + 1n + BigInt(cores * seconds) / 3_600n
-        assert.ok(
-          paid >= due && paid <= most,
-          'the excess is less than one microcredit per core-hour',
-        )
-        const apart = coresAndGpus(rates.core_hour, row, { cores, gpus })
-        assert.equal([apart.core_hour, apart.gpu_hour], [core, gpu])
-      },
-    ),
-  )
-  const dear = { ...byDefault, gpu_hour: microcredits((1n << 63n) - 1n) }
-  assert.equal(ratesFor(dear, { cores: 1, gpus: 9 }).core_hour, (1n << 63n) - 1n)
-})
+t(
+  "a task's GPU cost is folded into its core-hour rate, with an error below one microcredit per core-hour",
+  () => {
+    assert.equal(ratesFor(byDefault, { cores: 4, gpus: 1 }).core_hour, credits(8))
+    assert.equal(ratesFor(byDefault, { cores: 4, gpus: 0 }).core_hour, credits(3))
+    always(
+      fc.property(
+        fc.bigInt(0n, 10n ** 12n),
+        fc.bigInt(0n, 10n ** 12n),
+        fc.integer({ min: 1, max: 256 }),
+        fc.integer({ min: 1, max: 16 }),
+        fc.integer({ min: 0, max: 1_000_000 }),
+        (core, gpu, cores, gpus, seconds) => {
+          const row = { ...byDefault, core_hour: microcredits(core), gpu_hour: microcredits(gpu) }
+          const rates = ratesFor(row, { cores, gpus })
+          const paid = price(rates, 1_000, { tasks: 1, core_s: cores * seconds, gib_s: 0 })
+          const due = (BigInt(seconds) * (core * BigInt(cores) + gpu * BigInt(gpus))) / 3_600n
+          const most = due + 1n + BigInt(cores * seconds) / 3_600n
+          assert.ok(
+            paid >= due && paid <= most,
+            'the excess is less than one microcredit per core-hour',
+          )
+          const apart = coresAndGpus(rates.core_hour, row, { cores, gpus })
+          assert.equal([apart.core_hour, apart.gpu_hour], [core, gpu])
+        },
+      ),
+    )
+    const dear = { ...byDefault, gpu_hour: microcredits((1n << 63n) - 1n) }
+    assert.equal(ratesFor(dear, { cores: 1, gpus: 9 }).core_hour, (1n << 63n) - 1n)
+  },
+)
 
 t("the part of a bid's core-hour rate above the listed rate is attributed to GPUs", () => {
   const apart = (coreHour: number): number[] =>
@@ -124,21 +127,24 @@ t("the part of a bid's core-hour rate above the listed rate is attributed to GPU
   assert.equal(apart(2), [2, 0], 'a site without a GPU price')
 })
 
-t('a price is valid until the list gives different rates for the same task', () => {
-  const ends = (from: number, task: Partial<PricedTask> = {}): number | undefined =>
-    priceEnds(prices, { ...smallTask, ...task }, from)
-  assert.equal(ends(at(2, 12)), at(2, 19))
-  assert.equal(ends(at(2, 19)), at(3, 6))
-  assert.equal(ends(at(2, 23, 30)), at(3, 6))
-  const same = { ...byDefault, name: 'same', hours: ['mon 12:00-13:00'] }
-  const list = { offset_minutes: 0, rows: [same, byDefault] }
-  assert.equal(
-    priceEnds(list, smallTask, at(0, 0)),
-    undefined,
-    'a row with another name and the same rates is the same price',
-  )
-  assert.equal(priceEnds({ ...list, rows: [byDefault] }, smallTask, at(0, 0)), undefined)
-})
+t(
+  'a price expires at the next time when the price list gives different rates for the same task',
+  () => {
+    const ends = (from: number, task: Partial<PricedTask> = {}): number | undefined =>
+      priceEnds(prices, { ...smallTask, ...task }, from)
+    assert.equal(ends(at(2, 12)), at(2, 19))
+    assert.equal(ends(at(2, 19)), at(3, 6))
+    assert.equal(ends(at(2, 23, 30)), at(3, 6))
+    const same = { ...byDefault, name: 'same', hours: ['mon 12:00-13:00'] }
+    const list = { offset_minutes: 0, rows: [same, byDefault] }
+    assert.equal(
+      priceEnds(list, smallTask, at(0, 0)),
+      undefined,
+      'a row with another name and the same rates is the same price',
+    )
+    assert.equal(priceEnds({ ...list, rows: [byDefault] }, smallTask, at(0, 0)), undefined)
+  },
+)
 
 const hoursText = fc
   .tuple(fc.constantFrom('mon', 'tue-thu', 'fri-mon', 'sun', 'mon-sun'), fc.nat(95), fc.nat(95))

@@ -60,11 +60,14 @@ t('[ACCOUNT-1] the first matching rule applies', () => {
   assert.equal(account(map, owner('bob')), 'bob of a.example has no account at this site')
 })
 
-t('[ACCOUNT-3] a user whose name equals that of a pool account is not mapped to it', () => {
-  const map = rules(['* ada * = pool', '* * * = {user}'], { pool: ['g1', 'g2'] })
-  assert.equal(account(map, owner('ada')), 'of the pool')
-  assert.equal(account(map, owner('g1')), 'g1 is not a valid account name at this site')
-})
+t(
+  '[ACCOUNT-3] a user who has the same name as a pool account is not mapped to that account by name',
+  () => {
+    const map = rules(['* ada * = pool', '* * * = {user}'], { pool: ['g1', 'g2'] })
+    assert.equal(account(map, owner('ada')), 'of the pool')
+    assert.equal(account(map, owner('g1')), 'g1 is not a valid account name at this site')
+  },
+)
 
 t("[ACCOUNT-2] the home's export rules decide which users may use which sites", () => {
   const map = rules([], { exported: ['ada * = b.example', 'eve * = none', '* physics = *'] })
