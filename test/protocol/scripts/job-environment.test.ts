@@ -47,7 +47,7 @@ t(
 )
 
 t(
-  'variables omitted from a job, such as secrets, are listed; naming an oversized one is an error',
+  'exporting all variables withholds secrets and oversized values; --env of an oversized value fails',
   () => {
     const env = {
       HF_TOKEN: 'abc',

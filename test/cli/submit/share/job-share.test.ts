@@ -76,14 +76,17 @@ t('Nextflow: sends bin/ of a pipeline that also has lib/', async (ctx) => {
   assert.equal([files.includes('~/project/bin/tool'), place], [true, 'anywhere'], err)
 })
 
-t('Nextflow: sends an environment and an input that are both in work/', async (ctx) => {
-  const layout = { ...venv('~/project/work/env', '/usr/bin/python3'), '~/project/work/ef/in': '' }
-  const bench = await shareBench(ctx, layout, { cwd: task })
-  const { files, layers } = await bench.wrap(
-    '. ~/project/work/env/bin/activate; cat ~/project/work/ef/in',
-  )
-  assert.equal([files, layers], [['~/project/work/ef/in'], ['~/project/work/env']])
-})
+t(
+  "sends a Python venv and an input file separately when both are in Nextflow's work/",
+  async (ctx) => {
+    const layout = { ...venv('~/project/work/env', '/usr/bin/python3'), '~/project/work/ef/in': '' }
+    const bench = await shareBench(ctx, layout, { cwd: task })
+    const { files, layers } = await bench.wrap(
+      '. ~/project/work/env/bin/activate; cat ~/project/work/ef/in',
+    )
+    assert.equal([files, layers], [['~/project/work/ef/in'], ['~/project/work/env']])
+  },
+)
 
 t('does not mistake the operator =~ for the home directory', async (ctx) => {
   const bench = await shareBench(ctx, {})

@@ -77,7 +77,7 @@ t('reports a container as lost if CRI-O has no exit code for it', () => {
 })
 
 t(
-  'a stale pod creation error fails a task only after the start timeout if the Job has had a pod since',
+  'a task stays queued until the start timeout if its pod creation error predates the last pod',
   () => {
     const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
     const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])

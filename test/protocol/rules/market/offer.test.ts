@@ -181,7 +181,7 @@ const faults: readonly (readonly [string, (of: Case) => void])[] = [
   ],
 ]
 
-t('the first applicable refusal reason is reported, for every combination of faults', () => {
+t('an offer with several defects is rejected with the reason of the earliest failing check', () => {
   for (const subset of everySubset(faults)) {
     const of: Case = { body: members(goodOffer()), signer, context: context() }
     for (const [, spoil] of subset) spoil(of)
