@@ -78,9 +78,7 @@ function validateGossip(
 }
 
 async function admit(watchers: Watchers, loop: Loop, encoded: string): Promise<string> {
-  const response = await watchers.request((request) =>
-    loop.push({ kind: 'joinRequested', request, encoded }),
-  )
+  const response = await watchers.request(loop, { kind: 'joinRequested', encoded })
   if (response.kind === 'joined') return response.encoded
   const refused =
     response.kind === 'refused' ? response : { code: 'internal', detail: 'no response' }

@@ -33,9 +33,7 @@ export async function cancelJob(
 ): Reply<JobDetail> {
   const refusal = verifyOwnerRequest(node, job, note, viewer)
   if (refusal) return refusal
-  const response = await node.watchers.request((request) =>
-    node.loop.push({ kind: 'cancelRequested', request, job: job.id }),
-  )
+  const response = await node.watchers.request(node.loop, { kind: 'cancelRequested', job: job.id })
   if (response.kind !== 'done') return refusalOf(response)
   return ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job))
 }

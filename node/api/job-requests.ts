@@ -38,6 +38,7 @@ import { jobRequestPrefix, type Serving } from '../serving.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
+import { parseJson } from '../system/decoding.ts'
 import { messageOf } from '../system/failure.ts'
 import { checkMayWrite } from '../users/task-entry.ts'
 import type { Users } from '../users/users.ts'
@@ -155,13 +156,9 @@ function sendElsewhere(parts: RequestParts, body: AskBody): RequestResult {
 
 function parseIncoming(incoming: string): { note: string; args: AskArgs } {
   const shape = record({ note: text({ bytesMax: requestBytesMax }), args: argsShape })
-  try {
-    if (incoming.length > messageBytesMax) return { note: '', args: {} }
-    const read = shaped(shape, JSON.parse(incoming.slice(jobRequestPrefix.length)))
-    return read.ok ? read.value : { note: '', args: {} }
-  } catch {
-    return { note: '', args: {} }
-  }
+  if (incoming.length > messageBytesMax) return { note: '', args: {} }
+  const read = shaped(shape, parseJson(incoming.slice(jobRequestPrefix.length)))
+  return read.ok ? read.value : { note: '', args: {} }
 }
 
 /** Finds a job's home. Only the home confirms the job, and only to its owner. */
@@ -343,16 +340,13 @@ async function applyCommand(
   const added =
     inputs && job.state.kind === 'open' ? await addInputs(parts, job, inputs, command.nonce) : ok(0)
   if (!added.ok) return added
-  const response = await watchers.request((request) =>
-    loop.push({
-      kind: 'verbRequested',
-      request,
-      job: job.id,
-      asked: command,
-      addedInputBytes: added.value,
-      ...(operator !== undefined && { operator }),
-    }),
-  )
+  const response = await watchers.request(loop, {
+    kind: 'verbRequested',
+    job: job.id,
+    asked: command,
+    addedInputBytes: added.value,
+    ...(operator !== undefined && { operator }),
+  })
   if (response.kind === 'refused') {
     return refused(verbReasons[response.code] ?? 'conflict', response.detail)
   }

@@ -78,14 +78,11 @@ export function openQuotes({
     { document, constraints, pieces = unknownPieces(document) }: QuotedJob,
     key: Hash,
   ): Reply<QuoteResponse> => {
-    const result = await watchers.request((request) =>
-      loop.push({
-        kind: 'quoteRequested',
-        request,
-        document: { ...document, ...constraints },
-        ...(pieces && { pieces }),
-      }),
-    )
+    const result = await watchers.request(loop, {
+      kind: 'quoteRequested',
+      document: { ...document, ...constraints },
+      ...(pieces && { pieces }),
+    })
     return result.kind === 'quoted' ? ok(quoteResponse(result, key)) : refusalOf(result)
   }
   return {

@@ -15,19 +15,16 @@ import { callerWatch } from './caller-watch.ts'
 import { endpoints } from './endpoints/table.ts'
 import type { Services } from './services.ts'
 
+export interface ListenerParts {
+  readonly directory: string
+  readonly config: Config
+  readonly opened: Opened
+  readonly logger: Logger
+}
+
 /** Returns the path of the user socket. */
 export async function openSockets(
-  {
-    directory,
-    config,
-    opened,
-    logger,
-  }: {
-    readonly directory: string
-    readonly config: Config
-    readonly opened: Opened
-    readonly logger: Logger
-  },
+  { directory, config, opened, logger }: ListenerParts,
   node: Services,
 ): Promise<string> {
   const socketPath = join(directory, socketName)

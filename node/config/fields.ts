@@ -16,6 +16,7 @@ import {
   parseDurationSeconds,
   type Microcredits,
 } from '../../protocol/base/units.ts'
+import { isRecord } from '../system/decoding.ts'
 
 export type Field<T> = v.GenericSchema<unknown, T>
 
@@ -68,12 +69,20 @@ function field<T>(
   parse: (input: unknown) => T | undefined,
   takes = expected,
 ): Field<T> {
+  return checked(takes, (input) => {
+    const value = parse(input)
+    return value === undefined ? refuse(`expected ${expected}, got ${describe(input)}`) : ok(value)
+  })
+}
+
+/** Defines a value type whose `check` returns its own error message. */
+function checked<T>(takes: string, check: (input: unknown) => Outcome<T, string>): Field<T> {
   return v.pipe(
     v.unknown(),
     v.rawTransform(({ dataset, addIssue, NEVER }) => {
-      const value = parse(dataset.value)
-      if (value !== undefined) return value
-      addIssue({ message: `expected ${expected}, got ${describe(dataset.value)}` })
+      const result = check(dataset.value)
+      if (result.ok) return result.value
+      addIssue({ message: result.refusal })
       return NEVER
     }),
     v.metadata({ takes }),
@@ -102,7 +111,7 @@ function shorten(text: string): string {
 }
 
 export function isTable(value: unknown): value is Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return false
+  if (!isRecord(value)) return false
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === Object.prototype || prototype === null
 }
@@ -112,8 +121,9 @@ function inRange<T extends number | bigint>(value: T, min: T, max: T): T | undef
 }
 
 export function siteName(): Field<SiteName> {
-  return field('a name of lower-case letters, digits, - and ., such as "site-a.example"', (input) =>
-    typeof input === 'string' ? parseSiteName(input) : undefined,
+  return textAs(
+    'a name of lower-case letters, digits, - and ., such as "site-a.example"',
+    parseSiteName,
   )
 }
 
@@ -235,21 +245,14 @@ export function socketMode(): Field<number> {
   )
 }
 
+const absolutePathPattern = /^\/[^\u0000]{0,4000}$/
+
 export function absolutePath(): Field<string> {
-  return field('an absolute path such as "/etc/slurm/slurm.conf"', (input) =>
-    typeof input === 'string' && /^\/[^\u0000]{0,4000}$/.test(input) ? input : undefined,
-  )
+  return text('an absolute path such as "/etc/slurm/slurm.conf"', absolutePathPattern)
 }
 
 export function absolutePaths(): Field<readonly string[]> {
-  return field('a list of absolute paths such as ["/opt/software"]', (input) => {
-    if (!Array.isArray(input) || input.length > 64) return undefined
-    const list: readonly unknown[] = input
-    const isValid = list.every(
-      (one) => typeof one === 'string' && /^\/[^\u0000]{0,4000}$/.test(one),
-    )
-    return isValid ? (list as readonly string[]) : undefined
-  })
+  return words('absolute paths such as ["/opt/software"]', absolutePathPattern)
 }
 
 export interface ListenAddress {
@@ -277,14 +280,7 @@ export function flag(): Field<boolean> {
 
 /** Command options. Each is passed as one argument. */
 export function argumentList(): Field<readonly string[]> {
-  return field('a list of options such as ["--account=grid"]', (input) => {
-    if (!Array.isArray(input) || input.length > 64) return undefined
-    const list: readonly unknown[] = input
-    const isValid = list.every(
-      (one) => typeof one === 'string' && /^--?[^\u0000\n]{1,1000}$/.test(one),
-    )
-    return isValid ? (list as readonly string[]) : undefined
-  })
+  return words('options such as ["--account=grid"]', /^--?[^\u0000\n]{1,1000}$/)
 }
 
 /** A list of single-line strings. */
@@ -303,23 +299,16 @@ export function addresses(use: 'listen' | 'announce'): Field<readonly string[]> 
     use === 'listen'
       ? '"/ip4/0.0.0.0/tcp/7700" or "/ip6/::/tcp/7700"'
       : '"/dns/site-a.example/tcp/7700" or "/ip4/192.0.2.7/tcp/7700"'
-  return v.pipe(
-    v.unknown(),
-    v.rawTransform(({ dataset, addIssue, NEVER }) => {
-      const input = dataset.value
-      const expected = `expected a list of at most 16 addresses such as ${examples}`
-      if (!Array.isArray(input) || input.length > 16) {
-        addIssue({ message: `${expected}, got ${describe(input)}` })
-        return NEVER
-      }
-      const list: readonly unknown[] = input
-      const invalid = list.find((one) => typeof one !== 'string' || !isAddress(one, use))
-      if (invalid === undefined) return input as string[]
-      addIssue({ message: `${expected}, got ${describe(invalid)} in the list` })
-      return NEVER
-    }),
-    v.metadata({ takes: `a list of addresses such as ${examples}` }),
-  )
+  return checked(`a list of addresses such as ${examples}`, (input) => {
+    const expected = `expected a list of at most 16 addresses such as ${examples}`
+    if (!Array.isArray(input) || input.length > 16) {
+      return refuse(`${expected}, got ${describe(input)}`)
+    }
+    const list: readonly unknown[] = input
+    const invalid = list.find((one) => typeof one !== 'string' || !isAddress(one, use))
+    if (invalid === undefined) return ok(input as string[])
+    return refuse(`${expected}, got ${describe(invalid)} in the list`)
+  })
 }
 
 function isAddress(text: string, use: 'listen' | 'announce'): boolean {
@@ -339,32 +328,24 @@ export function lines<T>(
   what: string,
   parse: (line: string) => Outcome<T, { readonly detail: string }>,
 ): Field<readonly T[]> {
-  return v.pipe(
-    v.unknown(),
-    v.rawTransform(({ dataset, addIssue, NEVER }) => {
-      const input = dataset.value
-      if (!Array.isArray(input)) {
-        addIssue({ message: `expected a list of ${what}, got ${describe(input)}` })
-        return NEVER
+  return checked(`a list of ${what}`, (input) => {
+    if (!Array.isArray(input)) {
+      return refuse(`expected a list of ${what}, got ${describe(input)}`)
+    }
+    if (input.length > linesMax) {
+      return refuse(`expected at most ${linesMax} ${what}, got ${input.length}`)
+    }
+    const parsed: T[] = []
+    for (const line of input as readonly unknown[]) {
+      const read = typeof line === 'string' ? parse(line) : undefined
+      if (!read?.ok) {
+        const why = read ? read.refusal.detail : `expected ${what}, got ${describe(line)}`
+        return refuse(why)
       }
-      if (input.length > linesMax) {
-        addIssue({ message: `expected at most ${linesMax} ${what}, got ${input.length}` })
-        return NEVER
-      }
-      const parsed: T[] = []
-      for (const line of input as readonly unknown[]) {
-        const read = typeof line === 'string' ? parse(line) : undefined
-        if (!read?.ok) {
-          const why = read ? read.refusal.detail : `expected ${what}, got ${describe(line)}`
-          addIssue({ message: why })
-          return NEVER
-        }
-        parsed.push(read.value)
-      }
-      return parsed
-    }),
-    v.metadata({ takes: `a list of ${what}` }),
-  )
+      parsed.push(read.value)
+    }
+    return ok(parsed)
+  })
 }
 
 export function siteNames(): Field<readonly SiteName[]> {

@@ -14,15 +14,13 @@ import { callerWatch } from '../api/caller-watch.ts'
 import { endpoints } from '../api/endpoints/table.ts'
 import type { Services } from '../api/services.ts'
 import type { SignOn } from '../api/sign-on.ts'
-import type { Config } from '../config/config.ts'
+import type { ListenerParts } from '../api/sockets.ts'
 import type { Gate } from '../http/authentication.ts'
 import { clientAddress } from '../http/client-address.ts'
 import { startServer, type ApiServer } from '../http/server.ts'
 import { proxiedAuthenticator, type ProxiedAuthenticator } from '../remote-api/credentials.ts'
 import { credentialPartsOf } from '../remote-api/open-remote-api.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Logger } from '../system/logger.ts'
-import type { Opened } from '../system/opened.ts'
 import { openPages, type Pages } from './pages.ts'
 
 export const consoleSocketName = 'console.sock'
@@ -40,17 +38,7 @@ const headers = {
  * does not stop the daemon.
  */
 export async function openConsole(
-  {
-    directory,
-    config,
-    opened,
-    logger,
-  }: {
-    readonly directory: string
-    readonly config: Config
-    readonly opened: Opened
-    readonly logger: Logger
-  },
+  { directory, config, opened, logger }: ListenerParts,
   node: Services,
 ): Promise<void> {
   const { url, frames, listen, socketMode } = config.console

@@ -12,11 +12,11 @@ import * as fs from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
-import { codeOf, Failure } from '../system/failure.ts'
+import { codeOf, Failure, ignoring } from '../system/failure.ts'
 import { createFile } from '../system/files.ts'
 import { withGeneration } from '../system/generation.ts'
 import { bootId } from './boot-id.ts'
-import { ignoring, inGroups, removeTree, syncTree, treeBytes } from './cache-tree.ts'
+import { inGroups, removeTree, syncTree, treeBytes } from './cache-tree.ts'
 import { DataError } from './interface.ts'
 
 export interface StoredEntry {

@@ -4,7 +4,7 @@
 import * as fs from 'node:fs/promises'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
-import { codeOf } from '../system/failure.ts'
+import { ignoring } from '../system/failure.ts'
 
 interface Visitor {
   onFile(path: Buffer, isRegular: boolean): Promise<void>
@@ -95,12 +95,4 @@ export async function inGroups<T, R>(
     results.push(...(await Promise.all(items.slice(start, start + concurrency).map(map))))
   }
   return results
-}
-
-/** Returns a rejection handler that suppresses errors with these codes. */
-export function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
-  return (error) => {
-    if (codes.includes(codeOf(error))) return undefined
-    throw error
-  }
 }

@@ -10,8 +10,9 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import { openDiskReserve } from '../staging/disk-reserve.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
-import { codeOf, Failure, messageOf } from '../system/failure.ts'
+import { codeOf, Failure, ignoring, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { orAborted } from '../system/waiting.ts'
 import * as disk from './cache-directory.ts'
 import { createCacheIndex } from './cache-index.ts'
 import { inGroups, removeTree } from './cache-tree.ts'
@@ -124,10 +125,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
 
   /** Creates the directory of a fill, and the cache itself if it is new or was deleted. */
   async function createPartial(path: string): Promise<void> {
-    const create = (): Promise<unknown> =>
-      mkdir(path, { mode: 0o700 }).catch((error: unknown) => {
-        if (codeOf(error) !== 'EEXIST') throw error
-      })
+    const create = (): Promise<unknown> => mkdir(path, { mode: 0o700 }).catch(ignoring('EEXIST'))
     if (
       keptSinceEpochMs > 0 &&
       (await create().then(
@@ -208,13 +206,9 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   /** Waits for a fill. Returns without an entry if the caller should try its own fill. */
   async function waitFor(fill: Fill, request: CacheRequest): Promise<void> {
     const { signal, fillKey } = request
-    let abort = (): void => {}
     fill.waiters.add(request)
     try {
-      await new Promise<void>((resolve, reject) => {
-        signal.addEventListener('abort', (abort = () => reject(signal.reason as Error)))
-        fill.done.then(resolve, reject)
-      })
+      await orAborted(fill.done, signal)
     } catch (error) {
       signal.throwIfAborted()
       const isSameSource = fillKey !== undefined && fillKey === fill.request.fillKey
@@ -222,7 +216,6 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       const isShared = isSameSource && error instanceof DataError && !fill.request.signal.aborted
       if (fill.request === request || isShared) throw error
     } finally {
-      signal.removeEventListener('abort', abort)
       fill.waiters.delete(request)
       if (fill.waiters.size === 0) fill.controller.abort()
     }

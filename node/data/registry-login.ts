@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as v from 'valibot'
+import { parseJson } from '../system/decoding.ts'
 import { codeOf } from '../system/failure.ts'
 import { DataError } from './interface.ts'
-import { parseJson, type RegistryLogin } from './registry-token.ts'
+import type { RegistryLogin } from './registry-token.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 

@@ -2,6 +2,7 @@
 // it with a user's login, and hosts use it anonymously for public images [DATA-7] [DATA-9].
 
 import * as v from 'valibot'
+import { parseJson } from '../system/decoding.ts'
 import { DataError, type HttpClient } from './interface.ts'
 import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
@@ -62,15 +63,6 @@ export function parseToken(body: string): PullToken | undefined {
   const token = parsed.output.token || parsed.output.access_token
   const validMs = Math.floor(Math.min(parsed.output.expires_in, 900) * 500)
   return token ? { token, validMs } : undefined
-}
-
-/** Returns undefined for invalid JSON, because a parser's message would quote the text. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 /** Requests a token that only allows pulling from one repository. @throws DataError */

@@ -9,13 +9,13 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import type { Image } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
+import { parseJson } from '../system/decoding.ts'
 import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
 import { canonicalRegistry, dockerHubNames, findLogin, type FoundLogin } from './registry-login.ts'
 import {
   basicAuthorization,
   manifestAccept,
   parseChallenge,
-  parseJson,
   requestPullToken,
   revealsPassword,
   type Challenge,

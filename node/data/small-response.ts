@@ -1,5 +1,6 @@
 // Requests small documents, such as listings, manifests and tokens. Errors name their subject.
 
+import { readAtMost } from '../system/decoding.ts'
 import { DataError, type HttpClient, type HttpRequest, type HttpResponse } from './interface.ts'
 import { statusError } from './status.ts'
 
@@ -9,18 +10,10 @@ export async function readSmallBody(
   bytesMax: number,
   subject: string,
 ): Promise<Buffer> {
-  const parts: Buffer[] = []
-  let bytes = 0
-  try {
-    for await (const part of body as AsyncIterable<Buffer>) {
-      bytes += part.length
-      if (bytes > bytesMax) break
-      parts.push(part)
-    }
-  } catch (cause) {
+  const bytes = await readAtMost(body, bytesMax).catch((cause: unknown) => {
     throw new DataError('unavailable', `${subject}: the response was interrupted`, cause)
-  }
-  if (bytes <= bytesMax) return Buffer.concat(parts)
+  })
+  if (bytes) return bytes
   throw new DataError('unavailable', `${subject}: the response exceeds ${bytesMax} bytes`)
 }
 

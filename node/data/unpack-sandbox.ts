@@ -2,11 +2,11 @@
 // network or capabilities, see only the system's software and their input, and can write to one
 // directory. They are stopped when they exceed a size limit or a deadline.
 
-import { accessSync, constants, lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
+import { accessSync, constants, lstatSync, readlinkSync, realpathSync } from 'node:fs'
 import { dirname, isAbsolute, join } from 'node:path'
 import { SchedulerFailure } from '../scheduler/driver.ts'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
-import { readDescendants } from '../scheduler/processes/process-table.ts'
+import { readDescendants, readKernelFile } from '../scheduler/processes/process-table.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import { DataError } from './interface.ts'
@@ -177,14 +177,8 @@ async function poll(
 
 function writtenBytes(pid: number): number {
   return readDescendants(pid).reduce((sum, one) => {
-    try {
-      return (
-        sum + Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${one}/io`, 'latin1'))?.[1] ?? 0)
-      )
-    } catch {
-      // The process has exited.
-      return sum
-    }
+    const counters = readKernelFile(`/proc/${one}/io`) ?? ''
+    return sum + Number(/^wchar: (\d+)/m.exec(counters)?.[1] ?? 0)
   }, 0)
 }
 

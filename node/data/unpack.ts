@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream/promises'
 import { createZstdDecompress } from 'node:zlib'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { hostFiles } from '../scheduler/processes/image-mounts.ts'
-import { codeOf } from '../system/failure.ts'
+import { codeOf, ignoreAbsent } from '../system/failure.ts'
 import { DataError } from './interface.ts'
 import { createSha256 } from './sha256.ts'
 import {
@@ -233,10 +233,8 @@ async function createMountPoints(root: string): Promise<void> {
   }
 }
 
-async function entryAt(path: string) {
-  return lstat(path).catch((error: unknown) => {
-    if (codeOf(error) !== 'ENOENT') throw error
-  })
+function entryAt(path: string) {
+  return lstat(path).catch(ignoreAbsent)
 }
 
 function requireSuccess(program: string, { code, stdout, stderr }: RunResult): void {

@@ -126,9 +126,12 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const users = rules ? usersAt(rules, from) : []
     if (!rules || users.length === 0) return { known: rules ? 1 : 0, people: [] }
     if (wanted > 0n) {
-      const done = await watchers.request((request) =>
-        loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }),
-      )
+      const done = await watchers.request(loop, {
+        kind: 'sliceRequested',
+        project,
+        grantee: from,
+        wanted,
+      })
       if (done.kind === 'refused') {
         const message =
           'cannot grant a project slice; check that the policy lists this site as an authority'

@@ -81,15 +81,12 @@ async function issue(
   }
   const response = active
     ? undefined
-    : await watchers.request((request) =>
-        loop.push({
-          kind: 'tokenAdded',
-          request,
-          key: toHex(publicKey),
-          token,
-          approvedBy: undefined,
-        }),
-      )
+    : await watchers.request(loop, {
+        kind: 'tokenAdded',
+        key: toHex(publicKey),
+        token,
+        approvedBy: undefined,
+      })
   return response?.kind === 'refused'
     ? { kind: 'refused', detail: response.detail }
     : { kind: 'token', seed: toHex(secretKey) }

@@ -9,6 +9,7 @@ import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { accountArguments, usesSudo } from '../scheduler/processes/switch-account.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf, Problem } from '../system/failure.ts'
+import { orTimeout } from '../system/waiting.ts'
 import { localAccount } from './local-account.ts'
 
 const timeoutMs = 30_000
@@ -72,10 +73,7 @@ export function openAccountCheck(
         last = { names, untilMs, faults }
         running = undefined
       })
-      const timeout = Promise.withResolvers<void>()
-      const timer = clock.after(waitMs, timeout.resolve)
-      await Promise.race([running, timeout.promise])
-      timer.stop()
+      await orTimeout(running, waitMs)
     }
     return last?.faults ?? []
   }

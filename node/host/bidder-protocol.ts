@@ -5,6 +5,7 @@
 import { clip } from '../../protocol/base/clip.ts'
 import type { BidderQuery } from '../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../protocol/machine/model/events.ts'
+import { isRecord, parseJson } from '../system/decoding.ts'
 
 const reasonBytesMax = 200
 const factorPermilleMax = 1_000_000
@@ -44,7 +45,7 @@ export interface ParsedResponse {
 
 export function parseBidderResponse(line: string): ParsedResponse {
   const value = parseJson(line)
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+  if (!isRecord(value)) {
     return { answer: invalid(`expected {"id":…}, got ${excerpt(line)}`) }
   }
   const { id } = value as { readonly id?: unknown }
@@ -79,14 +80,6 @@ function responseOf(value: Readonly<Record<string, unknown>>): BidderResponse {
   return invalid(
     `expected "factor" with a number from 0.001 to 1000, got ${excerpt(JSON.stringify(factor))}`,
   )
-}
-
-function parseJson(line: string): unknown {
-  try {
-    return JSON.parse(line)
-  } catch {
-    return undefined
-  }
 }
 
 function invalid(why: string): BidderResponse {

@@ -20,6 +20,7 @@ import { manifestAccept, parseChallenge, requestPullToken } from '../data/regist
 import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { Failure, messageOf } from '../system/failure.ts'
+import { orAborted } from '../system/waiting.ts'
 
 export interface TicketTranche {
   readonly id: TrancheId
@@ -96,7 +97,7 @@ export function openTicketClient(parts: TicketClientParts): TicketClient {
       }
       queue.needed.add(slot)
       queue.round ??= runRound(parts, queue, stopping.signal)
-      await untilAborted(queue.round, signal)
+      await orAborted(queue.round, signal)
     }
   }
 
@@ -222,7 +223,7 @@ function openAnonymousTokens(
       }
       cache.set(key, (cached = entry))
     }
-    return { url, headers: await untilAborted(cached.headers, signal) }
+    return { url, headers: await orAborted(cached.headers, signal) }
   }
 }
 
@@ -236,13 +237,4 @@ async function requestAnonymously(
   if (challenge?.kind !== 'bearer') return { headers: {}, validMs: waitMsMax }
   const { token, validMs } = await requestPullToken(client, { ...challenge, repository, signal })
   return { headers: { authorization: `Bearer ${token}` }, validMs }
-}
-
-function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason as Error)
-    signal.addEventListener('abort', abort, { once: true })
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
-    if (signal.aborted) abort()
-  })
 }

@@ -9,7 +9,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { openCounters } from '../system/counters.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
-import { serveAt } from './listen.ts'
+import { serveAt, type OptionalListener } from './listen.ts'
 
 export interface MonitorOptions {
   /** Port 0 selects a free port. */
@@ -25,12 +25,9 @@ export interface MonitorOptions {
   readonly logger: Logger
 }
 
-export interface Monitor {
-  readonly port: number
+export interface Monitor extends OptionalListener {
   /** Returns the counters `api_requests`, `api_refused_<reason>` */
   counters(): Readonly<Record<string, number>>
-  /** Idempotent. */
-  stop(): Promise<void>
 }
 
 interface MonitorResponse {

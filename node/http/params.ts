@@ -1,6 +1,7 @@
 // Parses the parameters of a local API request from its query string or body. Invalid input is
 // rejected as `malformed`, with a message that states what was expected.
 
+import { fromUtf8 } from '../../protocol/base/encoding.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { shaped, schemaOf, type JsonSchema, type Shape } from '../../protocol/base/shape.ts'
@@ -141,11 +142,8 @@ export function noteOr<T extends object, Body>(
 }
 
 function readText(body: Uint8Array): Outcome<string, ApiRefusal> {
-  try {
-    return ok(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(body))
-  } catch {
-    return refused('malformed', 'the body is not valid UTF-8')
-  }
+  const text = fromUtf8(body)
+  return text === undefined ? refused('malformed', 'the body is not valid UTF-8') : ok(text)
 }
 
 /** Any string, or undefined if absent. */

@@ -8,12 +8,13 @@
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { sourceOf } from '../system/address-source.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
+import { orAborted, orTimeout } from '../system/waiting.ts'
 import type { Admitted, Gate } from './authentication.ts'
 import { borrowBodyBuffer } from './body-buffers.ts'
 import { authorize, callerName, viewerOf, type Caller } from './caller.ts'
@@ -349,18 +350,14 @@ async function withTimeout<T>(
   disconnected: AbortSignal,
   answerMs: number,
 ): Reply<T> {
-  const ended = Promise.withResolvers<Outcome<T, ApiRefusal>>()
-  const detail = `the daemon did not respond within ${answerMs} ms; try again`
-  const timer = clock.after(answerMs, () => ended.resolve(refuse({ reason: 'timeout', detail })))
-  const onAbort = (): void => ended.reject(disconnected.reason)
-  disconnected.addEventListener('abort', onAbort, { once: true })
-  if (disconnected.aborted) onAbort()
-  try {
-    return await Promise.race([pending, ended.promise])
-  } finally {
-    timer.stop()
-    disconnected.removeEventListener('abort', onAbort)
-  }
+  const reply = await orTimeout(orAborted(pending, disconnected), answerMs)
+  return (
+    reply ??
+    refuse({
+      reason: 'timeout',
+      detail: `the daemon did not respond within ${answerMs} ms; try again`,
+    })
+  )
 }
 
 /**

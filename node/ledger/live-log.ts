@@ -60,8 +60,6 @@ export interface LogFile {
 export interface LiveLog {
   readonly self: SiteName
   readonly origin: string
-  /** Returns the newest durable head. */
-  headAt(): Promise<LedgerHead>
   /** Raises the high-water mark to the newest head and signs it. */
   checkpoint(): Promise<SignedHead>
   /** Returns the size of the newest signed head, up to which other sites may know the log. */
@@ -70,7 +68,7 @@ export interface LiveLog {
   entry(index: number): Promise<string | undefined>
   /** Returns the index of a statement, given the key of its number in the ledger's tables. */
   indexOf(number: string): Promise<number | undefined>
-  /** Here and below, the caller must ensure that sizes do not exceed that of `headAt`. */
+  /** Here and below, the caller must ensure that sizes do not exceed that of the durable head. */
   rootAt(size: number): Promise<Uint8Array>
   inclusionProof(at: { readonly index: number; readonly size: number }): Promise<Uint8Array[]>
   consistencyProof(at: { readonly from: number; readonly to: number }): Promise<Uint8Array[]>
@@ -104,7 +102,6 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
   const live: LiveLog = {
     self: first.site,
     origin,
-    headAt: () => readHead(store),
     checkpoint: () => signing.newest(),
     sizeShown: () => signing.sizeShown(),
     async entry(index) {

@@ -8,7 +8,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { serveAt } from '../http/listen.ts'
+import { serveAt, type OptionalListener } from '../http/listen.ts'
 import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
@@ -51,15 +51,12 @@ export interface LogServerOptions {
   readonly bounds?: Partial<LogServerBounds>
 }
 
-export interface LogServer {
-  readonly port: number
+export interface LogServer extends OptionalListener {
   /**
    * Returns the counters `log_http_requests`, `log_http_<status>`, `log_http_bytes`,
    * `log_http_dropped`
    */
   counters(): Readonly<Record<string, number>>
-  /** Idempotent. */
-  stop(): Promise<void>
 }
 
 interface Shared {

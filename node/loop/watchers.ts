@@ -5,15 +5,19 @@ import type { JobEvent } from '../../protocol/api/jobs.ts'
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import { clock } from '../system/clock.ts'
+import type { Loop, LoopEvent } from './loop.ts'
+
+/** An event that the state machine responds to, without its request ID. */
+export type RequestEvent<E = LoopEvent> = E extends { request: string } ? Omit<E, 'request'> : never
 
 export interface Watchers {
-  /** Assigns a request ID, passes it to `push`, and resolves with the response. */
-  request(push: (request: string) => void): Promise<MachineResponse>
+  /** Pushes the event with a new request ID, and resolves with the response. */
+  request(loop: Pick<Loop, 'push'>, event: RequestEvent): Promise<MachineResponse>
   /**
    * Sends a request that issues a public statement, and retries while the daemon has only just
    * started [DELIVER-8].
    */
-  requestIssue(push: (request: string) => void): Promise<MachineResponse>
+  requestIssue(loop: Pick<Loop, 'push'>, event: RequestEvent): Promise<MachineResponse>
   respond(request: string, response: MachineResponse): void
   changed(job: JobId): void
   /** Publishes an event that changes no record, such as transfer progress. */
@@ -46,19 +50,19 @@ export function openWatchers(): Watchers {
   /** The number of each job's last change, in ascending order. */
   const latest = new Map<JobId, number>()
   let evictedUpTo = 0
-  const request: Watchers['request'] = (push) => {
+  const request: Watchers['request'] = (loop, event) => {
     const request = `r${next++}`
     return new Promise<MachineResponse>((resolve) => {
       pending.set(request, resolve)
-      push(request)
+      loop.push({ ...event, request })
     })
   }
   return {
     request,
-    async requestIssue(push) {
+    async requestIssue(loop, event) {
       const startedMs = clock.monotonicMs()
       for (;;) {
-        const response = await request(push)
+        const response = await request(loop, event)
         const isEarly = response.kind === 'refused' && response.code === 'not_heard'
         if (!isEarly || clock.monotonicMs() - startedMs > earlyMsMax) return response
         await clock.sleep(retryMs)

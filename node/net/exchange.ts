@@ -8,6 +8,7 @@
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
+import { orAborted } from '../system/waiting.ts'
 import { failure, isForPeer, remoteFailure } from './failure.ts'
 import { frameKind, frameOf, readBody, readHeader, readText, textOf } from './frames.ts'
 import type { NetBounds } from './limits.ts'
@@ -26,19 +27,6 @@ export function errorFrameOf(error: unknown, bounds: NetBounds): Uint8Array {
 export async function readError(pipe: ReadingPipe, bytes: number): Promise<never> {
   const [code = '', ...text] = textOf(await readBody(pipe, bytes)).split('\n')
   throw remoteFailure(code, text.join('\n'))
-}
-
-/** Rejects as soon as `signal` fires. A later result of `promise` is discarded. */
-export async function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  const over = Promise.withResolvers<never>()
-  const onAbort = (): void => over.reject(signal.reason)
-  if (signal.aborted) onAbort()
-  else signal.addEventListener('abort', onAbort, { once: true })
-  try {
-    return await Promise.race([promise, over.promise])
-  } finally {
-    signal.removeEventListener('abort', onAbort)
-  }
 }
 
 export interface SendRequestOptions {

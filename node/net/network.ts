@@ -9,12 +9,12 @@ import type { Connection } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { clock, type Timer } from '../system/clock.ts'
-import { openCounters, type Counters } from '../system/counters.ts'
+import { openCounters } from '../system/counters.ts'
+import { orTimeout } from '../system/waiting.ts'
 import { advertisedAddresses } from './addresses.ts'
 import { assemble, type Node } from './assemble.ts'
-import { clientOf, stripedPoolOf } from './client.ts'
+import { clientOf, stripedPoolOf, type ClientParts } from './client.ts'
 import { openConnectionLimits } from './connection-limits.ts'
-import type { Dialer } from './dial.ts'
 import { failure } from './failure.ts'
 import { listenFailure } from './free-ports.ts'
 import { openGossipStreams } from './gossip-streams.ts'
@@ -25,12 +25,11 @@ import { netBounds, type NetBounds } from './limits.ts'
 import { openLinks, type Links } from './links.ts'
 import { openMembers, type Known, type Members } from './members.ts'
 import { openRouting, type Routing } from './routes/routing.ts'
-import { protocolsOf, serveProtocols, type Protocols } from './serve.ts'
+import { protocolsOf, serveProtocols } from './serve.ts'
 import { openSessionStreams } from './session/streams.ts'
-import { openBulkPool, type BulkPool } from './transfer/bulk.ts'
+import { openBulkPool } from './transfer/bulk.ts'
 import { openChannelListener, type ChannelListener } from './transfer/channel.ts'
-import type { StripedPool } from './transfer/striped-pool.ts'
-import { openTraffic, type Traffic } from './transfer/traffic.ts'
+import { openTraffic } from './transfer/traffic.ts'
 
 export { joinVia } from './join.ts'
 
@@ -164,20 +163,11 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   return { ...networkOf(parts, gossip, options.onPeer.bind(options)), sessions }
 }
 
-interface Parts {
+interface Parts extends ClientParts {
   readonly libp2p: Node
   readonly announce: readonly string[]
-  readonly protocols: Protocols
-  readonly members: Members
-  readonly links: Links
-  readonly bulk: BulkPool
-  readonly striped: StripedPool
-  readonly traffic: Traffic
   readonly channels: ChannelListener
   readonly routing: Routing
-  readonly dialer: Dialer
-  readonly bounds: NetBounds
-  readonly counters: Counters
   readonly watch: Timer
 }
 
@@ -187,10 +177,7 @@ async function stopAll(parts: Parts): Promise<void> {
   parts.bulk.stop()
   parts.routing.stop()
   parts.watch.stop()
-  const timeout = new AbortController()
-  const waited = clock.sleep(parts.bounds.stopMs, timeout.signal).catch(() => undefined)
-  await Promise.race([parts.libp2p.stop(), waited])
-  timeout.abort()
+  await orTimeout(Promise.resolve(parts.libp2p.stop()), parts.bounds.stopMs)
 }
 
 function networkOf(

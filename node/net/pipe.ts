@@ -209,22 +209,31 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
     async readSome(max) {
       return (await available()) ? taken(take(inbox, max)) : undefined
     },
-    async readExactly(count) {
-      if (count === 0) return new Uint8Array(0)
-      if (!(await available())) return undefined
-      const first = taken(take(inbox, count))
-      if (first.byteLength === count) return first
-      const result = new Uint8Array(count)
-      result.set(first)
-      for (let filled = first.byteLength; filled < count;) {
-        if (!(await available())) {
-          throw failure('broken', `the stream ended after ${filled} of ${count} bytes`)
-        }
-        const part = taken(take(inbox, count - filled))
-        result.set(part, filled)
-        filled += part.byteLength
+    readExactly: exactReader('stream', available, (max) => taken(take(inbox, max))),
+  }
+}
+
+/** Builds `readExactly`. `available` waits for data, and `next` returns up to `max` bytes of it. */
+export function exactReader(
+  what: 'stream' | 'connection',
+  available: (requested: number) => Promise<boolean>,
+  next: (max: number) => Uint8Array,
+): ReadingPipe['readExactly'] {
+  return async (count) => {
+    if (count === 0) return new Uint8Array(0)
+    if (!(await available(count))) return undefined
+    const first = next(count)
+    if (first.byteLength === count) return first
+    const result = new Uint8Array(count)
+    result.set(first)
+    for (let filled = first.byteLength; filled < count;) {
+      if (!(await available(count - filled))) {
+        throw failure('broken', `the ${what} ended after ${filled} of ${count} bytes`)
       }
-      return result
-    },
+      const part = next(count - filled)
+      result.set(part, filled)
+      filled += part.byteLength
+    }
+    return result
   }
 }

@@ -1,5 +1,6 @@
 // Limits the rate of each source with a token bucket whose capacity is one minute's tokens.
 
+import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 
 export interface Rate {
@@ -9,7 +10,7 @@ export interface Rate {
 
 /** Creates a rate limiter. Beyond `sourcesMax`, a new source evicts the least recently used one. */
 export function openRate(perMinute: number, sourcesMax: number): Rate {
-  const buckets = new Map<string, { level: number; atMs: number }>()
+  const buckets = new BoundedMap<string, { level: number; atMs: number }>(sourcesMax)
   return {
     allow(source, amount = 1) {
       const nowMs = clock.monotonicMs()
@@ -17,14 +18,7 @@ export function openRate(perMinute: number, sourcesMax: number): Rate {
       const filled = bucket.level + ((nowMs - bucket.atMs) * perMinute) / 60_000
       bucket.level = Math.min(perMinute, filled)
       bucket.atMs = nowMs
-      buckets.delete(source)
-      buckets.set(source, bucket)
-      if (buckets.size > sourcesMax) {
-        for (const oldest of buckets.keys()) {
-          buckets.delete(oldest)
-          break
-        }
-      }
+      buckets.refresh(source, bucket)
       if (bucket.level < amount) return false
       bucket.level -= amount
       return true

@@ -1,5 +1,6 @@
 // Reads the last output lines of a job's first failed task, for its notification.
 
+import { buffer } from 'node:stream/consumers'
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
@@ -25,10 +26,8 @@ export async function lastLines(tables: Tables, store: ChunkStore, job: JobId): 
   for (const stream of ['stderr', 'stdout']) {
     const file = await resultFile(store, task, stream)
     if (!file || file.sizeBytes === 0) continue
-    const parts: Uint8Array[] = []
     const from = Math.max(0, file.sizeBytes - bytesMax)
-    for await (const part of fileBytes(store, file, from)) parts.push(part)
-    return endOf(Buffer.concat(parts).toString())
+    return endOf((await buffer(fileBytes(store, file, from))).toString())
   }
   return ''
 }

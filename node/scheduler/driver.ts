@@ -181,7 +181,7 @@ export interface EndedTask {
 export interface QueuedTask {
   readonly kind: 'queued'
   readonly held?: true
-  /** The scheduler's estimated start time. Requires `abilities.startEstimate`. */
+  /** The scheduler's estimated start time, if it reports one. */
   readonly startsEpochMs?: number
   /** The scheduler's pending reason. */
   readonly words?: string
@@ -279,16 +279,13 @@ export interface Capacity {
  * What depends only on its kind is in `SchedulerTraits`.
  */
 export interface Abilities {
-  readonly arrays: boolean
   readonly hold: boolean
   readonly signal: boolean
   readonly suspend: boolean
-  readonly startEstimate: boolean
   /** Finished tasks include `cpuMs`, and `memoryBytesPeak` where it is measured. */
   readonly accounting: boolean
   /** A task that exceeds its memory request is terminated with `memory`. */
   readonly memoryEnforced: boolean
-  readonly walltimeEnforced: boolean
   readonly requeue: boolean
   /** The driver reserves resources for a submission with `startsEpochMs`. */
   readonly reservations: boolean
@@ -478,4 +475,18 @@ export interface Driver {
    * only a few for each submission.
    */
   onHint(listener: (isUrgent?: boolean) => void): void
+}
+
+/** Returns the requested distribution over nodes, or a single node by default. */
+export function chunksOf(resources: Resources): readonly Chunk[] {
+  if (resources.chunks && resources.chunks.length > 0) return resources.chunks
+  const { coresPerTask, memoryBytesPerTask, gpusPerTask = 0 } = resources
+  return [
+    {
+      nodes: 1,
+      coresPerNode: coresPerTask,
+      memoryBytesPerNode: memoryBytesPerTask,
+      gpusPerNode: gpusPerTask,
+    },
+  ]
 }

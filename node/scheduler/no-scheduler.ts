@@ -8,14 +8,11 @@ const words = 'this site has no scheduler'
 export const noScheduler: Driver = {
   kind: 'none',
   abilities: {
-    arrays: false,
     hold: false,
     signal: false,
     suspend: false,
-    startEstimate: false,
     accounting: false,
     memoryEnforced: false,
-    walltimeEnforced: false,
     requeue: false,
     reservations: false,
     gpus: false,

@@ -20,13 +20,13 @@ import type { ChunkRecord } from '../../protocol/machine/model/spool-records.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { openStore } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import { codeOf, ignoreAbsent, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { inParallel } from '../system/parallel.ts'
 import { openBufferPool, type BufferPool } from './buffer-pool.ts'
 import { openDiskReserve, type DiskReserve } from './disk-reserve.ts'
 import { splitFile } from './split-file.ts'
-import { ignoreAbsent, openChunkFiles, type SmallChunkWorker } from './spool/chunk-files.ts'
+import { openChunkFiles, type SmallChunkWorker } from './spool/chunk-files.ts'
 import {
   isInDatabase,
   isInFile,

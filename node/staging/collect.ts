@@ -23,7 +23,7 @@ import {
   rootPaths,
   type Roots,
 } from '../../protocol/rules/jobs/roots.ts'
-import { codeOf } from '../system/failure.ts'
+import { ignoring } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
@@ -190,9 +190,5 @@ async function addStreams(root: FileHandle, builder: TreeBuilder): Promise<strin
  * file.
  */
 async function unlessReplaced(work: () => Promise<void>): Promise<void> {
-  try {
-    await work()
-  } catch (error) {
-    if (!['ENOENT', 'ENOTDIR', 'ELOOP'].includes(codeOf(error))) throw error
-  }
+  await work().catch(ignoring('ENOENT', 'ENOTDIR', 'ELOOP'))
 }

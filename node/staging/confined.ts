@@ -2,13 +2,13 @@
 // replaces directories with links. Each step resolves one name from an open handle and follows no
 // link. Node has no openat(2); on Linux, `/proc/self/fd/<n>/<name>` is equivalent.
 //
-// Invariant: only `openRoot`, `openNamed` and `openFollowing` follow links. A caller of
-// `openFollowing` must use the result only through `reopenWithin`.
+// Invariant: only `openRoot` and `openFollowing` follow links. A caller of `openFollowing`
+// must use the result only through `reopenWithin`.
 
 import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
-import { codeOf } from '../system/failure.ts'
+import { ignoreAbsent, ignoring } from '../system/failure.ts'
 
 /**
  * Yields a handle that refers to a file without opening it. Valid on all supported architectures.
@@ -40,11 +40,6 @@ export function pathOf(handle: Opened): string {
 /** Opens a directory that the operator specified, following links. */
 export function openRoot(path: string): Promise<FileHandle> {
   return open(path, O_PATH | O_DIRECTORY)
-}
-
-/** Returns an O_PATH handle for a path that the user specified, following links. */
-export function openNamed(path: string): Promise<FileHandle> {
-  return open(path, O_PATH)
 }
 
 /** Returns an O_PATH handle for `name`, even if it is a link. A fifo or device is not opened. */
@@ -93,17 +88,9 @@ export async function makeDirectory(
   name: string,
   onCreated?: () => void,
 ): Promise<FileHandle> {
-  try {
-    return await openDirectory(directory, name)
-  } catch (error) {
-    if (codeOf(error) !== 'ENOENT') throw error
-  }
-  try {
-    await mkdir(below(directory, name), 0o755)
-    onCreated?.()
-  } catch (error) {
-    if (codeOf(error) !== 'EEXIST') throw error
-  }
+  const existing = await openDirectory(directory, name).catch(ignoreAbsent)
+  if (existing) return existing
+  await mkdir(below(directory, name), 0o755).then(onCreated, ignoring('EEXIST'))
   return openDirectory(directory, name)
 }
 
@@ -139,11 +126,8 @@ export async function createFile(
 ): Promise<FileHandle> {
   const path = below(directory, name)
   const flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW
-  try {
-    return await open(path, flags, mode)
-  } catch (error) {
-    if (codeOf(error) !== 'EEXIST') throw error
-  }
+  const created = await open(path, flags, mode).catch(ignoring('EEXIST'))
+  if (created) return created
   await unlink(path)
   return open(path, flags, mode)
 }

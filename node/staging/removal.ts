@@ -8,7 +8,7 @@
 import { chmod, opendir, rename, rmdir, unlink, type FileHandle } from 'node:fs/promises'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
-import { codeOf } from '../system/failure.ts'
+import { codeOf, ignoring } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import { below, openDirectory, pathOf } from './confined.ts'
 
@@ -89,11 +89,6 @@ async function openToEmpty(
 /**
  * Awaits an rmdir. A directory that has gained entries in the meantime is left for the next pass.
  */
-async function removed(removal: Promise<void>): Promise<void> {
-  try {
-    await removal
-  } catch (error) {
-    const code = codeOf(error)
-    if (code !== 'ENOTEMPTY' && code !== 'ENOENT' && code !== 'ENOTDIR') throw error
-  }
+function removed(removal: Promise<void>): Promise<void> {
+  return removal.catch(ignoring('ENOTEMPTY', 'ENOENT', 'ENOTDIR'))
 }

@@ -23,7 +23,7 @@ import {
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import { codeOf, ignoreAbsent, ignoring, messageOf } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
 import type { ChunkStore } from './chunk-store.ts'
@@ -163,13 +163,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   const remove = async (directory: string): Promise<void> => {
     const [tranche, task] = namesOf(directory)
-    let parent: FileHandle
-    try {
-      parent = await openDirectory(root, tranche)
-    } catch (error) {
-      if (codeOf(error) === 'ENOENT') return
-      throw error
-    }
+    const parent = await openDirectory(root, tranche).catch(ignoreAbsent)
+    if (!parent) return
     try {
       await removeTree(parent, task)
     } finally {
@@ -275,10 +270,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
           if (await lstat(below(own, name)).catch(() => undefined)) return name
         }
         return undefined
-      }).catch((error: unknown) => {
-        if (['ENOENT', 'ENOTDIR'].includes(codeOf(error))) return undefined
-        throw error
-      }),
+      }).catch(ignoring('ENOENT', 'ENOTDIR')),
     replaceOwnFile: (directory, name, text) =>
       opened(directory, async (handle) => {
         await using own = await openDirectory(handle, reservedName)
@@ -395,10 +387,5 @@ function outputReplaced(stream: string): StagingError {
 }
 
 async function removeIfEmpty(root: FileHandle, name: string): Promise<void> {
-  try {
-    await rmdir(below(root, name))
-  } catch (error) {
-    const code = codeOf(error)
-    if (code !== 'ENOTEMPTY' && code !== 'ENOENT' && code !== 'EEXIST') throw error
-  }
+  await rmdir(below(root, name)).catch(ignoring('ENOTEMPTY', 'ENOENT', 'EEXIST'))
 }

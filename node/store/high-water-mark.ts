@@ -11,6 +11,7 @@ import { frontierAt, root } from '../../protocol/base/merkle.ts'
 import { hash, hex, integer, record, shaped, text } from '../../protocol/base/shape.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import { nodeKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { codeOf } from '../system/failure.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Store } from './level.ts'
@@ -81,7 +82,7 @@ export function readMark(path: string): Mark | undefined {
   try {
     content = readFileSync(path, 'utf8')
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined
+    if (codeOf(error) === 'ENOENT') return undefined
     throw storeError(error, `reading the high-water mark ${path}`)
   }
   const value = decode(content, { bytesMax: markBytesMax })

@@ -44,3 +44,13 @@ export function codeOf(error: unknown): string {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
+
+/** Returns a rejection handler that suppresses errors with these codes. */
+export function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (codes.includes(codeOf(error))) return undefined
+    throw error
+  }
+}
+
+export const ignoreAbsent = ignoring('ENOENT')

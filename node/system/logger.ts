@@ -1,8 +1,8 @@
 // The structured log: JSON lines on stderr, or readable lines when stderr is a terminal.
 //
 // Invariants: each event is one line of at most `lineBytesMax`. Possible secrets are redacted,
-// whether recognized by field name, by value or through `conceal`. A line is dropped and counted if
-// it exceeds the rate limit or stderr is not being read. Logging never blocks or throws.
+// whether recognized by field name or by value. A line is dropped and counted if it
+// exceeds the rate limit or stderr is not being read. Logging never blocks or throws.
 
 import { isoTime } from '../../protocol/base/iso-time.ts'
 import { clock } from './clock.ts'
@@ -18,8 +18,6 @@ export interface Logger {
   error(text: string, fields?: Fields): void
   /** Returns a logger that adds these fields to every line, such as `{ part: 'net' }`. */
   with(fields: Fields): Logger
-  /** Replaces `secret` with `[secret]` in all later lines. */
-  conceal(secret: string): void
   /** Returns the number of lines by level, and of dropped lines as `left_out`. */
   counters(): Readonly<Record<string, number>>
 }
@@ -50,13 +48,11 @@ const membersMax = 64
  * If the sink buffers more than this, it is not being read, and lines are dropped to bound memory.
  */
 const waitingBytesMax = 4 * 1024 * 1024
-const concealedMax = 64
 const secretName = /secret|seed|private|password|passphrase|token|credential|authorization/i
 const joinToken = /gridnode-join-v1\.[A-Za-z0-9_-]+/g
 
 export function createLogger(options: LoggerOptions): Logger {
   const now = options.now ?? (() => clock.now())
-  const concealed: string[] = []
   const counts = { debug: 0, info: 0, warn: 0, error: 0, left_out: 0 }
   const bucket = { tokens: options.linesPerSecondMax, filledEpochMs: now(), leftOut: 0 }
 
@@ -67,9 +63,9 @@ export function createLogger(options: LoggerOptions): Logger {
     bucket.tokens = Math.min(options.linesPerSecondMax, bucket.tokens + earned)
   }
   const write = (epochMs: number, level: Level, text: string, fields: Fields): void => {
-    const shown = plain(fields, concealed, 0) as Fields
+    const shown = plain(fields, 0) as Fields
     const format = options.readable ? readableLine : jsonLine
-    const line = format(epochMs, level, hide(cut(text), concealed), shown)
+    const line = format(epochMs, level, hide(cut(text)), shown)
     try {
       options.sink.write(line)
     } catch {
@@ -100,9 +96,6 @@ export function createLogger(options: LoggerOptions): Logger {
     warn: (text, fields = {}) => log('warn', text, { ...own, ...fields }),
     error: (text, fields = {}) => log('error', text, { ...own, ...fields }),
     with: (fields) => wrap({ ...own, ...fields }),
-    conceal(secret) {
-      if (secret.length >= 8 && concealed.length < concealedMax) concealed.push(secret)
-    },
     counters: () => ({ ...counts }),
   })
   return wrap({})
@@ -152,15 +145,15 @@ function readableLine(epochMs: number, level: Level, text: string, fields: Field
  * Converts a value for logging: bounded in size, with secrets redacted, and bigints and bytes as
  * strings.
  */
-function plain(value: unknown, concealed: readonly string[], depth: number): unknown {
+function plain(value: unknown, depth: number): unknown {
   if (value === null || typeof value === 'boolean' || value === undefined) return value
-  if (typeof value === 'string') return hide(cut(value), concealed)
+  if (typeof value === 'string') return hide(cut(value))
   if (typeof value === 'number') return Number.isFinite(value) ? value : String(value)
   if (typeof value === 'bigint') return value.toString()
   if (typeof value !== 'object') return `[${typeof value}]`
   if (value instanceof Uint8Array) return `[${value.length} bytes]`
   if (depth >= depthMax) return '[...]'
-  const inner = (one: unknown): unknown => plain(one, concealed, depth + 1)
+  const inner = (one: unknown): unknown => plain(one, depth + 1)
   if (value instanceof Error) return plainError(value, inner)
   if (Array.isArray(value)) return value.slice(0, membersMax).map(inner)
   if (value instanceof Set) return [...value].slice(0, membersMax).map(inner)
@@ -196,8 +189,6 @@ function cut(text: string): string {
   return text.length <= textBytesMax ? text : `${text.slice(0, textBytesMax)}...`
 }
 
-function hide(text: string, concealed: readonly string[]): string {
-  let shown = text.replace(joinToken, '[secret]')
-  for (const secret of concealed) shown = shown.replaceAll(secret, '[secret]')
-  return shown
+function hide(text: string): string {
+  return text.replace(joinToken, '[secret]')
 }

@@ -234,24 +234,21 @@ export function openLogins({
       found.signedOn ? signedOnMs : Infinity,
     )
     const lifetimeMs = Math.min((found.auditSeconds ?? staySeconds) * 1_000, longestMs)
-    const response = await watchers.request((request) =>
-      loop.push({
-        kind: 'keyProven',
-        request,
-        key,
-        approvedBy: found.approvedBy,
-        proven: {
-          user: found.user,
-          how: 'browser',
-          account: -1,
-          ...(found.signedOn && { ...found.signedOn, signedOn: 1 as const }),
-          untilEpochMs: clock.now() + lifetimeMs,
-          about: found.auditSeconds === undefined ? about : `auditor, ${about}`,
-          ...(found.isAdmin && { admin: 1 as const }),
-          ...(found.auditSeconds !== undefined && { auditor: 1 as const }),
-        },
-      }),
-    )
+    const response = await watchers.request(loop, {
+      kind: 'keyProven',
+      key,
+      approvedBy: found.approvedBy,
+      proven: {
+        user: found.user,
+        how: 'browser',
+        account: -1,
+        ...(found.signedOn && { ...found.signedOn, signedOn: 1 as const }),
+        untilEpochMs: clock.now() + lifetimeMs,
+        about: found.auditSeconds === undefined ? about : `auditor, ${about}`,
+        ...(found.isAdmin && { admin: 1 as const }),
+        ...(found.auditSeconds !== undefined && { auditor: 1 as const }),
+      },
+    })
     if (response.kind === 'done') {
       if (taken)
         loop.push({ kind: 'acted', who: found.user, what: `login --link ${taken.link.id}` })

@@ -54,9 +54,12 @@ export function openRemoteLogins(parts: Parts): RemoteLogins {
       const admin = isAdmin && { admin: 1 as const }
       const proven = { account: -1, ...rest, ...admin, how: 'remote' as const, about: machine }
       const login = { ...proven, untilEpochMs, ...(addedBy !== undefined && { addedBy }) }
-      const response = await watchers.request((request) =>
-        loop.push({ kind: 'keyProven', request, key, proven: login, approvedBy: addedBy }),
-      )
+      const response = await watchers.request(loop, {
+        kind: 'keyProven',
+        key,
+        proven: login,
+        approvedBy: addedBy,
+      })
       if (response.kind !== 'done') return refusalOf(response)
       for (const one of lastUse.keys()) {
         if (!remoteViewer(loop.tables, one, now).ok) lastUse.delete(one)
@@ -67,7 +70,7 @@ export function openRemoteLogins(parts: Parts): RemoteLogins {
     noteUse({ user, key, isAdmin }) {
       if (!isAdmin) return undefined
       if (isIdle(key)) {
-        void watchers.request((request) => loop.push({ kind: 'keyRemoved', request, user, key }))
+        void watchers.request(loop, { kind: 'keyRemoved', user, key })
         return refused('no_login', 'the administrator login ended after an hour of inactivity')
       }
       lastUse.set(key, clock.now())

@@ -65,16 +65,14 @@ export async function removeUser(
   if (hadSignOn) detail = `removed the login links and the sign-on identity of ${user}`
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || (openJobs().length === 0 && !hadSignOn)) {
-    const response = await watchers.request((request) =>
-      loop.push({ kind: 'userRemoved', request, user }),
-    )
+    const response = await watchers.request(loop, { kind: 'userRemoved', user })
     if (response.kind !== 'done') return refusalOf(response)
     detail = response.detail
   }
   const jobs = openJobs()
   const openJobsListed = jobs.slice(0, listedMax).map((job) => jobSummary(tables, job))
   for (const { id } of cancels ? jobs : []) {
-    await watchers.request((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
+    await watchers.request(loop, { kind: 'cancelRequested', job: id })
   }
   return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
 }
@@ -110,9 +108,12 @@ async function eraseRecords(
     const range = { after, before: `${scope}/~` }
     const { records } = await archivedRange(loop.tables, 'jobIndex', range, erasedAtOnce)
     const archived = records.map(([, row]) => (row as IndexRow).id)
-    const response = await watchers.request((request) =>
-      loop.push({ kind: 'userErased', request, ...names, archived, deleted }),
-    )
+    const response = await watchers.request(loop, {
+      kind: 'userErased',
+      ...names,
+      archived,
+      deleted,
+    })
     if (response.kind !== 'refused' || response.code !== 'more') return response
     if (records.length === 0 && after === `${scope}/`) return response
     // Jobs that were archived in the meantime are newer, so the search starts again at the end.
@@ -130,7 +131,7 @@ export async function revokeInvitations(
     if (usedBy !== '' || !issuer?.startsWith(prefix)) continue
     if (get(loop.tables, 'keys', issuer)?.user !== user) continue
     const secretHash = hash as Hash
-    await watchers.request((request) => loop.push({ kind: 'inviteRevoked', request, secretHash }))
+    await watchers.request(loop, { kind: 'inviteRevoked', secretHash })
   }
 }
 
@@ -182,24 +183,21 @@ export async function holdJobsOfFormerMembers(
     const project = document && (await projectLeft(document))
     if (!document || project === undefined) continue
     const { user, key } = document
-    const response = await watchers.request((request) =>
-      loop.push({
-        kind: 'verbRequested',
-        request,
+    const response = await watchers.request(loop, {
+      kind: 'verbRequested',
+      job: id,
+      operator: `gridnode (${user} left ${project})`,
+      asked: {
+        verb: 'hold',
         job: id,
-        operator: `gridnode (${user} left ${project})`,
-        asked: {
-          verb: 'hold',
-          job: id,
-          user,
-          key,
-          home: site,
-          via: site,
-          at: clock.now(),
-          nonce: toHex(entropy.randomBytes(16)),
-        },
-      }),
-    )
+        user,
+        key,
+        home: site,
+        via: site,
+        at: clock.now(),
+        nonce: toHex(entropy.randomBytes(16)),
+      },
+    })
     if (response.kind === 'done') held.push(id)
   }
   return held

@@ -146,7 +146,7 @@ export function openUsers(parts: UsersParts): Users {
   const accounting = () => ({ self: self(), view: view(), now: clock.now() })
 
   const send = async (event: KeyEvent): Reply<{ readonly detail: string }> => {
-    const response = await watchers.request((request) => loop.push({ ...event, request }))
+    const response = await watchers.request(loop, event)
     keyWatch.check()
     return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
   }

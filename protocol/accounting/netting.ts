@@ -61,14 +61,6 @@ export function findNetting(debts: readonly Debt[]): Netting {
   return { circles, rest, cleared: sum(debts) - sum(rest) }
 }
 
-/** Returns the site's net position: what it is owed minus what it owes. */
-export function positionOf(site: SiteName, debts: readonly Debt[]): bigint {
-  return (
-    sum(debts.filter(({ creditor }) => creditor === site)) -
-    sum(debts.filter(({ debtor }) => debtor === site))
-  )
-}
-
 function index(debts: readonly Debt[]): Debts {
   const owed: Debts = new Map()
   for (const { debtor, creditor, amount } of debts) {

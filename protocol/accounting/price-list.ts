@@ -3,6 +3,7 @@
 
 import { formatBytes, formatDuration } from '../base/units.ts'
 import { weekTime, type Zone } from '../rules/jobs/hours.ts'
+import { coresText, mib } from '../rules/jobs/needs.ts'
 
 /** The homes and task sizes to which a row applies. An omitted field matches any task. */
 export interface PriceTerms {
@@ -103,12 +104,4 @@ function rangeText(
 ): string {
   if (min === undefined) return max === undefined ? '' : `up to ${text(max)}`
   return max === undefined ? `${text(min)} or more` : `${text(min)} to ${text(max)}`
-}
-
-function mib(count: number): string {
-  return formatBytes(count * 2 ** 20)
-}
-
-function coresText(count: number): string {
-  return count === 1 ? '1 core' : `${count} cores`
 }

@@ -336,14 +336,11 @@ export class FakeCluster {
 export class FakeDriver implements Driver {
   readonly kind = 'fake'
   readonly abilities: Abilities = {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: true,
-    startEstimate: false,
     accounting: true,
     memoryEnforced: true,
-    walltimeEnforced: true,
     requeue: false,
     reservations: false,
     gpus: false,

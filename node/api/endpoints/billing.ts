@@ -89,9 +89,7 @@ async function adjust(
   { loop, watchers }: Services,
   command: OperatorRequest,
 ): Reply<AdjustmentResponse> {
-  const response = await watchers.request((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked: command }),
-  )
+  const response = await watchers.request(loop, { kind: 'operatorRequested', asked: command })
   return response.kind === 'issued'
     ? ok({ amount: response.amount ?? '0', detail: response.detail })
     : refusalOf(response)

@@ -54,15 +54,11 @@ import {
 import { withPreflight } from '../submit/preflight.ts'
 import { alteredIn, resubmissionDraft } from '../submit/resubmission.ts'
 import { endpoint, ofJob } from './endpoint.ts'
+import { templateFields } from './templates.ts'
 
 const part = (max: number) => integer({ min: 0, max })
 const draftShape = record({
-  script: text({ bytesMax: limits.scriptBytes }),
-  fileName: text({ bytesMax: 128 }),
-  args: text({ bytesMax: 65_536 }),
-  options: list(record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), {
-    max: 1_000,
-  }),
+  ...templateFields,
   now: record({
     year: part(9_999),
     month: part(12),

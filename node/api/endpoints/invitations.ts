@@ -54,16 +54,13 @@ export const invitationEndpoints = [
       const secret = toHex(entropy.randomBytes(secretBytes))
       const secretHash = sha256Hex(secret)
       const expiresEpochMs = clock.now() + validSeconds * 1000
-      const response = await watchers.request((request) =>
-        loop.push({
-          kind: 'inviteRequested',
-          request,
-          secretHash,
-          expiresEpochMs,
-          issuer: viewerOf(caller)?.key,
-          ...(note !== undefined && { note }),
-        }),
-      )
+      const response = await watchers.request(loop, {
+        kind: 'inviteRequested',
+        secretHash,
+        expiresEpochMs,
+        issuer: viewerOf(caller)?.key,
+        ...(note !== undefined && { note }),
+      })
       if (response.kind !== 'done') return refusalOf(response)
       const token = formatJoinToken({
         federation: self.federation,
@@ -114,9 +111,10 @@ export const invitationEndpoints = [
       if (!found) {
         return refused('not_found', `invitation ${id} not found; run 'gridnode invite list'`)
       }
-      const response = await watchers.request((request) =>
-        loop.push({ kind: 'inviteRevoked', request, secretHash: found[0] as Hash }),
-      )
+      const response = await watchers.request(loop, {
+        kind: 'inviteRevoked',
+        secretHash: found[0] as Hash,
+      })
       return response.kind === 'done'
         ? ok({ detail: `revoked invitation ${id}` })
         : refusalOf(response)

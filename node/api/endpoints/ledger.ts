@@ -51,6 +51,7 @@ import { ledgerTar } from '../ledger/ledger-tar.ts'
 import { siteLogFile } from '../ledger/site-log.ts'
 import { endpoint } from './endpoint.ts'
 import { draftShape, operatorRequest, operatorShape } from './operator-schema.ts'
+import { issueForOperator } from './relations.ts'
 
 const anyIndex = { min: 0, max: Number.MAX_SAFE_INTEGER }
 const directory = text({ bytesMax: 4_096, pattern: /^\// })
@@ -286,11 +287,7 @@ export const ledgerEndpoints = [
       }),
     ),
     async ({ loop, watchers }, policy) =>
-      issuedSid(
-        await watchers.requestIssue((request) =>
-          loop.push({ kind: 'policyRequested', request, policy }),
-        ),
-      ),
+      issuedSid(await watchers.requestIssue(loop, { kind: 'policyRequested', policy })),
   ),
 
   /** Allowed only at a site that the policy names as an authority. */
@@ -318,11 +315,7 @@ export const ledgerEndpoints = [
       }),
     ),
     async ({ loop, watchers }, grant) =>
-      issuedSid(
-        await watchers.requestIssue((request) =>
-          loop.push({ kind: 'grantRequested', request, grant }),
-        ),
-      ),
+      issuedSid(await watchers.requestIssue(loop, { kind: 'grantRequested', grant })),
   ),
 
   /** Lists evidence of misbehavior, oldest first. */
@@ -366,14 +359,7 @@ export const ledgerEndpoints = [
       log: (params) => statementArgs(params),
     },
     json(operatorShape),
-    async ({ loop, watchers }, params) => {
-      const response = await watchers.request((request) =>
-        loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(params) }),
-      )
-      if (response.kind !== 'issued') return refusalOf(response)
-      const { sids, detail, note, left } = response
-      return ok({ sids, detail, note, left })
-    },
+    (node, params) => issueForOperator(node, operatorRequest(params)),
   ),
 
   /**
@@ -405,9 +391,7 @@ export const ledgerEndpoints = [
     },
     json(record({ site: siteName(), limit: amount() })),
     async ({ tables, self, loop, watchers }, { site, limit }) => {
-      const response = await watchers.request((request) =>
-        loop.push({ kind: 'creditRequested', request, site, limit }),
-      )
+      const response = await watchers.request(loop, { kind: 'creditRequested', site, limit })
       if (response.kind !== 'done') return refusalOf(response)
       const sid = get(tables, 'ledgerDirections', `${self.site}>${site}`)?.sid
       return sid ? ok({ sid }) : refused('internal', 'the statement is not on the ledger')

@@ -3,7 +3,7 @@
 import type { IssuedResponse } from '../../../protocol/api/ledger.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
-import type { RelationRequest } from '../../../protocol/machine/model/relation-records.ts'
+import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { json, noParams, query, stringParam } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
@@ -37,7 +37,7 @@ export const relationEndpoints = [
     json(record({ ...guest, reason })),
     async (node, params) => {
       node.pool.inspectSoon()
-      return execute(node, { verb: 'block', ...params })
+      return issueForOperator(node, { verb: 'block', ...params })
     },
   ),
 
@@ -50,7 +50,7 @@ export const relationEndpoints = [
       log: (params) => ['guests', 'unblock', guestArg(params)],
     },
     json(record(guest)),
-    async (node, params) => execute(node, { verb: 'unblock', ...params }),
+    async (node, params) => issueForOperator(node, { verb: 'unblock', ...params }),
   ),
 
   endpoint(
@@ -68,7 +68,7 @@ export const relationEndpoints = [
     },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
     async (node, { site, forgive }) =>
-      execute(node, { verb: 'retire', site, forgive: forgive === 1 }),
+      issueForOperator(node, { verb: 'retire', site, forgive: forgive === 1 }),
   ),
 
   endpoint(
@@ -80,7 +80,7 @@ export const relationEndpoints = [
       log: ({ site }) => ['federation', 'retire', site, '--undo'],
     },
     json(record({ site: siteName() })),
-    async (node, { site }) => execute(node, { verb: 'reinstate', site }),
+    async (node, { site }) => issueForOperator(node, { verb: 'reinstate', site }),
   ),
 
   /** Without `month`, reports the current period of the project's allowance. */
@@ -102,13 +102,11 @@ function guestArg({ site, user }: { readonly site: string; readonly user?: strin
   return user ? `${user}@${site}` : site
 }
 
-async function execute(
+export async function issueForOperator(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
-  params: RelationRequest,
+  params: OperatorRequest,
 ): Reply<IssuedResponse> {
-  const response = await watchers.request((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked: params }),
-  )
+  const response = await watchers.request(loop, { kind: 'operatorRequested', asked: params })
   if (response.kind !== 'issued') return refusalOf(response)
   const { sids, detail, note, left } = response
   return ok({ sids, detail, note, left })

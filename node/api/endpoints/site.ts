@@ -262,15 +262,12 @@ export const siteEndpoints = [
       }),
     ),
     async ({ loop, watchers }, { drain, reason, until_ms }) => {
-      const response = await watchers.request((request) =>
-        loop.push({
-          kind: 'drainRequested',
-          request,
-          drain: drain === 1,
-          reason,
-          ...(until_ms !== undefined && { untilEpochMs: until_ms }),
-        }),
-      )
+      const response = await watchers.request(loop, {
+        kind: 'drainRequested',
+        drain: drain === 1,
+        reason,
+        ...(until_ms !== undefined && { untilEpochMs: until_ms }),
+      })
       return response.kind === 'done' ? ok({ detail: response.detail }) : refusalOf(response)
     },
   ),
@@ -343,9 +340,11 @@ export const siteEndpoints = [
         row: { home, owner, job },
       } = found.value
       const tranches = found.value.tranches.map((tranche) => tranche.id)
-      const response = await watchers.request((request) =>
-        loop.push({ kind: 'guestsEndRequested', request, tranches, reason }),
-      )
+      const response = await watchers.request(loop, {
+        kind: 'guestsEndRequested',
+        tranches,
+        reason,
+      })
       if (response.kind !== 'done') return refusalOf(response)
       return ok({ home, owner, job, tasks: Number(response.detail) })
     },

@@ -15,14 +15,14 @@ import {
 } from '../../users/templates.ts'
 import { endpoint } from './endpoint.ts'
 
-const templateShape = record({
+export const templateFields = {
   script: text({ bytesMax: limits.scriptBytes }),
   fileName: text({ bytesMax: 128 }),
   args: text({ bytesMax: 65_536 }),
   options: list(record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), {
     max: 1_000,
   }),
-})
+}
 const nameShape = optional(text({ bytesMax: 100, pattern: /^[^\u0000-\u001f\u007f]+$/ }))
 
 export const templateEndpoints = [
@@ -58,7 +58,7 @@ export const templateEndpoints = [
       record({
         was: nameShape,
         name: nameShape,
-        template: optional(templateShape),
+        template: optional(record(templateFields)),
       }),
       2 * limits.scriptBytes,
     ),

@@ -27,6 +27,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf, Problem } from '../../system/failure.ts'
+import { orTimeout } from '../../system/waiting.ts'
 import type { Services } from '../services.ts'
 
 export async function receiptOf(
@@ -158,12 +159,8 @@ export async function snapshot(
   }: Pick<Services, 'watchers'> & { readonly loop: Pick<Services['loop'], 'push'> },
   waitMs = snapshotWaitMs,
 ): Reply<SnapshotResponse> {
-  const issued = watchers.requestIssue((request) =>
-    loop.push({ kind: 'snapshotRequested', request }),
-  )
-  const late = Promise.withResolvers<undefined>()
-  const timer = clock.after(waitMs, () => late.resolve(undefined))
-  const response = await Promise.race([issued, late.promise]).finally(() => timer.stop())
+  const issued = watchers.requestIssue(loop, { kind: 'snapshotRequested' })
+  const response = await orTimeout(issued, waitMs)
   if (!response) {
     return refused(
       'timeout',
@@ -200,9 +197,7 @@ export async function prune(
       retentionMs: retentionSeconds * 1_000,
       nowEpochMs: clock.now(),
     })
-    const response = await watchers.request((request) =>
-      loop.push({ kind: 'pruneRequested', request, ...prunable }),
-    )
+    const response = await watchers.request(loop, { kind: 'pruneRequested', ...prunable })
     if (response.kind === 'done') return ok({ below: Number(response.detail) })
     return unexpectedResponse(response)
   } catch (error) {

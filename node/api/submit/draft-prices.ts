@@ -18,7 +18,7 @@ export async function draftPrices(
   const constraints = shaped(constraintsShape, rest)
   if (!document.ok || !constraints.ok) return undefined
   const estimate = (job: ConstrainedJob) =>
-    watchers.request((request) => loop.push({ kind: 'estimateRequested', request, document: job }))
+    watchers.request(loop, { kind: 'estimateRequested', document: job })
   const { interruptible, ...regular } = { ...document.value, ...constraints.value }
   const both = await Promise.all([estimate(regular), estimate({ ...regular, interruptible: 1 })])
   const [response, other] = interruptible === 1 ? [both[1], both[0]] : both

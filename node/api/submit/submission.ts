@@ -112,16 +112,13 @@ export async function submit(
   }
   const pieces = inputs && (await loadPieces(chunks, inputs, document))
   const push = () =>
-    watchers.request((request) =>
-      loop.push({
-        kind: 'jobSubmitted',
-        request,
-        job: job.value,
-        ...(pieces && { pieces }),
-        ...(constraints.value && { alter: constraints.value }),
-        ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
-      }),
-    )
+    watchers.request(loop, {
+      kind: 'jobSubmitted',
+      job: job.value,
+      ...(pieces && { pieces }),
+      ...(constraints.value && { alter: constraints.value }),
+      ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
+    })
   const admitted = await parts.ticketService.admit(job.value, secrets, push).catch(stagingRefusal)
   if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
   if (!admitted.ok) return admitted

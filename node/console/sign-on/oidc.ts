@@ -9,6 +9,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import type { SignOnConfig } from '../../config/sign-on.ts'
 import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
+import { readAtMost } from '../../system/decoding.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Subject } from '../../users/subjects.ts'
 
@@ -118,15 +119,10 @@ function secretAuth(secret: string): client.ClientAuth {
 const boundedFetch: client.CustomFetch = async (url, options) => {
   try {
     const response = await fetch(url, options as RequestInit)
-    const parts: Uint8Array[] = []
-    let size = 0
-    for await (const part of (response.body ?? []) as AsyncIterable<Uint8Array>) {
-      size += part.length
-      if (size > responseBytesMax) throw new Error('the response exceeds 1 MiB')
-      parts.push(part)
-    }
+    const body = response.body ? await readAtMost(response.body, responseBytesMax) : Buffer.alloc(0)
+    if (!body) throw new Error('the response exceeds 1 MiB')
     if (response.status >= 500) throw new Error(`status ${response.status}`)
-    return new Response(size === 0 ? null : Buffer.concat(parts), response)
+    return new Response(body.length === 0 ? null : body, response)
   } catch (error) {
     throw new Unreachable(messageOf(causesOf(error).at(-1)))
   }

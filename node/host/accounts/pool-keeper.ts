@@ -22,6 +22,7 @@ import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
+import { orAborted } from '../../system/waiting.ts'
 import { localAccount } from '../local-account.ts'
 import { cleanAccount } from './clean-account.ts'
 import { whyNotExclusive } from './exclusive.ts'
@@ -96,14 +97,10 @@ export class PoolKeeper {
     if (!assignment || assignment.isClean || !isSameHolder(owner, assignment.holder)) return
     signal.throwIfAborted()
     // The cleanup continues if the tranche ends, because the next one needs it too.
-    const { promise: aborted, reject } = Promise.withResolvers<never>()
-    const abort = (): void => reject(signal.reason)
-    signal.addEventListener('abort', abort)
-    try {
-      await Promise.race([this.#enqueue(name, () => this.#handOver(name, assignment)), aborted])
-    } finally {
-      signal.removeEventListener('abort', abort)
-    }
+    await orAborted(
+      this.#enqueue(name, () => this.#handOver(name, assignment)),
+      signal,
+    )
   }
 
   /** Returns the value of `Submission.assignedEpochMs`, or undefined if nothing may be removed. */

@@ -23,7 +23,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseTrancheId, type TrancheId } from '../../../protocol/base/ids.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { LocalAccount, Submission } from '../../scheduler/driver.ts'
-import { codeOf } from '../../system/failure.ts'
+import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 
 /** A path in the directory of one task, or of all tasks. */
 export interface InputPath {
@@ -90,7 +90,9 @@ export class DataDirectory {
   /** Returns the top-level names under which a task has links. */
   async namesOf(task: number): Promise<string[]> {
     const paths = [this.pathOf({ path: '' }), this.pathOf({ path: '', task })]
-    return (await Promise.all(paths.map((path) => readdir(path).catch(ifMissing([]))))).flat()
+    return (
+      await Promise.all(paths.map(async (path) => (await readdir(path).catch(ignoreAbsent)) ?? []))
+    ).flat()
   }
 
   /** Stores the mounts, because a restart may separate staging from submission. */
@@ -101,7 +103,7 @@ export class DataDirectory {
 
   async readMounts({ isRequired }: { readonly isRequired: boolean }): Promise<Mounts> {
     const read = readFile(join(this.#outer, mountsName), 'utf8')
-    return JSON.parse(await (isRequired ? read : read.catch(ifMissing('{}')))) as Mounts
+    return JSON.parse((await (isRequired ? read : read.catch(ignoreAbsent))) ?? '{}') as Mounts
   }
 
   #ensureDirectory(path: string): Promise<void> {
@@ -131,11 +133,4 @@ export async function tranchesWithData(jobsDirectory: string): Promise<TrancheId
 
 function outerPath(jobsDirectory: string, tranche: TrancheId): string {
   return join(jobsDirectory, `${tranche}${suffix}`)
-}
-
-function ifMissing<T>(fallback: T): (error: unknown) => T {
-  return (error) => {
-    if (codeOf(error) !== 'ENOENT') throw error
-    return fallback
-  }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { DataConfig } from '../../config/data.ts'
 import { DataError } from '../../data/interface.ts'
 import { isWithin } from '../../staging/confined.ts'
-import { codeOf } from '../../system/failure.ts'
+import { ignoring } from '../../system/failure.ts'
 
 export interface DatasetAccess {
   readonly datasets: DataConfig['datasets']
@@ -40,12 +40,6 @@ export async function resolveDataset(
   throw new DataError('gone', `the data set ${name} of ${site} does not contain ${subpath}`)
 }
 
-async function resolved(path: string): Promise<string | undefined> {
-  try {
-    return await realpath(path)
-  } catch (error) {
-    const isMissing = ['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'].includes(codeOf(error))
-    if (isMissing) return undefined
-    throw error
-  }
+function resolved(path: string): Promise<string | undefined> {
+  return realpath(path).catch(ignoring('ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'))
 }

@@ -18,6 +18,7 @@ import {
   type Shaped,
 } from '../../../protocol/base/shape.ts'
 import { chunksPerTreeMax } from '../../../protocol/rules/jobs/manifest.ts'
+import { isRecord } from '../../system/decoding.ts'
 import { optionSchemas } from './script-options.ts'
 
 /** An option as on the command line. */
@@ -42,7 +43,7 @@ const options: Shape<readonly GivenOption[]> = {
     },
   }),
   decode(value, path) {
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    if (!isRecord(value)) {
       throw mismatch(path, 'a record such as {"cores": 4}', value)
     }
     const given: GivenOption[] = []

@@ -5,10 +5,9 @@ import type { Socket } from 'node:net'
 import { clock } from '../../system/clock.ts'
 import { failure } from '../failure.ts'
 import type { NetBounds } from '../limits.ts'
-import type { PipeEnd, ReadingPipe, WritingPipe } from '../pipe.ts'
+import { exactReader, type PipeEnd, type ReadingPipe, type WritingPipe } from '../pipe.ts'
 import type { Inbox } from './receive-buffer.ts'
 
-const empty = new Uint8Array(0)
 /** A reader is woken once this many bytes are available, rather than for each TLS record. */
 const wakeBytes = 256 * 1024
 const copiedBytesMax = 64 * 1024
@@ -92,23 +91,7 @@ export function openReadingPipe({ socket, inbox }: Channel, bounds: NetBounds): 
     async readSome(max) {
       return (await available(max)) ? inbox.take(max) : undefined
     },
-    async readExactly(count) {
-      if (count === 0) return empty
-      if (!(await available(count))) return undefined
-      const first = inbox.take(count)
-      if (first.byteLength === count) return first
-      const result = new Uint8Array(count)
-      result.set(first)
-      for (let filled = first.byteLength; filled < count;) {
-        if (!(await available(count - filled))) {
-          throw failure('broken', `the connection ended after ${filled} of ${count} bytes`)
-        }
-        const part = inbox.take(count - filled)
-        result.set(part, filled)
-        filled += part.byteLength
-      }
-      return result
-    },
+    readExactly: exactReader('connection', available, (max) => inbox.take(max)),
     progress: () => moved,
   }
 }

@@ -3,7 +3,7 @@
 
 import { clock, type Timer } from '../../system/clock.ts'
 import { codeOf } from '../../system/failure.ts'
-import { orAborted } from '../exchange.ts'
+import { orAborted } from '../../system/waiting.ts'
 import { failure } from '../failure.ts'
 import type { NetBounds } from '../limits.ts'
 import type { Known } from '../members.ts'

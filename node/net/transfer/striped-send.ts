@@ -6,7 +6,8 @@
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../../system/clock.ts'
-import { errorFrameOf, orAborted } from '../exchange.ts'
+import { orAborted } from '../../system/waiting.ts'
+import { errorFrameOf } from '../exchange.ts'
 import { failure, isForPeer } from '../failure.ts'
 import {
   frameHeaderBytes,

@@ -16,14 +16,11 @@ const tasksQueuedMaxDefault = 100_000
 
 /** The abilities that do not depend on the sandbox. */
 export const baseAbilities: Abilities = {
-  arrays: true,
   hold: true,
   signal: true,
   suspend: true,
-  startEstimate: false,
   accounting: true,
   memoryEnforced: true,
-  walltimeEnforced: true,
   requeue: false,
   reservations: true,
   gpus: false,

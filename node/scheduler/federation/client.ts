@@ -19,6 +19,7 @@ import { clip } from '../../../protocol/base/clip.ts'
 import { parseRemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { decodeToken, tokenBytesMax } from '../../../protocol/rules/jobs/users/token.ts'
 import { clock } from '../../system/clock.ts'
+import { parseJson, readAtMost } from '../../system/decoding.ts'
 import { codeOf, Failure, messageOf } from '../../system/failure.ts'
 import { http } from '../../system/http.ts'
 import {
@@ -214,16 +215,6 @@ function routeTo(address: ApiAddress, dial: Omit<SiteDial, 'signal'>): Route {
 
 /** Returns undefined if the body is not JSON or is too large. */
 async function readJson(body: AsyncIterable<Buffer>): Promise<unknown> {
-  const pieces: Buffer[] = []
-  let bytes = 0
-  for await (const piece of body) {
-    bytes += piece.length
-    if (bytes > jsonBytesMax) return undefined
-    pieces.push(piece)
-  }
-  try {
-    return JSON.parse(Buffer.concat(pieces).toString('utf8'))
-  } catch {
-    return undefined
-  }
+  const bytes = await readAtMost(body, jsonBytesMax)
+  return bytes && parseJson(bytes.toString())
 }

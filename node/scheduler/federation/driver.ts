@@ -85,10 +85,8 @@ export class FederationDriver implements Driver {
   readonly kind = 'federation'
   readonly abilities = {
     ...noScheduler.abilities,
-    arrays: true,
     hold: true,
     accounting: true,
-    walltimeEnforced: true,
     gpus: true,
   }
   readonly #config: FederationConfig

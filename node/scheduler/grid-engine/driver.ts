@@ -186,14 +186,11 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
 
 function abilitiesOf(config: GridEngineConfig): Abilities {
   return {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: true,
-    startEstimate: false,
     accounting: true,
     memoryEnforced: config.memoryEnforced ?? false,
-    walltimeEnforced: true,
     requeue: true,
     reservations: true,
     gpus: config.gpuComplex !== undefined,

@@ -183,14 +183,11 @@ function environmentOf({ confPath }: HtcondorConfig): Record<string, string> {
 
 function abilitiesOf(config: HtcondorConfig): Abilities {
   return {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: true,
-    startEstimate: false,
     accounting: true,
     memoryEnforced: config.memoryEnforced ?? false,
-    walltimeEnforced: true,
     requeue: true,
     reservations: false,
     gpus: config.gpus ?? false,

@@ -2,6 +2,7 @@
 // fixtures modeled on the HTCondor manual and source code (test/fixtures/htcondor).
 
 import { mebibyte } from '../../../protocol/base/units.ts'
+import { parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
 import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
@@ -54,12 +55,7 @@ export const slotAttributes =
  */
 export function parseAds(text: string): Ad[] | undefined {
   if (text.trim() === '') return []
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(text)
-  } catch {
-    return undefined
-  }
+  const parsed = parseJson(text)
   if (!Array.isArray(parsed)) return undefined
   const ads = parsed as unknown[]
   const isAd = (value: unknown): value is Ad => typeof value === 'object' && value !== null

@@ -51,15 +51,12 @@ export function kubernetesDriver(config: KubernetesConfig): BatchDriver {
 }
 
 const abilities: Abilities = {
-  arrays: true,
   // Suspending a Job deletes its running pods, and Kueue would resume it.
   hold: false,
   signal: true,
   suspend: false,
-  startEstimate: false,
   accounting: true,
   memoryEnforced: true,
-  walltimeEnforced: true,
   requeue: false,
   reservations: false,
   gpus: true,

@@ -27,6 +27,7 @@ import { queueReasons } from '../batch/queue-reasons.ts'
 import { lsfTime } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
+  chunksOf,
   commonNode,
   SchedulerFailure,
   type Abilities,
@@ -225,14 +226,11 @@ const placeholderResources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeS
 
 function abilitiesOf(config: LsfConfig): Abilities {
   return {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: true,
-    startEstimate: false,
     accounting: true,
     memoryEnforced: config.memoryEnforced ?? false,
-    walltimeEnforced: true,
     requeue: true,
     reservations: false,
     gpus: config.gpus ?? false,
@@ -279,14 +277,7 @@ export function submitArguments(
 }
 
 function resourceArguments(resources: Submission['resources'], config: LsfConfig): string[] {
-  const chunks = resources.chunks ?? [
-    {
-      nodes: 1,
-      coresPerNode: resources.coresPerTask,
-      memoryBytesPerNode: resources.memoryBytesPerTask,
-      gpusPerNode: resources.gpusPerTask ?? 0,
-    },
-  ]
+  const chunks = chunksOf(resources)
   const slots = chunks.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0)
   const memoryOf = (bytes: number, cores: number): number =>
     Math.ceil(bytes / mebibyte / (config.memoryPerSlot ? cores : 1))

@@ -4,6 +4,7 @@
 // LSF prints timestamps without a year and often without seconds. They are used only where they are
 // precise enough; the records of the job scripts are more accurate.
 
+import { parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
@@ -33,12 +34,7 @@ type LsfRecord = Readonly<Record<string, string>>
  */
 export function parseRecords(text: string): LsfRecord[] | undefined {
   const from = text.indexOf('{')
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(text.slice(from))
-  } catch {
-    return undefined
-  }
+  const parsed = parseJson(text.slice(from))
   if (typeof parsed !== 'object' || parsed === null || !('RECORDS' in parsed)) return undefined
   const { RECORDS: records } = parsed
   if (!Array.isArray(records)) return undefined

@@ -28,6 +28,7 @@ import { queueReasons } from '../batch/queue-reasons.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import {
+  chunksOf,
   commonNode,
   SchedulerFailure,
   type Abilities,
@@ -196,7 +197,12 @@ export function pbsCommon(
       if (result.code === 0 || isOver(result.stderr)) return
       throw failed('qdel', result)
     },
-    control: controlCommands,
+    control(action, target) {
+      // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
+      // individual subjobs.
+      const held = target.allApplicable ? [idOf(target)] : operands(target)
+      return controlCommands(action, { held, running: operands(target) })
+    },
     readControlled,
   }
 }
@@ -204,14 +210,11 @@ export function pbsCommon(
 export function pbsAbilities(config: PbsConfig): Abilities {
   const operator = config.operator ?? false
   return {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: operator,
-    startEstimate: false,
     accounting: true,
     memoryEnforced: config.memoryEnforced ?? false,
-    walltimeEnforced: true,
     requeue: operator,
     reservations: false,
     gpus: config.gpus ?? false,
@@ -282,14 +285,7 @@ export function ownerArguments({ owner }: Submission): string[] {
  */
 function selectOf(resources: Submission['resources'], listed = ''): string {
   const slots = listed.split(' ').map((part) => part.split('x').map(Number))
-  const chunks = resources.chunks ?? [
-    {
-      nodes: 1,
-      coresPerNode: resources.coresPerTask,
-      memoryBytesPerNode: resources.memoryBytesPerTask,
-      gpusPerNode: resources.gpusPerTask ?? 0,
-    },
-  ]
+  const chunks = chunksOf(resources)
   const isListed =
     slots.length === chunks.length && slots.every(([nodes], at) => nodes === chunks[at]!.nodes)
   const isOne = chunks.length === 1 && chunks[0]!.nodes === 1
@@ -338,21 +334,22 @@ export function isOver(stderr: string): boolean {
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
-function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
-  // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
-  // individual subjobs.
-  const held = target.allApplicable ? [idOf(target)] : operands(target)
+/** `held` has the operands of qhold and qrls, and `running` those of the other commands. */
+export function controlCommands(
+  action: ControlAction,
+  { held, running }: Record<'held' | 'running', string[]>,
+): BatchCommand[] {
   switch (action.kind) {
     case 'hold':
       return [{ argv: ['qhold', '-h', 'u', ...held] }]
     case 'release':
       return [{ argv: ['qrls', '-h', 'u', ...held] }]
     case 'suspend':
-      return [{ argv: ['qsig', '-s', 'suspend', ...operands(target)] }]
+      return [{ argv: ['qsig', '-s', 'suspend', ...running] }]
     case 'resume':
-      return [{ argv: ['qsig', '-s', 'resume', ...operands(target)] }]
+      return [{ argv: ['qsig', '-s', 'resume', ...running] }]
     case 'requeue':
-      return [{ argv: ['qrerun', ...operands(target)] }]
+      return [{ argv: ['qrerun', ...running] }]
     case 'signal':
       return []
   }

@@ -3,7 +3,9 @@
 //
 // The commands run with TZ=UTC and LC_ALL=C, because qstat prints timestamps without a time zone.
 
+import { isRecord, parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
+import { parseIndexes as parseIndexList } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
 import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
@@ -22,7 +24,7 @@ export type Attributes = ReadonlyMap<string, string | ReadonlyMap<string, string
  * undefined for any other output.
  */
 export function parsePbsJson(text: string, section: string): PbsJob[] | undefined {
-  const document = parsed(text) ?? parsed(repairJson(text))
+  const document = parseJson(text) ?? parseJson(repairJson(text))
   if (!isRecord(document) || !('pbs_version' in document)) return undefined
   const found = document[section] ?? {}
   if (!isRecord(found)) return undefined
@@ -38,14 +40,6 @@ export function parsePbsJson(text: string, section: string): PbsJob[] | undefine
   return jobs
 }
 
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
 /**
  * Repairs the invalid JSON of versions before 22.05. Version 18.1 does not escape quotes and
  * backslashes in strings, such as a node's comment. Version 20.0 prints any number-like value, such
@@ -54,13 +48,13 @@ function parsed(text: string): unknown {
 function repairJson(text: string): string {
   const lines = text.split('\n').map((line) => {
     const [, before, value, comma] = /^(\s*(?:"[^"]*":\s*)?)"(.*)"(,?)$/.exec(line) ?? []
-    if (value === undefined || parsed(`"${value}"`) !== undefined) return line
+    if (value === undefined || parseJson(`"${value}"`) !== undefined) return line
     return `${before}${JSON.stringify(value)}${comma}`
   })
   return lines
     .join('\n')
     .replaceAll(/"(?:[^"\\]|\\.)*"|[^\s"{}[\]:,]+/g, (token) =>
-      token.startsWith('"') || parsed(token) !== undefined ? token : JSON.stringify(token),
+      token.startsWith('"') || parseJson(token) !== undefined ? token : JSON.stringify(token),
     )
 }
 
@@ -72,10 +66,6 @@ function flat(record: Record<string, unknown>): Map<string, string> {
 function textOf(value: unknown): string {
   if (Array.isArray(value)) return value.map(textOf).join(',')
   return typeof value === 'string' ? value : JSON.stringify(value ?? '')
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 export function textAt(attributes: Attributes, name: string): string | undefined {
@@ -149,7 +139,7 @@ function measures(
     startEpochMs: isPending ? 0 : parseDate(textAt(attributes, 'stime')),
     endEpochMs: ended
       ? parseDate(textAt(attributes, 'obittime')) ||
-        historyMs(attributes) ||
+        epochMs(textAt(attributes, 'history_timestamp')) ||
         parseDate(textAt(attributes, 'mtime'))
       : 0,
     exitCode: status === undefined ? undefined : exitOf(Number(status)).exitCode,
@@ -157,11 +147,6 @@ function measures(
     ...(ended && cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
     ...(ended && memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
   }
-}
-
-function historyMs(attributes: Attributes): number {
-  const seconds = textAt(attributes, 'history_timestamp') ?? ''
-  return /^\d{1,12}$/.test(seconds) ? Number(seconds) * 1_000 : 0
 }
 
 function arrayPhase(state: string): BatchPhase | 'none' | undefined {
@@ -249,21 +234,9 @@ export function exitOf(status: number): {
   return { phase: 'lost', exitCode: undefined }
 }
 
-const indexesMax = 1_000_000
-
 /** Parses `0-3,7`, `1-7:2`, or `-` for none. Returns null for other input. */
 export function parseIndexes(text: string): number[] | null {
-  const indexes: number[] = []
-  if (text === '-' || text === '') return indexes
-  for (const part of text.split(',')) {
-    const match = /^(\d{1,8})(?:-(\d{1,8})(?::(\d{1,8}))?)?$/.exec(part.trim())
-    if (!match) return null
-    const last = Number(match[2] ?? match[1])
-    const step = Math.max(1, Number(match[3] ?? 1))
-    if (indexes.length + (last - Number(match[1])) / step >= indexesMax) return null
-    for (let index = Number(match[1]); index <= last; index += step) indexes.push(index)
-  }
-  return indexes
+  return text === '-' || text === '' ? [] : parseIndexList(text.replace(/\s*,\s*/g, ','))
 }
 
 const months = 'Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec'.split(' ')
@@ -469,4 +442,8 @@ export function pbsRefusal(stderr: string): SubmitRefusal | undefined {
   if (large.test(words)) return { reason: 'tooLarge', words }
   if (/maximum number of jobs|would exceed|limit/i.test(words)) return { reason: 'full', words }
   return { reason: 'refused', words }
+}
+
+export function epochMs(text: string | undefined): number {
+  return /^\d{1,12}$/.test(text ?? '') ? Number(text) * 1_000 : 0
 }

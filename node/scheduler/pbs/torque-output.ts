@@ -5,7 +5,7 @@
 // Unix epoch.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
-import { parseBytes, parseId, parseSeconds, type PbsJob, type PbsNode } from './output.ts'
+import { epochMs, parseBytes, parseId, parseSeconds, type PbsJob, type PbsNode } from './output.ts'
 
 /** Returns the content of each `<name>` child of `<Data>`, or undefined for any other document. */
 export function parseData(text: string, name: string): string[] | undefined {
@@ -65,10 +65,6 @@ function measures(job: string): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | '
     ...(ended && cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
     ...(ended && memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
   }
-}
-
-function epochMs(text: string | undefined): number {
-  return /^\d{1,12}$/.test(text ?? '') ? Number(text) * 1_000 : 0
 }
 
 function codeOf(status: number): number | undefined {

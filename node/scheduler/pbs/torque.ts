@@ -7,21 +7,16 @@ import { dirname, join } from 'node:path'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
-import type {
-  BatchCommand,
-  JobRequest,
-  JobScript,
-  SchedulerDialect,
-  Target,
-} from '../batch/dialect.ts'
+import type { JobRequest, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf } from '../batch/job-script.ts'
 import { defaultQueue } from '../batch/limits.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
-import type { Chunk, ControlAction } from '../driver.ts'
+import { chunksOf, type Chunk } from '../driver.ts'
 import {
   beginArguments,
+  controlCommands,
   idOf,
   ownerArguments,
   pbsAbilities,
@@ -99,7 +94,8 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       return rows
     },
     cancel: (target) => [{ argv: ['qdel', ...operands(target)] }],
-    control: controlCommands,
+    control: (action, target) =>
+      controlCommands(action, { held: operands(target), running: subjobs(target) }),
     // For an unknown job, qhold and qrls print nothing and only set the exit code.
     readControlled: (action, result) =>
       result.code === unknownJobCode && result.stderr.trim() === ''
@@ -136,14 +132,7 @@ export function submitArguments(
 ): string[] {
   const { tag, tasks, resources } = submission
   const queue = submission.queue ?? config.queue
-  const chunks: readonly Chunk[] = resources.chunks ?? [
-    {
-      nodes: 1,
-      coresPerNode: resources.coresPerTask,
-      memoryBytesPerNode: resources.memoryBytesPerTask,
-      gpusPerNode: resources.gpusPerTask ?? 0,
-    },
-  ]
+  const chunks = chunksOf(resources)
   const bytes = chunks.reduce(
     (sum, { nodes, memoryBytesPerNode }) => sum + nodes * memoryBytesPerNode,
     0,
@@ -208,23 +197,6 @@ function operands(target: Target): string[] {
   const { positions, tasks } = target
   const part = positions === 'all' || tasks === 1 ? [] : ['-t', formatIndexes(positions)]
   return [...part, idOf(target)]
-}
-
-function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
-  switch (action.kind) {
-    case 'hold':
-      return [{ argv: ['qhold', '-h', 'u', ...operands(target)] }]
-    case 'release':
-      return [{ argv: ['qrls', '-h', 'u', ...operands(target)] }]
-    case 'suspend':
-      return [{ argv: ['qsig', '-s', 'suspend', ...subjobs(target)] }]
-    case 'resume':
-      return [{ argv: ['qsig', '-s', 'resume', ...subjobs(target)] }]
-    case 'requeue':
-      return [{ argv: ['qrerun', ...subjobs(target)] }]
-    case 'signal':
-      return []
-  }
 }
 
 /** Lists subjobs individually, as qsig and qrerun require. */

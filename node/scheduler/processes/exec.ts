@@ -9,6 +9,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { constants } from 'node:os'
 import { clock } from '../../system/clock.ts'
 import { SchedulerFailure } from '../driver.ts'
+import { sendSignal } from './process-table.ts'
 
 export interface RunOptions {
   readonly timeoutMs: number
@@ -203,11 +204,7 @@ function killGroup(child: ChildProcess, signal: NodeJS.Signals): void {
 
 /** Sends a signal to a process group. Returns false if the group does not exist. */
 export function signalGroup(group: number, signal: NodeJS.Signals): boolean {
-  try {
-    return process.kill(-group, signal)
-  } catch {
-    return false
-  }
+  return sendSignal(-group, signal)
 }
 
 export function exitCode(code: number | null, signal: NodeJS.Signals | null): number {

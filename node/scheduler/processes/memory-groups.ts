@@ -14,7 +14,7 @@ import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from '
 import { basename, dirname, join, relative } from 'node:path'
 import { clock } from '../../system/clock.ts'
 import { codeOf } from '../../system/failure.ts'
-import { sendSignal } from './process-table.ts'
+import { readKernelFile, sendSignal } from './process-table.ts'
 
 export interface MemoryGroups {
   /** Parent directory of the task cgroups, which are named after the task records. */
@@ -120,13 +120,8 @@ function memoryGroups(
   { limit, peak, events }: Version,
   processesMax: number | undefined,
 ): MemoryGroups {
-  const read = (name: string, file: string): string | undefined => {
-    try {
-      return readFileSync(join(directory, name, file), 'latin1')
-    } catch {
-      return undefined
-    }
-  }
+  const read = (name: string, file: string): string | undefined =>
+    readKernelFile(join(directory, name, file))
   const empty = (name: string, retries = 0): void => {
     const path = join(directory, name)
     try {
@@ -182,10 +177,6 @@ export function peakOfTask(peakBytes: number, fileBytes: number): number | undef
 }
 
 function processesIn(path: string): number[] {
-  try {
-    const text = readFileSync(join(path, 'cgroup.procs'), 'latin1')
-    return text.split('\n').filter(Boolean).map(Number)
-  } catch {
-    return []
-  }
+  const text = readKernelFile(join(path, 'cgroup.procs')) ?? ''
+  return text.split('\n').filter(Boolean).map(Number)
 }

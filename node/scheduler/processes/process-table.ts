@@ -96,12 +96,10 @@ export function sinceLastChild(leader: number, members: readonly ProcessInfo[]):
 export function proportionalBytes(processes: readonly ProcessInfo[]): number {
   let bytes = 0
   for (const { pid, residentBytes } of processes) {
-    try {
-      const rollup = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1')
-      bytes += Number(/^Pss:\s+(\d+) kB/m.exec(rollup)?.[1] ?? residentBytes / 1024) * 1024
-    } catch {
-      // The process has exited and uses no memory.
-    }
+    const rollup = readKernelFile(`/proc/${pid}/smaps_rollup`)
+    // The process has exited and uses no memory.
+    if (rollup === undefined) continue
+    bytes += Number(/^Pss:\s+(\d+) kB/m.exec(rollup)?.[1] ?? residentBytes / 1024) * 1024
   }
   return bytes
 }
@@ -141,6 +139,19 @@ export function sendSignal(pid: number, signal: NodeJS.Signals): boolean {
   } catch {
     return false
   }
+}
+
+/** Reads a file of /proc or of a cgroup. Returns undefined if its process or cgroup is gone. */
+export function readKernelFile(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'latin1')
+  } catch {
+    return undefined
+  }
+}
+
+export function commandOf(pid: number): string {
+  return readKernelFile(`/proc/${pid}/cmdline`) ?? ''
 }
 
 /** Returns the boot ID, which changes on every reboot (random(4)). */

@@ -4,9 +4,16 @@
 // Invariant: every returned process belongs to the given task. The supervisor starts another task
 // only after writing the end record, so that record is checked last.
 
-import { existsSync, openSync, readFileSync, readlinkSync, readSync } from 'node:fs'
+import { existsSync, openSync, readlinkSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
-import { readDescendants, readProcess, readSessions, sendSignal } from './process-table.ts'
+import {
+  commandOf,
+  readDescendants,
+  readKernelFile,
+  readProcess,
+  readSessions,
+  sendSignal,
+} from './process-table.ts'
 import { firstProcess } from './sandbox.ts'
 
 export interface Member {
@@ -55,23 +62,14 @@ export function membersOf(supervisor: number, base: string): Member[] {
 
 /** Returns whether the process has a SIGTERM handler: bit 15 of SigCgt in proc(5). */
 function catchesTerm(pid: number): boolean {
-  try {
-    const status = readFileSync(`/proc/${pid}/status`, 'latin1')
-    const caught = /^SigCgt:\s*[0-9a-f]*([0-9a-f]{4})$/m.exec(status)?.[1] ?? '0'
-    return (Number.parseInt(caught, 16) & 0x4000) !== 0
-  } catch {
-    // The process has exited.
-    return false
-  }
+  const status = readKernelFile(`/proc/${pid}/status`) ?? ''
+  const caught = /^SigCgt:\s*[0-9a-f]*([0-9a-f]{4})$/m.exec(status)?.[1] ?? '0'
+  return (Number.parseInt(caught, 16) & 0x4000) !== 0
 }
 
 /** Returns whether the process is the init process of a sandbox. */
 function isFirst(pid: number): boolean {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'latin1').split('\0')[3] === firstProcess
-  } catch {
-    return false
-  }
+  return commandOf(pid).split('\0')[3] === firstProcess
 }
 
 function programOf(pid: number): string {

@@ -8,8 +8,7 @@
 //
 // Invariant: each process is signaled once, because a shell would reenter its trap handler.
 
-import { readFileSync } from 'node:fs'
-import { sendSignal } from './process-table.ts'
+import { commandOf, sendSignal } from './process-table.ts'
 import { membersOf, type Member } from './task-processes.ts'
 
 export interface TerminationPlan {
@@ -129,12 +128,4 @@ function parentsFirst(members: readonly Member[]): Member[] {
   // The list grows during the loop.
   for (const { pid } of sorted) sorted.push(...(children.get(pid) ?? []))
   return sorted
-}
-
-function commandOf(pid: number): string {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'latin1')
-  } catch {
-    return ''
-  }
 }

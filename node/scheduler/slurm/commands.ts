@@ -7,7 +7,7 @@ import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '..
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
 import { isoTime } from '../batch/rentals/timing.ts'
-import type { Chunk, ControlAction, Resources } from '../driver.ts'
+import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
 
@@ -49,20 +49,6 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
       ...(reservationId === undefined ? [] : [`--reservation=${reservationId}`]),
       ...(submission.chargeAccount ? [`--account=${submission.chargeAccount}`] : []),
     ]),
-  ]
-}
-
-/** Returns the requested distribution over nodes, or a single node by default. */
-export function chunksOf(resources: Resources): readonly Chunk[] {
-  if (resources.chunks && resources.chunks.length > 0) return resources.chunks
-  const { coresPerTask, memoryBytesPerTask, gpusPerTask = 0 } = resources
-  return [
-    {
-      nodes: 1,
-      coresPerNode: coresPerTask,
-      memoryBytesPerNode: memoryBytesPerTask,
-      gpusPerNode: gpusPerTask,
-    },
   ]
 }
 

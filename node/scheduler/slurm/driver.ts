@@ -197,14 +197,11 @@ function partitionIn(args: readonly string[]): string | undefined {
 
 function abilitiesOf(config: SlurmConfig): Abilities {
   return {
-    arrays: true,
     hold: true,
     signal: true,
     suspend: true,
-    startEstimate: true,
     accounting: true,
     memoryEnforced: config.memoryEnforced ?? false,
-    walltimeEnforced: true,
     requeue: true,
     reservations: true,
     gpus: true,

@@ -14,9 +14,9 @@ import type {
 } from '../batch/dialect.ts'
 import { isoTime, utc } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import type { Chunk, Submission } from '../driver.ts'
+import { chunksOf, type Chunk, type Submission } from '../driver.ts'
 import { parseNodeRows, type NodeRow } from './capacity.ts'
-import { chunksOf, largestOf, nodesArguments } from './commands.ts'
+import { largestOf, nodesArguments } from './commands.ts'
 import { refusalOf } from './output.ts'
 
 /** Maximum number of partitions and node selections that are tried for one reservation. */

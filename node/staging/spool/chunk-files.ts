@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { codeOf } from '../../system/failure.ts'
+import { ignoreAbsent } from '../../system/failure.ts'
 import { withGeneration } from '../../system/generation.ts'
 import { inParallel } from '../../system/parallel.ts'
 import { readAll, writeAll } from '../confined.ts'
@@ -108,8 +108,4 @@ async function moveIn(partial: string, path: string): Promise<void> {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 })
     await rename(partial, path)
   }
-}
-
-export function ignoreAbsent(error: unknown): undefined {
-  if (codeOf(error) !== 'ENOENT') throw error
 }

@@ -11,6 +11,7 @@ import { finishedKind } from '../../../protocol/machine/model/archive-records.ts
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { get, resident } from '../../loop/tables.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
+import { partitionPoint } from '../partition-point.ts'
 import { keysSpokenFor } from './archived-jobs.ts'
 import { newestFirst } from './lists/job-order.ts'
 
@@ -174,13 +175,7 @@ export function orderOf(sort = ''): Order {
 
 /** Returns the index at which a job is, or would be inserted, in a sorted list. */
 function sortedIndex(list: readonly Job[], job: Job, order: Order): number {
-  let [low, high] = [0, list.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (order(list[middle]!, job) < 0) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(list, (one) => order(one, job) < 0)
 }
 
 /** Merges sorted job lists. */

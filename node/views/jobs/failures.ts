@@ -1,6 +1,7 @@
 // Groups the failed tasks of a job by their cause and by the last line of their error output. The
 // result quotes logs, so only callers that may read the job's logs may receive it.
 
+import { buffer } from 'node:stream/consumers'
 import type { FailureGroup, JobDetail, LogTail, TaskRow } from '../../../protocol/api/jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
@@ -74,10 +75,8 @@ async function cachedTail(
     const file = files.find(({ path }) => path === stream)
     if (!file || tail) continue
     budget.bytes -= Math.min(file.sizeBytes, limits.chunkBytes)
-    const parts: Uint8Array[] = []
     const from = Math.max(0, file.sizeBytes - tailBytes)
-    for await (const part of fileBytes(store, file, from)) parts.push(part)
-    const lines = lastLinesOf(Buffer.concat(parts).toString())
+    const lines = lastLinesOf((await buffer(fileBytes(store, file, from))).toString())
     if (lines.length > 0) tail = { stream, lines }
   }
   cache.set(tree, tail)

@@ -15,6 +15,7 @@ import {
   subtractRanges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { SourceEntry } from '../../../protocol/rules/jobs/data/uploads.ts'
@@ -179,12 +180,8 @@ async function taskResults(
   document: JobDocument,
   task: HomeTask,
 ): Promise<TaskResults | undefined> {
-  const tree = isFinished(task) ? parseHash(task.report?.tree ?? '') : undefined
+  const tree = isOver(task) ? parseHash(task.report?.tree ?? '') : undefined
   return tree && (await declaredOutputs(store, document, { tree, task: task.task }))
-}
-
-function isFinished({ state }: HomeTask): boolean {
-  return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
 /** Cache of recently read trees, because a job's files are fetched one at a time. */

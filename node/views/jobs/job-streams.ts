@@ -7,6 +7,7 @@ import { decode, encode } from '../../../protocol/base/encoding.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
@@ -190,7 +191,7 @@ export async function* taskLogPieces(
       offset += peeked.length
       continue
     }
-    const isComplete = job.state.kind === 'ended' || (task !== undefined && isFinished(task))
+    const isComplete = job.state.kind === 'ended' || (task !== undefined && isOver(task))
     if (!query.follow || isComplete) return
     await clock.sleep(followMs, signal).catch(() => undefined)
   }
@@ -198,11 +199,7 @@ export async function* taskLogPieces(
 
 /** Returns whether the task's output is among the results at the home. */
 export function hasResultsAtHome(task: HomeTask): boolean {
-  return isFinished(task) && (task.report?.tree ?? '') !== ''
-}
-
-function isFinished(task: HomeTask): boolean {
-  return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled'
+  return isOver(task) && (task.report?.tree ?? '') !== ''
 }
 
 /** Reads live output from the task's host. Returns undefined if the host does not respond. */

@@ -15,6 +15,7 @@ import {
   type WhyRow,
 } from '../../../protocol/api/jobs.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
+import { timeText } from '../../../protocol/base/iso-time.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
   commonRanges,
@@ -116,7 +117,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
   const message = control?.words ?? ''
   const parkedFor =
     control && rangesSize(job.parked) > 0 && parkedWait(control).reason === 'begin_time'
-      ? `${message} at ${formatTime(begin_ms)}`
+      ? `${message} at ${timeText(begin_ms)}`
       : message
   const placing = waitsFor(tables, job)
   const staging = queued > 0 ? stagingOf(tables, job.id) : undefined
@@ -178,10 +179,6 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
 function noteRepeatsCounts({ state, cancelled }: Job, control: JobControl | undefined): boolean {
   if (state.kind !== 'ended' || state.how === 'failed' || state.how === 'expired') return false
   return !control?.missed?.tasks && (cancelled === 0 || !control?.words)
-}
-
-function formatTime(epochMs: number): string {
-  return new Date(epochMs).toISOString().replace('T', ' ').replace(/\.\d+/, '')
 }
 
 /** Returns the sites that have or had tasks of the job. */

@@ -11,8 +11,7 @@ import {
 import { withoutVariant } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { loadTree } from '../../staging/stored-tree.ts'
-import { fileBytes } from './job-streams.ts'
+import { joinChunks, loadTree } from '../../staging/stored-tree.ts'
 
 const rowsMax = 20
 /** Parsing a larger list would block the daemon for too long. */
@@ -36,9 +35,7 @@ async function listBytesOf(store: ChunkStore, tree: Hash): Promise<Uint8Array | 
     ({ path }) => path === dataListPath,
   )
   if (!file || file.sizeBytes > listBytesMax) return undefined
-  const parts: Uint8Array[] = []
-  for await (const part of fileBytes(store, file, 0)) parts.push(part)
-  return Buffer.concat(parts)
+  return joinChunks(store, file.chunks, tree)
 }
 
 function rowsOf(entry: DataEntry): RemoteInputs['rows'] {

@@ -8,12 +8,11 @@ import type {
   TariffRow,
 } from '../../../protocol/api/console.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { rings } from './history-rings.ts'
 import type { History } from './history.ts'
+import { entryTime } from './trade.ts'
 
 const [minuteMs, dayMs] = [60_000, 86_400_000] as const
 /** Interval between points by number of days, so that no series has more than 360 points. */
@@ -113,16 +112,9 @@ async function publishedTariffs(
     .slice(0, tariffsMax)
   const found = new Map<string, TariffRow>()
   for (const { site, index } of newest) {
-    const epochMs = await timeOf(store, index)
+    const epochMs = await entryTime(store, index)
     const key = `${site} ${Math.floor(epochMs / stepMs)}`
     if (epochMs >= fromMs && !found.has(key)) found.set(key, { site, index, epochMs })
   }
   return [...found.values()].toSorted((a, b) => a.epochMs - b.epochMs)
-}
-
-/** Returns 0 if the entry was pruned. */
-async function timeOf(store: Log['store'], index: number): Promise<number> {
-  const note = await store.get('ledgerEntries', entryKey(index))
-  const parsed = typeof note === 'string' ? parseStatement(note) : undefined
-  return parsed?.ok ? parsed.value.statement.at : 0
 }

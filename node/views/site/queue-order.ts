@@ -21,6 +21,7 @@ import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+import { partitionPoint } from '../partition-point.ts'
 
 export interface QueueSource {
   readonly tables: Tables
@@ -136,13 +137,7 @@ function allowanceTiers(turn: Ordering): (ranked: Rank) => Rank {
 }
 
 function countBefore(ranks: readonly Rank[], rank: Rank): number {
-  let [low, high] = [0, ranks.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (compareRanks(ranks[middle]!, rank) < 0) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(ranks, (one) => compareRanks(one, rank) < 0)
 }
 
 function firstRecalled(tables: Tables, job: Job): Scheduling['recalled'] {

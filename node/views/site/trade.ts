@@ -44,12 +44,6 @@ export function openTrade({
   let next: number | undefined
   let last: Promise<unknown> = Promise.resolve()
 
-  const timeOf = async (index: number): Promise<number> => {
-    const note = await store.get('ledgerEntries', entryKey(index))
-    const parsed = typeof note === 'string' ? parseStatement(note) : undefined
-    return parsed?.ok ? parsed.value.statement.at : 0
-  }
-
   /**
    * Finds the first entry at about that time. It is approximate because the authors' clocks differ
    * slightly.
@@ -58,7 +52,7 @@ export function openTrade({
     let [from, until] = [low, high]
     while (from < until) {
       const middle = Math.floor((from + until) / 2)
-      if ((await timeOf(middle)) < epochMs) from = middle + 1
+      if ((await entryTime(store, middle)) < epochMs) from = middle + 1
       else until = middle
     }
     return from
@@ -102,7 +96,7 @@ export function openTrade({
     const pending = new Map<string, string>()
     for (const [site, { policy }] of sorted(tables, 'ledgerAdmissions')) {
       if (since.has(site)) continue
-      if (policy === '') since.set(site, await timeOf(0))
+      if (policy === '') since.set(site, await entryTime(store, 0))
       else pending.set(policy, site)
     }
     if (pending.size === 0) return
@@ -110,7 +104,7 @@ export function openTrade({
       const site = pending.get(sid)
       if (site === undefined) continue
       const index = await store.get('ledgerNumbers', key)
-      since.set(site, typeof index === 'number' ? await timeOf(index) : 0)
+      since.set(site, typeof index === 'number' ? await entryTime(store, index) : 0)
     }
   }
 
@@ -163,4 +157,11 @@ export function openTrade({
     summarize: (now) => serialize(() => summarize(now)),
     today: (now) => serialize(() => today(now)),
   }
+}
+
+/** Returns 0 if the entry was pruned. */
+export async function entryTime(store: Pick<Store, 'get'>, index: number): Promise<number> {
+  const note = await store.get('ledgerEntries', entryKey(index))
+  const parsed = typeof note === 'string' ? parseStatement(note) : undefined
+  return parsed?.ok ? parsed.value.statement.at : 0
 }

@@ -3,7 +3,7 @@
 // document lists. The tree hash is the hash of the root, so it authenticates the entire tree.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import { decode, encode, exceedsBytes } from '../../base/encoding.ts'
+import { decode, encode, exceedsBytes, fromUtf8 } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
@@ -449,12 +449,8 @@ function checkChunks(files: readonly ManifestFile[]): StageRefusal | undefined {
 
 function decodeBytes(bytes: Uint8Array, bytesMax: number): Outcome<unknown, StageRefusal> {
   if (bytes.length > bytesMax) return tooMany('bytes', bytes.length, bytesMax)
-  let content: string
-  try {
-    content = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-  } catch {
-    return refuse({ reason: 'malformed', detail: 'not valid UTF-8' })
-  }
+  const content = fromUtf8(bytes)
+  if (content === undefined) return refuse({ reason: 'malformed', detail: 'not valid UTF-8' })
   return decode(content, { bytesMax })
 }
 

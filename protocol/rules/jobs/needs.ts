@@ -262,10 +262,10 @@ export function checkResourceCombination(
   return ok(undefined)
 }
 
-function coresText(count: number): string {
+export function coresText(count: number): string {
   return count === 1 ? '1 core' : `${count} cores`
 }
 
-function mib(count: number): string {
+export function mib(count: number): string {
   return formatBytes(count * 2 ** 20)
 }

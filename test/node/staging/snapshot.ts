@@ -4,9 +4,10 @@
 // A path that the user names may itself be a symbolic link. A link inside a named directory is
 // replaced by its target, provided that the target is in that directory.
 
+import { open } from 'node:fs/promises'
 import { basename, relative, resolve } from 'node:path'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
-import { openNamed } from '../../../node/staging/confined.ts'
+import { O_PATH } from '../../../node/staging/confined.ts'
 import { quoted, StagingError } from '../../../node/staging/staging-error.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
 import {
@@ -74,7 +75,7 @@ async function addInput(
   const fault = to === '' ? undefined : pathErrorOf(to)
   if (fault) return builder.problem({ path: to, reason: 'name', problem: pathErrorTexts[fault] })
   try {
-    await using named = await openNamed(source)
+    await using named = await open(source, O_PATH)
     const stats = await named.stat()
     if (stats.isDirectory()) {
       await walkTree({

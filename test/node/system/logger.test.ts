@@ -56,8 +56,7 @@ t('writes readable lines without control characters', () => {
 
 t('redacts secrets', () => {
   const { lines, logger } = open()
-  const seed = 'ab'.repeat(32)
-  logger.conceal(seed)
+  const seed = `gridnode-join-v1.${'ab'.repeat(32)}`
   logger.info(`the seed ${seed}`, {
     networkSecret: 'x',
     token: 'y',

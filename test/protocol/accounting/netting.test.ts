@@ -1,7 +1,7 @@
 // Tests netting: cycles are removed, net positions are preserved, and the same debts give the same
 // proposals.
 
-import { findNetting, positionOf, type Debt } from '../../../protocol/accounting/netting.ts'
+import { findNetting, type Debt } from '../../../protocol/accounting/netting.ts'
 import { assert, suite } from '../../harness.ts'
 import { credits, site } from '../rules/ledger/sites.ts'
 
@@ -104,3 +104,9 @@ t('netting random debts preserves net balances, adds no debt, and leaves no cycl
     )
   }
 })
+
+function positionOf(name: Debt['debtor'], debts: readonly Debt[]): bigint {
+  const sum = (side: 'creditor' | 'debtor'): bigint =>
+    debts.reduce((total, debt) => (debt[side] === name ? total + debt.amount : total), 0n)
+  return sum('creditor') - sum('debtor')
+}

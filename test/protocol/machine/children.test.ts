@@ -146,7 +146,7 @@ t(
     const issue = taskTokenIssuer({
       site: home.name,
       loop: { tables: home.tables, push: (event) => void (last = send(event)) },
-      watchers: { request: async (push) => (push('r'), last) },
+      watchers: { request: async (loop, event) => (loop.push({ ...event, request: 'r' }), last) },
       secret: new Uint8Array(32),
     })
     const ask = async (from: Site, tranche: TrancheId) =>

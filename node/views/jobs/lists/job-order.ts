@@ -3,6 +3,7 @@
 
 import { compareBytes } from '../../../../protocol/base/ids.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import { partitionPoint } from '../../partition-point.ts'
 
 export interface Ordered {
   readonly id: string
@@ -65,11 +66,5 @@ export function openJobOrder(): JobOrder {
 }
 
 function countOlder(list: readonly Ordered[], job: Ordered): number {
-  let [low, high] = [0, list.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (newestFirst(list[middle]!, job) > 0) low = middle + 1
-    else high = middle
-  }
-  return low
+  return partitionPoint(list, (one) => newestFirst(one, job) > 0)
 }

@@ -1,10 +1,9 @@
 // Signs and verifies the note, of kind `keys`, with which a user adds a login or manages tokens
 // [LOGIN-1] [TOKEN-2]. The signature covers the entire request, so it is valid on every listener.
 
-import { fromHex } from '../../../base/crypto.ts'
-import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { seal } from '../../../base/envelope.ts'
 import type { Signer } from '../../../base/note.ts'
-import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
+import type { Outcome } from '../../../base/outcome.ts'
 import {
   amount,
   hex,
@@ -12,14 +11,13 @@ import {
   oneOf,
   optional,
   record,
-  shaped,
   siteName,
   text,
   union,
   unshape,
   type Shaped,
 } from '../../../base/shape.ts'
-import { userSignerName } from '../job.ts'
+import { readSignedNote } from './signed-note.ts'
 import { tokenNamePattern, tokenScopes, tokenSecondsMax } from './token.ts'
 import { userPattern } from './user-note.ts'
 import { vouchesShape } from './vouch.ts'
@@ -80,14 +78,6 @@ export function signKeyRequest(request: KeyRequest, signer: Signer): string {
 
 /** The caller must check the site, the time, and that the key is the user's. */
 export function readKeyRequest(note: string): Outcome<KeyRequest, string> {
-  const sealed = parseSealed(note, { bytesMax: keyRequestBytesMax })
-  if (!sealed.ok) return refuse(sealed.refusal.detail)
-  const { kind, body } = sealed.value
-  if (kind !== 'keys') return refuse(`expected a key request, got ${kind}`)
-  const read = shaped(keyRequestShape, body)
-  if (!read.ok) return refuse(read.refusal.detail)
-  const verifier = { name: userSignerName(read.value.user), publicKey: fromHex(read.value.key)! }
-  return verifySealed(sealed.value, verifier)
-    ? ok(read.value)
-    : refuse(`not signed by key ${read.value.key.slice(0, 8)}`)
+  const format = { kind: 'keys', title: 'a key request', bytesMax: keyRequestBytesMax }
+  return readSignedNote(note, { ...format, shape: keyRequestShape }, ({ key }) => key)
 }

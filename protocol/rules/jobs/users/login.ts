@@ -1,24 +1,22 @@
 // Signs and verifies the note with which a user key authorizes a browser login. The note contains
 // the hash of a one-time code, whose holder may sign in as the user within a few minutes.
 
-import { fromHex } from '../../../base/crypto.ts'
-import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { seal } from '../../../base/envelope.ts'
 import { limits } from '../../../base/limits.ts'
 import type { Signer } from '../../../base/note.ts'
-import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
+import type { Outcome } from '../../../base/outcome.ts'
 import {
   hash,
   hex,
   integer,
   optional,
   record,
-  shaped,
   siteName,
   text,
   unshape,
   type Shaped,
 } from '../../../base/shape.ts'
-import { userSignerName } from '../job.ts'
+import { readSignedNote } from './signed-note.ts'
 import { userPattern } from './user-note.ts'
 
 export const auditSecondsMax = 90 * 86_400
@@ -45,14 +43,6 @@ export function signLogin(login: Login, signer: Signer): string {
  * Verifies a login note. The caller must check the site, the time, and that the key is the user's.
  */
 export function readLogin(note: string): Outcome<Login, string> {
-  const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
-  if (!sealed.ok) return refuse(sealed.refusal.detail)
-  if (sealed.value.kind !== 'login') return refuse(`expected a login, got ${sealed.value.kind}`)
-  const read = shaped(loginShape, sealed.value.body)
-  if (!read.ok) return refuse(read.refusal.detail)
-  const { user, key } = read.value
-  const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
-  return verifySealed(sealed.value, verifier)
-    ? ok(read.value)
-    : refuse(`not signed by key ${key.slice(0, 8)}`)
+  const format = { kind: 'login', title: 'a login', bytesMax: limits.statementBytes }
+  return readSignedNote(note, { ...format, shape: loginShape }, ({ key }) => key)
 }

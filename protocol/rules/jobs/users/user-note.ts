@@ -1,22 +1,13 @@
 // Signs and verifies the note, of kind `person`, that binds a key to a user name. The site trusts
 // it if an operating system login or a known SSH key vouches for it [NAME-2, NAME-3].
 
-import { fromHex } from '../../../base/crypto.ts'
-import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { seal } from '../../../base/envelope.ts'
 import { limits } from '../../../base/limits.ts'
 import type { Signer } from '../../../base/note.ts'
-import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
-import {
-  hex,
-  integer,
-  record,
-  shaped,
-  siteName,
-  text,
-  unshape,
-  type Shaped,
-} from '../../../base/shape.ts'
-import { userPattern, userSignerName } from './login-name.ts'
+import type { Outcome } from '../../../base/outcome.ts'
+import { hex, integer, record, siteName, text, unshape, type Shaped } from '../../../base/shape.ts'
+import { userPattern } from './login-name.ts'
+import { readSignedNote } from './signed-note.ts'
 
 export { userPattern }
 
@@ -38,15 +29,6 @@ export function signUser(user: User, signer: Signer): string {
 
 /** Verifies a user note. The caller must check the site and the nonce. */
 export function readUser(note: string): Outcome<User, string> {
-  const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
-  if (!sealed.ok) return refuse(sealed.refusal.detail)
-  if (sealed.value.kind !== 'person')
-    return refuse(`expected a user note, got ${sealed.value.kind}`)
-  const read = shaped(userShape, sealed.value.body)
-  if (!read.ok) return refuse(read.refusal.detail)
-  const { user, key } = read.value
-  const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
-  return verifySealed(sealed.value, verifier)
-    ? ok(read.value)
-    : refuse(`not signed by key ${key.slice(0, 8)}`)
+  const format = { kind: 'person', title: 'a user note', bytesMax: limits.statementBytes }
+  return readSignedNote(note, { ...format, shape: userShape }, ({ key }) => key)
 }

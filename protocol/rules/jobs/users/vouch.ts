@@ -4,23 +4,21 @@
 // Invariant: a note is valid in one direction, for the jobs of one user at one home, until its
 // expiry time.
 
-import { fromHex } from '../../../base/crypto.ts'
-import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { seal } from '../../../base/envelope.ts'
 import type { SiteName } from '../../../base/ids.ts'
 import type { Signer } from '../../../base/note.ts'
-import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
+import type { Outcome } from '../../../base/outcome.ts'
 import {
   hex,
   integer,
   list,
   record,
-  shaped,
   siteName,
   text,
   unshape,
   type Shaped,
 } from '../../../base/shape.ts'
-import { userSignerName } from '../job.ts'
+import { readSignedNote } from './signed-note.ts'
 import { userPattern } from './user-note.ts'
 
 export const vouchChainMax = 3
@@ -47,16 +45,8 @@ export function signVouch(vouch: Vouch, signer: Signer): string {
 
 /** Verifies the signature. The caller must check the user, the home and the expiry time. */
 export function readVouch(note: string): Outcome<Vouch, string> {
-  const sealed = parseSealed(note, { bytesMax: vouchBytesMax })
-  if (!sealed.ok) return refuse(sealed.refusal.detail)
-  const { kind, body } = sealed.value
-  if (kind !== 'vouch') return refuse(`expected a vouch note, got ${kind}`)
-  const read = shaped(vouchShape, body)
-  if (!read.ok) return refuse(read.refusal.detail)
-  const { user, from } = read.value
-  return verifySealed(sealed.value, { name: userSignerName(user), publicKey: fromHex(from)! })
-    ? ok(read.value)
-    : refuse(`not signed by key ${from.slice(0, 8)}`)
+  const format = { kind: 'vouch', title: 'a vouch note', bytesMax: vouchBytesMax }
+  return readSignedNote(note, { ...format, shape: vouchShape }, ({ from }) => from)
 }
 
 export interface VouchChain {

@@ -5,6 +5,7 @@ import { sha256Hex } from '../../../base/crypto.ts'
 import { compareBytes } from '../../../base/ids.ts'
 import { hex, integer, list, oneOf, record, type Shaped } from '../../../base/shape.ts'
 import { dataListPath, type DataList, type Source } from '../../jobs/data/data-list.ts'
+import { selfOrAbove } from '../../jobs/data/list-summary.ts'
 import { selectingSecret } from '../../jobs/data/source-variant.ts'
 import type { JobDocument } from '../../jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../jobs/manifest.ts'
@@ -61,7 +62,7 @@ export function piecesOf({
   const files: ManifestFile[] = []
   const sizes = new Map<string, number>()
   for (const file of manifest.files) {
-    const path = tasksByPath.size === 0 ? undefined : enclosing(tasksByPath, file.path)
+    const path = tasksByPath.size === 0 ? undefined : selfOrAbove(file.path, tasksByPath)
     if (path !== undefined) sizes.set(path, (sizes.get(path) ?? 0) + file.sizeBytes)
     else if (file.path !== dataListPath) files.push(file)
   }
@@ -144,12 +145,4 @@ function layersOf(dataList: DataList | undefined): readonly Source[] {
   if (dataList?.image?.kind !== 'registry') return []
   const { platforms } = dataList.image
   return (platforms.find(({ arch }) => arch === 'x86_64') ?? platforms[0])?.layers ?? []
-}
-
-/** Returns the key of `paths` that is `path` or a directory above it. */
-function enclosing(paths: ReadonlyMap<string, unknown>, path: string): string | undefined {
-  for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1)) {
-    if (paths.has(path.slice(0, end))) return path.slice(0, end)
-  }
-  return undefined
 }
