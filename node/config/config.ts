@@ -181,8 +181,8 @@ export function localMachine(): Machine {
 }
 
 /** @throws ConfigProblem with all errors in the file, or Problem if the file cannot be read. */
-export function readConfig(path: string, machine: Machine = localMachine()): Config {
-  return parseConfig(readText(path), path, machine)
+export function readConfig(path: string): Config {
+  return parseConfig(readText(path), path, localMachine())
 }
 
 /** @throws Problem or ConfigProblem if the file is missing, too large or not UTF-8. */

@@ -12,7 +12,7 @@ export interface InitialConfig {
   readonly site: string
   readonly listen: readonly string[]
   readonly scheduler: SchedulerKind
-  /** Resources of the embedded executor. They default to this machine's. */
+  /** For the embedded executor. The defaults are all cores and three quarters of the memory. */
   readonly cores?: number
   readonly memoryBytes?: number
   /** Additional keys with TOML values, such as `{ 'market.window': '"200ms"' }`. */

@@ -33,7 +33,7 @@ import {
   type Config,
 } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
-import { configText } from '../config/text.ts'
+import { configText, type InitialConfig } from '../config/text.ts'
 import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
@@ -55,9 +55,8 @@ const busyMs = 90_000
 const retryMs = 5_000
 const keysInGenesis = ['log', 'statement', 'witness', 'network'] as const
 
-export interface InitOptions {
+export interface InitOptions extends Pick<InitialConfig, 'site' | 'cores' | 'memoryBytes' | 'set'> {
   readonly directory: string
-  readonly site: string
   /** Name of the federation to found; omitted for a site that will join one. */
   readonly found?: string
   /**
@@ -67,11 +66,6 @@ export interface InitOptions {
   /** Detects a scheduler and software on this machine and configures them. */
   readonly look?: boolean
   readonly listen?: readonly string[]
-  /** For the embedded executor. The defaults are all cores and three quarters of the memory. */
-  readonly cores?: number
-  readonly memoryBytes?: number
-  /** Additional configuration keys with TOML values, such as `{ 'market.window': '"200ms"' }`. */
-  readonly set?: Readonly<Record<string, string>>
 }
 
 /** A machine without IPv6 uses only the IPv4 address. */

@@ -34,13 +34,9 @@ const chunkConcurrency = 2
 export async function placeTree(options: PlaceOptions): Promise<void> {
   const { root, where, manifest, signal } = options
   await withDirectory(root, [reservedName], where, async () => undefined)
-  const byParent = new Map<string, ManifestFile[]>()
-  for (const file of manifest.files) {
-    const parent = file.path.slice(0, Math.max(0, file.path.lastIndexOf('/')))
-    const siblings = byParent.get(parent)
-    if (siblings) siblings.push(file)
-    else byParent.set(parent, [file])
-  }
+  const byParent = Map.groupBy(manifest.files, ({ path }) =>
+    path.slice(0, Math.max(0, path.lastIndexOf('/'))),
+  )
   for (const [parent, files] of byParent) {
     await withDirectory(root, namesOf(parent), where, (directory) =>
       inParallel(files, fileConcurrency, async (file) => {

@@ -113,14 +113,11 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
 
 /** Parses `sinfo -N`. Returns undefined if a line is malformed. */
 export function parseNodeRows(text: string): NodeRow[] | undefined {
-  const all: NodeRow[] = []
-  for (const line of text.split('\n')) {
-    if (line.trim() === '') continue
-    const row = parseNode(line)
-    if (!row) return undefined
-    all.push(row)
-  }
-  return all
+  const rows = text
+    .split('\n')
+    .filter((line) => line.trim() !== '')
+    .map(parseNode)
+  return rows.every((row) => row !== undefined) ? rows : undefined
 }
 
 function parseNode(line: string): NodeRow | undefined {
