@@ -44,12 +44,12 @@ import { openUsers } from './users/users.ts'
 import { historyName, historySamples, openHistory } from './views/site/history.ts'
 import { openTrade } from './views/site/trade.ts'
 
-export interface FrontendParts extends CoreParts {
+interface FrontendParts extends CoreParts {
   /** The text of the configuration file at startup. */
   readonly configText: string
 }
 
-export interface Frontends extends Phase {
+interface Frontends extends Phase {
   readonly socketPath: string
   readonly health: SiteHealth
   readonly reload: Reload

@@ -8,7 +8,7 @@ import { run } from './scheduler/processes/exec.ts'
 import { clock, type Timer } from './system/clock.ts'
 import { messageOf } from './system/failure.ts'
 
-export interface ServiceManager {
+interface ServiceManager {
   /**
    * Sends a notification. Returns any error instead of throwing, so that the daemon keeps running.
    */

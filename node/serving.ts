@@ -47,7 +47,7 @@ export function isJobRequest(text: string): boolean {
 const cachedTreesMax = 64
 
 /** Handles one kind of request from other sites. */
-export interface RequestHandler {
+interface RequestHandler {
   readonly matches: (text: string) => boolean
   readonly handle: (from: SiteName, text: string) => Promise<string>
 }

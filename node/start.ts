@@ -26,7 +26,7 @@ import { stderrLogger, type Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 import { sitesPendingRecovery } from './views/site/site-view.ts'
 
-export interface StartOptions extends CoreOptions {
+interface StartOptions extends CoreOptions {
   readonly directory: string
   /** Receives the log. The default is stderr. */
   readonly logger?: Logger
@@ -36,7 +36,7 @@ export interface StartOptions extends CoreOptions {
   readonly signal?: AbortSignal
 }
 
-export interface RunningNode {
+interface RunningNode {
   readonly site: SiteName
   readonly socketPath: string
   readonly addresses: readonly string[]

@@ -20,7 +20,7 @@ export interface RentalSearch {
   readonly machines: Rental['machines']
 }
 
-export interface SearchParts {
+interface SearchParts {
   /** Requests one quote. `sites` restricts it to these sites. */
   round(startEpochMs: number, sites: readonly SiteName[] | undefined): Reply<QuoteResponse>
   now(): number

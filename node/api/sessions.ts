@@ -32,7 +32,7 @@ import type { RequestParts } from './job-requests.ts'
 import { checkReachable } from './request-forwarding.ts'
 import { jobFor, runningTask } from './request-target.ts'
 
-export interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> {
+interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> {
   readonly streams: SessionStreams
   readonly tasks: Pick<TaskAccess, 'serve'>
   readonly users: Pick<Users, 'watchKey'>

@@ -39,7 +39,7 @@ export interface Uploads {
   noteUsed(viewer: Uploader, tree: Hash): Promise<void>
 }
 
-export interface UploadsParts {
+interface UploadsParts {
   readonly tables: Tables
   readonly chunks: Pick<ChunkStore, 'has' | 'read' | 'put' | 'usage' | 'retainedBytes'>
   /** Replaces the system clock in tests. */

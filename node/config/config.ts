@@ -130,7 +130,7 @@ export interface Config {
   }
 }
 
-export interface ConfigIssue {
+interface ConfigIssue {
   /** 1-based. */
   readonly line: number
   /** Key path, such as `market.window`; empty for a TOML syntax error. */

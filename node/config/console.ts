@@ -9,7 +9,7 @@ import * as fields from './fields.ts'
 const daySeconds = 86_400
 
 /** How much of a job is visible to users other than its owner. */
-export type OthersSee = 'summary' | 'none' | 'all'
+type OthersSee = 'summary' | 'none' | 'all'
 
 export interface ConsoleConfig {
   /** File mode of console.sock. */

@@ -20,7 +20,7 @@ import {
 import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey } from './fields.ts'
 
-export interface DatasetConfig {
+interface DatasetConfig {
   readonly path: string
   /** '' if the data set has no version. */
   readonly version: string

@@ -1,6 +1,6 @@
 // Determines which addresses receive mail about a job, according to `notify.mail_domains`.
 
-export interface Recipients {
+interface Recipients {
   readonly accepted: readonly string[]
   readonly rejected: readonly string[]
 }

@@ -152,7 +152,7 @@ export const guestsSection = v.object({
   ),
 })
 
-export interface GuestsRead extends ZoneRead {
+interface GuestsRead extends ZoneRead {
   readonly guests: v.InferOutput<typeof guestsSection>
 }
 

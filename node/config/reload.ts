@@ -11,7 +11,7 @@ import { configChanges, type ConfigChanges } from './changes.ts'
 import { localMachine, parseConfig, readText, type Config } from './config.ts'
 import { settingsOf } from './settings.ts'
 
-export interface Reloading {
+interface Reloading {
   readonly path: string
   readonly self: Self
   readonly loop: Loop
@@ -25,7 +25,7 @@ export interface Reloading {
   apply(config: Config, restartKeys: readonly string[], self: Self): void
 }
 
-export interface Reloaded extends ConfigChanges {
+interface Reloaded extends ConfigChanges {
   /** Site-provided programs that were restarted. */
   readonly programs?: readonly string[]
 }

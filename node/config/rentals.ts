@@ -45,7 +45,7 @@ export const rentalsSection = v.object({
   ),
 })
 
-export interface RentalsRead {
+interface RentalsRead {
   readonly rentals: v.InferOutput<typeof rentalsSection>
 }
 

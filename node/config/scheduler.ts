@@ -60,7 +60,7 @@ export interface SlurmConfig {
 type Own<Driver> = Omit<Driver, 'stateDirectory'>
 
 /** Runs jobs through the commands of another scheduler. */
-export type OtherConfig = { readonly speedPermille: number } & (
+type OtherConfig = { readonly speedPermille: number } & (
   | { readonly kind: 'grid-engine'; readonly driver: Own<GridEngineConfig> }
   | { readonly kind: 'pbs' | 'torque'; readonly driver: Own<PbsConfig> }
   | { readonly kind: 'lsf'; readonly driver: Own<LsfConfig> }
@@ -101,7 +101,7 @@ const shared = {
   ),
 }
 
-export function embeddedSchema(machine: Machine) {
+function embeddedSchema(machine: Machine) {
   return v.object({
     ...shared,
     kind: key(kindDescription, fields.word(...schedulerKinds), 'embedded'),

@@ -3,7 +3,7 @@
 // and quoted keys, and multi-line values. Keys in an inline table map to the line of their
 // statement.
 
-export interface TomlLines {
+interface TomlLines {
   /**
    * Returns the 1-based line of the key or of its nearest ancestor in the text, or 1 if there is
    * none.

@@ -26,7 +26,7 @@ const siteInfoEndpoint = endpointsFor<object>()(
     }),
 )
 
-export interface OfflinePage {
+interface OfflinePage {
   readonly socketPath: string
   stop(): Promise<void>
 }

@@ -13,7 +13,7 @@ export interface PageScripts {
   readonly initial: readonly string[]
 }
 
-export interface PageBuild {
+interface PageBuild {
   readonly scripts: PageScripts
   /** Paths of all compiled source files, relative to the checkout. */
   readonly inputs: readonly string[]

@@ -28,7 +28,7 @@ export interface StoredEntry {
   usedEpochMs: number
 }
 
-export interface StoredCache {
+interface StoredCache {
   readonly entries: readonly StoredEntry[]
   readonly partials: readonly StoredEntry[]
   readonly owners: ReadonlyMap<string, readonly string[]>

@@ -3,7 +3,7 @@
 
 import type { StoredEntry } from './cache-directory.ts'
 
-export interface CacheIndex {
+interface CacheIndex {
   get(name: string): StoredEntry | undefined
   add(entry: StoredEntry): void
   delete(entry: StoredEntry): void

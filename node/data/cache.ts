@@ -18,7 +18,7 @@ import { createCacheIndex } from './cache-index.ts'
 import { inGroups, removeTree } from './cache-tree.ts'
 import { DataError, type CacheRequest, type DataCache } from './interface.ts'
 
-export interface DataCacheOptions {
+interface DataCacheOptions {
   readonly directory: string
   /** Returns the current limit. The default is a quarter of the disk. */
   readonly bytesMax: () => number | undefined

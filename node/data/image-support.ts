@@ -5,7 +5,7 @@
 import { changeRootArguments, noChangeRootMessage } from '../scheduler/processes/image-entry.ts'
 import { commandFailure, findProgram, unpackSandbox } from './unpack-sandbox.ts'
 
-export interface ImageSite {
+interface ImageSite {
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
   readonly isEmbedded: boolean
   readonly hasPods?: boolean

@@ -23,7 +23,7 @@ export interface ImageFile {
   fetch(signal: AbortSignal): Promise<string>
 }
 
-export type PackedImage =
+type PackedImage =
   | {
       readonly kind: 'registry'
       readonly config: ImageFile

@@ -11,7 +11,7 @@ import { Failure } from '../system/failure.ts'
  * - `cache_full`: the entry does not fit beside the entries that are in use.
  * - `bad_image`: the image cannot be unpacked.
  */
-export type DataErrorCode =
+type DataErrorCode =
   | 'forbidden_address'
   | 'gone'
   | 'denied'

@@ -13,7 +13,7 @@ import { DataError, type AddressPolicy, type HttpClient } from './interface.ts'
 import { pinSource, type Connection, type PinRequest } from './pin.ts'
 import { resolveImage, type ResolvedImage } from './registry.ts'
 
-export interface LookupError {
+interface LookupError {
   readonly text: string
   /** The site's config does not allow the address. */
   readonly isForbidden?: boolean

@@ -20,17 +20,17 @@ export interface TokenService {
 
 export type Challenge = { readonly kind: 'basic' } | ({ readonly kind: 'bearer' } & TokenService)
 
-export interface PullToken {
+interface PullToken {
   readonly token: string
   /** Half of the token's lifetime, which leaves time to pass it on and use it. */
   readonly validMs: number
 }
 
-export const manifestTypes = [
+const manifestTypes = [
   'application/vnd.oci.image.manifest.v1+json',
   'application/vnd.docker.distribution.manifest.v2+json',
 ]
-export const indexTypes = [
+const indexTypes = [
   'application/vnd.oci.image.index.v1+json',
   'application/vnd.docker.distribution.manifest.list.v2+json',
 ]

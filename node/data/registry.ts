@@ -27,7 +27,7 @@ export { registryLoginVariables } from './registry-login.ts'
 type RegistryImage = Extract<Image, { kind: 'registry' }>
 type Platform = RegistryImage['platforms'][number]
 
-export interface ImageReference {
+interface ImageReference {
   readonly registry: string
   readonly origin: string
   readonly repository: string
@@ -37,7 +37,7 @@ export interface ImageReference {
   readonly name: string
 }
 
-export interface RegistryAccess {
+interface RegistryAccess {
   readonly client: HttpClient
   readonly env: Readonly<Record<string, string | undefined>>
   readonly signal: AbortSignal

@@ -9,10 +9,10 @@ import { clock } from '../system/clock.ts'
 import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
 import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
-export type S3Secret = Extract<Secret, { kind: 's3' }>
+type S3Secret = Extract<Secret, { kind: 's3' }>
 type S3Key = Pick<S3Secret, 'access_key_id' | 'secret_access_key' | 'session_token'>
 
-export interface S3Settings {
+interface S3Settings {
   readonly region: string
   /** A URL without a trailing slash. Absent: Amazon S3. */
   readonly endpoint?: string
@@ -20,7 +20,7 @@ export interface S3Settings {
   readonly key?: S3Key
 }
 
-export interface S3Location {
+interface S3Location {
   readonly bucket: string
   readonly key: string
 }
@@ -33,13 +33,13 @@ export interface S3Object {
   readonly etag: string
 }
 
-export interface S3Access {
+interface S3Access {
   readonly client: HttpClient
   readonly settings: S3Settings
   readonly signal: AbortSignal
 }
 
-export const s3KeyVariables: readonly string[] = [
+const s3KeyVariables: readonly string[] = [
   'AWS_ACCESS_KEY_ID',
   'AWS_SECRET_ACCESS_KEY',
   'AWS_SESSION_TOKEN',

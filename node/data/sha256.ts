@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 
-export interface Sha256 {
+interface Sha256 {
   update(bytes: Uint8Array): void
   /** Returns the digest in hexadecimal. It may be called once. */
   hex(): string

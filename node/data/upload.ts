@@ -17,9 +17,9 @@ import { elementOf } from './s3.ts'
 import { readSmallBody } from './small-response.ts'
 import { statusError } from './status.ts'
 
-export type UploadOperation = Omit<OutputWrite, 'task' | 'path'>
+type UploadOperation = Omit<OutputWrite, 'task' | 'path'>
 
-export interface UploadLimits {
+interface UploadLimits {
   /** Larger files go to S3 in parts. */
   readonly singleBytesMax: number
   readonly partBytesMin: number

@@ -18,7 +18,7 @@ import { codeOf } from '../system/failure.ts'
 import { replaceFile, syncDirectory } from '../system/files.ts'
 import type { Logger } from '../system/logger.ts'
 
-export const secretsDirectory = 'secrets'
+const secretsDirectory = 'secrets'
 export const inheritedSecretsMax = 1_024
 /** The files share a file system with the database. */
 const bytesPerUserMax = 64 * 2 ** 20

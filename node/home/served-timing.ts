@@ -13,7 +13,7 @@ interface Served {
   readonly bytes: number
 }
 
-export interface ServedTiming {
+interface ServedTiming {
   add(contract: string, served: { readonly bytes: number; readonly isComplete: boolean }): void
 }
 

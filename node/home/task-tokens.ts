@@ -20,7 +20,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { clock } from '../system/clock.ts'
 
-export interface TaskTokenParts {
+interface TaskTokenParts {
   readonly site: SiteName
   readonly loop: Pick<Loop, 'tables' | 'push'>
   readonly watchers: Pick<Watchers, 'request'>

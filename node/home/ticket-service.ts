@@ -41,7 +41,7 @@ import { checkSecrets, inheritedSecrets, secretForInherited, secretsByName } fro
 import { openSecretFiles, type JobSecrets } from './secret-files.ts'
 import { openSourceIndexes, type SourceIndex } from './source-index.ts'
 
-export interface TicketServiceParts {
+interface TicketServiceParts {
   readonly site: SiteName
   /** The site's data directory. */
   readonly directory: string

@@ -38,7 +38,7 @@ export function encodeBidderRequest(id: number, request: BidderQuery): string {
 }
 
 /** A parsed response. Without `id`, it does not identify its request. */
-export interface ParsedResponse {
+interface ParsedResponse {
   readonly id?: number
   readonly answer: BidderResponse
 }

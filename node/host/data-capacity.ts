@@ -16,7 +16,7 @@ import { isWithin } from '../staging/confined.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
-export interface DataObserver {
+interface DataObserver {
   /** Returns the image runtime under the current config. */
   images(): Promise<ImageSupport>
   capacity(cache: {

@@ -21,7 +21,7 @@ import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 
-export interface GuestCoresOptions {
+interface GuestCoresOptions {
   readonly stateDirectory: string
   readonly logger: Pick<Logger, 'warn'>
   /** Returns the current limit; 0 means unlimited. */

@@ -46,7 +46,7 @@ export interface DirectoryPlan {
   readonly inputsOf?: ((task: number) => TaskInputs) | undefined
 }
 
-export interface TaskInputs {
+interface TaskInputs {
   readonly manifest: Manifest
   /** The value of GRIDNODE_INPUT. */
   readonly input: string | undefined

@@ -25,12 +25,12 @@ const tablesByOwnerKind: ReadonlyMap<string, 'jobs' | 'hostTranches'> = new Map(
   ['out', 'hostTranches'],
 ])
 
-export interface SpoolSpace {
+interface SpoolSpace {
   /** Returns the space available for new files, given the spool limit and the free disk space. */
   bytesFree(): Promise<number>
 }
 
-export interface SpoolSpaceOptions {
+interface SpoolSpaceOptions {
   readonly directory: string
   readonly bytesMax: number
   readonly chunks: ChunkStore

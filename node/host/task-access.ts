@@ -34,7 +34,7 @@ import {
 } from './sessions/registry.ts'
 import { serveSession } from './sessions/streamed.ts'
 
-export interface TaskAccessParts {
+interface TaskAccessParts {
   readonly site: SiteName
   readonly loop: Loop
   readonly workspace: Workspace

@@ -22,7 +22,7 @@ import { clock } from '../system/clock.ts'
 import { Failure, messageOf } from '../system/failure.ts'
 import { orAborted } from '../system/waiting.ts'
 
-export interface TicketTranche {
+interface TicketTranche {
   readonly id: TrancheId
   readonly home: SiteName
 }
@@ -40,7 +40,7 @@ export interface TicketClient {
   stop(): void
 }
 
-export interface TicketClientParts {
+interface TicketClientParts {
   /** Sends a request to a home, which may be this site. */
   request(home: SiteName, message: string, signal: AbortSignal): Promise<string>
   /** The guarded client, for the token services of public registries. */

@@ -21,7 +21,7 @@ import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import type { HostParts, Work } from './host-work.ts'
 
-export interface TaskUpload {
+interface TaskUpload {
   readonly work: Work
   readonly task: number
   readonly target: NonNullable<JobData['out_to']>

@@ -36,7 +36,7 @@ import type { PlatformWatch } from './platform/watch-platform.ts'
 /** The walltime limit of a queue that has none. */
 const unlimitedSeconds = Number.MAX_SAFE_INTEGER
 
-export interface WatchOptions extends Polling {
+interface WatchOptions extends Polling {
   readonly driver: Driver
   readonly loop: Loop
   readonly logger: Logger

@@ -3,7 +3,7 @@
 
 import { limits } from '../../protocol/base/limits.ts'
 
-export interface BodyBuffer extends Disposable {
+interface BodyBuffer extends Disposable {
   readonly buffer: Buffer
   /** Allows the buffer to be reused. Nothing may refer to it afterwards. */
   recycle(): void

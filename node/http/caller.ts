@@ -36,7 +36,7 @@ export interface SocketCaller {
   readonly signed?: { readonly header: string; readonly target: string }
 }
 
-export interface BrowserCaller {
+interface BrowserCaller {
   readonly via: 'browser'
   readonly viewer: Viewer
 }
@@ -50,7 +50,7 @@ export interface RemoteCaller {
 }
 
 /** A client of the gateway or of the web console's listener that is not logged in. */
-export interface AnonymousCaller {
+interface AnonymousCaller {
   readonly via: 'anonymous'
 }
 

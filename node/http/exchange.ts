@@ -92,7 +92,7 @@ export function writeRefusal(response: ServerResponse, refusal: ApiRefusal): voi
   response.end(body)
 }
 
-export interface WriteOptions {
+interface WriteOptions {
   /** Aborted when the client disconnects or the server stops. */
   readonly signal: AbortSignal
   /** Maximum time for which the client may read nothing while data is pending. */

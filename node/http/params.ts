@@ -19,7 +19,7 @@ export interface ParamsParser<Parsed extends object, Sent = unknown> {
   read(query: URLSearchParams, body: Uint8Array): Outcome<Parsed, ApiRefusal>
 }
 
-export interface RequestSchema {
+interface RequestSchema {
   readonly query?: Readonly<Record<string, Pick<Parameter<unknown>, 'schema' | 'isRequired'>>>
   readonly body?: JsonSchema | 'bytes'
 }

@@ -20,7 +20,7 @@ export interface Upgrade {
   upgrade(stream: Duplex, remoteAddress: string): void
 }
 
-export interface UpgradeOptions {
+interface UpgradeOptions {
   readonly signal: AbortSignal
   readonly address: string
   /** The user or source, which gets at most half of what the others leave. */

@@ -31,7 +31,7 @@ export interface PeerLogBounds {
 }
 
 /** These limits allow an audit of a million entries in about two minutes. */
-export const peerLogBounds: PeerLogBounds = {
+const peerLogBounds: PeerLogBounds = {
   filesPerMinute: 6_000,
   bytesPerMinute: 1024 * 1024 * 1024,
   inWorkMax: 32,

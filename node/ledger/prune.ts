@@ -36,7 +36,7 @@ export interface PruneOptions {
 }
 
 /** The validated request that is passed to the state machine. */
-export interface Prunable {
+interface Prunable {
   readonly below: number
   readonly snapshot: number
   readonly sites: readonly SiteName[]

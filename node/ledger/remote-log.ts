@@ -10,7 +10,7 @@ import { codeOf } from '../system/failure.ts'
 import { fileAbsent, filePresent, logHeader } from './peer-log.ts'
 
 /** The interface through which the verifier reads logs. */
-export interface RemoteLog {
+interface RemoteLog {
   readonly name: string
   /**
    * Returns at most `bytesMax` + 1 bytes of a file, so that an oversized file is detected;

@@ -32,7 +32,7 @@ export interface LogServerBounds {
   readonly stopMs: number
 }
 
-export const logServerBounds: LogServerBounds = {
+const logServerBounds: LogServerBounds = {
   connectionsMax: 128,
   inWorkMax: 16,
   headerBytes: 8 * 1024,
@@ -43,7 +43,7 @@ export const logServerBounds: LogServerBounds = {
   stopMs: 2_000,
 }
 
-export interface LogServerOptions {
+interface LogServerOptions {
   /** Port 0 selects a free port. */
   readonly listen: { readonly host: string; readonly port: number }
   readonly log: Pick<LiveLog, 'file'>

@@ -19,7 +19,7 @@ export interface DiskSpill extends Spill {
   spilledBytes(): number
 }
 
-export interface SpillOptions {
+interface SpillOptions {
   /** Maximum number of dead records per table that stay in memory. */
   readonly recordsMax?: number
   readonly directory?: string

@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { usageRecords } from '../../protocol/accounting/usage-records.ts'
 import type { UsageNotice } from '../../protocol/machine/model/notice-records.ts'
 
-export const usageDirectory = 'usage'
+const usageDirectory = 'usage'
 /** Maximum number of files. Further records stay in the database until some are consumed. */
-export const usageFilesMax = 10_000
+const usageFilesMax = 10_000
 const hidden = /^\.([0-9a-f]{64})\.(xml|apel)$/
 
 export interface UsageFiles {

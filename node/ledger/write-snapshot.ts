@@ -19,7 +19,7 @@ import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 
-export interface SnapshotParts {
+interface SnapshotParts {
   readonly tables: Tables
   readonly store: Pick<Store, 'range'>
   readonly snapshots: SnapshotFiles

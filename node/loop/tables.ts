@@ -6,7 +6,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { draft, type Draft, type Tables } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 
-export type TableName = keyof CoreTables
+type TableName = keyof CoreTables
 
 /** Also finds an archived record. */
 export function get<K extends TableName>(

@@ -8,7 +8,7 @@ import { clock } from '../system/clock.ts'
 import type { Loop, LoopEvent } from './loop.ts'
 
 /** An event that the state machine responds to, without its request ID. */
-export type RequestEvent<E = LoopEvent> = E extends { request: string } ? Omit<E, 'request'> : never
+type RequestEvent<E = LoopEvent> = E extends { request: string } ? Omit<E, 'request'> : never
 
 export interface Watchers {
   /** Pushes the event with a new request ID, and resolves with the response. */

@@ -66,7 +66,7 @@ export interface StandbyFacts {
   readonly lastMachine: string | undefined
 }
 
-export interface BackupFacts {
+interface BackupFacts {
   /** Time of the last backup. Undefined if no backup is recorded. */
   readonly lastEpochMs: number | undefined
   readonly siteCreatedEpochMs: number

@@ -7,7 +7,7 @@ import type { Tables, Write } from '../../protocol/base/tables.ts'
 import { resident } from '../loop/tables.ts'
 import { isAllHeld, stateName } from '../views/jobs/job-view.ts'
 
-export interface JobTotals {
+interface JobTotals {
   readonly jobs: Partial<Record<JobStateName, number>>
   /** Numbers of unplaced tasks. */
   readonly tasks: Record<'waiting' | 'held', number>

@@ -11,7 +11,7 @@ import { defaultTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import { balanceOf } from '../../protocol/rules/ledger/ledger.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
 
-export interface OverdueDebt {
+interface OverdueDebt {
   readonly site: SiteName
   readonly direction: 'owed_to_us' | 'owed_by_us'
   /** The overdue part of the balance. */

@@ -28,7 +28,7 @@ import { openIsolationFacts } from './isolation-facts.ts'
 import { openPreemptionCheck } from './preemption-facts.ts'
 import type { StandbyWatch } from './standby-watch.ts'
 
-export interface SiteHealthParts {
+interface SiteHealthParts {
   readonly directory: string
   readonly self: Self
   readonly loop: Loop

@@ -19,7 +19,7 @@ import { openPagesSeen, type OpenPages } from './open-pages.ts'
 import type { SiteHealth } from './site-health.ts'
 import type { Tally } from './tally.ts'
 
-export interface SiteMetricsParts {
+interface SiteMetricsParts {
   /** Reflects the current config. */
   self(): Self
   readonly loop: Loop

@@ -12,7 +12,7 @@ export interface StandbyWatch {
   stop(): void
 }
 
-export interface StandbyWatchParts {
+interface StandbyWatchParts {
   readonly leader: string
   readonly takeover?: Takeover | undefined
   read(): { readonly machine: string; readonly version: string } | undefined

@@ -12,7 +12,7 @@ import { failure } from './failure.ts'
 import type { NetBounds } from './limits.ts'
 import type { Members } from './members.ts'
 
-export interface ConnectionLimits {
+interface ConnectionLimits {
   readonly gater: ConnectionGater
   /** Limits the incoming handshakes of this upgrader. */
   limitHandshakes(upgrader: Upgrader): void

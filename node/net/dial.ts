@@ -88,7 +88,7 @@ export interface Dialer {
   failureOf(id: string): RouteFailure | undefined
 }
 
-export interface DialerParts {
+interface DialerParts {
   /** Required for tunnels and relays. */
   readonly streams?: StreamUpgrader
   readonly proxy?: string | undefined

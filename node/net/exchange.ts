@@ -29,7 +29,7 @@ export async function readError(pipe: ReadingPipe, bytes: number): Promise<never
   throw remoteFailure(code, text.join('\n'))
 }
 
-export interface SendRequestOptions {
+interface SendRequestOptions {
   readonly bounds: NetBounds
   readonly responseBytesMax: number
   readonly signal: AbortSignal
@@ -65,7 +65,7 @@ export async function sendRequest(
   }
 }
 
-export interface ServeRequestOptions {
+interface ServeRequestOptions {
   readonly bounds: NetBounds
   readonly requestBytesMax: number
   readonly responseBytesMax: number

@@ -2,7 +2,7 @@
 
 import { codeOf, Failure } from '../system/failure.ts'
 
-export type FailureCode =
+type FailureCode =
   | 'down' // no connection to the peer exists or could be opened
   | 'broken' // the connection was interrupted
   | 'timeout' // no response within the timeout

@@ -24,7 +24,7 @@ export const frameKind = {
   sent: 14,
 } as const
 
-export interface FrameHeader {
+interface FrameHeader {
   readonly kind: number
   readonly bytes: number
 }

@@ -12,7 +12,7 @@ import type { NetworkOptions } from './interface.ts'
 import type { NetBounds } from './limits.ts'
 import type { Known } from './members.ts'
 
-export interface GossipStreams {
+interface GossipStreams {
   /** `connection` is the connection of the message link. */
   open(peer: Known, connection: Connection): void
   /** Reopens the stream if it is closed. */

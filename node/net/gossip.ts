@@ -39,7 +39,7 @@ const topicBytes: Readonly<Record<GossipTopic, number>> = {
   announcements: limits.offerBytes,
 }
 
-export interface GossipOptions {
+interface GossipOptions {
   readonly federation: string
   readonly selfId: string
   readonly members: Members

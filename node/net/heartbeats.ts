@@ -6,7 +6,7 @@ import { clock, type Timer } from '../system/clock.ts'
 import type { NetBounds } from './limits.ts'
 import type { Link } from './link.ts'
 
-export interface HeartbeatOptions {
+interface HeartbeatOptions {
   readonly bounds: NetBounds
   links(): readonly Pick<Link, 'heartbeat'>[]
   /** Called at the start of each round. */

@@ -51,7 +51,7 @@ export interface Link {
   end(reason: Error): void
 }
 
-export interface LinkOptions {
+interface LinkOptions {
   readonly connection: Connection
   readonly pipe: Pipe
   readonly remote: Hello

@@ -27,7 +27,7 @@ import type { Known, Members } from './members.ts'
 import { openPipe, type Pipe } from './pipe.ts'
 import { clockAheadMs, parseHello } from './routes/hello.ts'
 
-export interface LinksOptions {
+interface LinksOptions {
   /** The local peer id. */
   readonly selfId: string
   readonly site: SiteName

@@ -11,7 +11,7 @@ import type { NetBounds } from './limits.ts'
 import { parsePreamble, type Preamble } from './routes/preamble.ts'
 import type { ChannelListener } from './transfer/channel.ts'
 
-export interface PortOptions {
+interface PortOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
   readonly channels: ChannelListener
@@ -19,7 +19,7 @@ export interface PortOptions {
   onTicket(ticket: string, stream: Duplex): boolean
 }
 
-export interface Arrival {
+interface Arrival {
   readonly remoteAddress: string
   toLibp2p(): void
 }

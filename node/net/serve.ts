@@ -45,7 +45,7 @@ export function protocolsOf(federation: string): Protocols {
   }
 }
 
-export interface ServeParts {
+interface ServeParts {
   readonly options: NetworkOptions
   readonly bounds: NetBounds
   readonly counters: Counters

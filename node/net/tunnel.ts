@@ -6,7 +6,7 @@ import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import { connectToWebServer } from '../web/web-connection.ts'
 import { openWebSocket, UpgradeRefused } from '../web/websocket.ts'
 
-export interface TunnelOptions {
+interface TunnelOptions {
   /** The value of `network.proxy`, which may contain a password. */
   readonly proxy?: string | undefined
   /** Aborts the attempt; it has no effect on an open tunnel. */

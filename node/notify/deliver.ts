@@ -13,7 +13,7 @@ import { composeMail, jsonLine, mailText, type AnyNotice } from './notification-
 
 export type Messages = readonly [AnyNotice, ...AnyNotice[]]
 
-export interface Deliverer {
+interface Deliverer {
   /** Throws unless every program accepts the notification. No mail is sent if `to` is empty. */
   deliver(id: string, to: readonly string[], all: Messages): Promise<void>
 }

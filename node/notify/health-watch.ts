@@ -5,7 +5,7 @@ import type { Finding, HealthResponse } from '../../protocol/api/health.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import type { HealthNotice } from './notification-text.ts'
 
-export interface HealthWatch {
+interface HealthWatch {
   /** Starts polling if notifications are configured. Polling stops when they no longer are. */
   start(): void
   stop(): void

@@ -91,7 +91,7 @@ export function mailText(
   return composeMail(site, { from, to }, { ...message, body })
 }
 
-export interface Envelope {
+interface Envelope {
   readonly from: string
   readonly to: readonly string[]
 }

@@ -26,7 +26,7 @@ import {
 } from './connections.ts'
 import { authenticate, type CredentialParts } from './credentials.ts'
 
-export interface GatewayOptions<Node> extends Pick<
+interface GatewayOptions<Node> extends Pick<
   ApiServerOptions<Node>,
   'endpoints' | 'node' | 'logger' | 'logAction'
 > {

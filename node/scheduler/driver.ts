@@ -178,7 +178,7 @@ export interface EndedTask {
   readonly words?: string
 }
 
-export interface QueuedTask {
+interface QueuedTask {
   readonly kind: 'queued'
   readonly held?: true
   /** The scheduler's estimated start time, if it reports one. */

@@ -43,7 +43,7 @@ export const backedUpFiles: readonly string[] = [
   subjectsDirectory,
 ]
 
-export interface BackupOptions {
+interface BackupOptions {
   readonly directory: string
   readonly store: Pick<Store, 'copyTo'>
   /** A new or empty directory. */

@@ -10,14 +10,14 @@ import { kubectlOf, type Kubectl } from '../scheduler/kubernetes/checks/kubectl.
 import { claimPhase } from '../scheduler/kubernetes/checks/setup-check.ts'
 import { messageOf } from '../system/failure.ts'
 
-export interface DetectedCluster {
+interface DetectedCluster {
   readonly isSelected: boolean
   /** Configuration keys with their TOML values. */
   readonly set: Readonly<Record<string, string>>
   readonly notes: readonly string[]
 }
 
-export interface ClusterRequest {
+interface ClusterRequest {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** The administrator's own keys, with their TOML values. */
   readonly given: Readonly<Record<string, string>>

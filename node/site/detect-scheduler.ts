@@ -18,10 +18,7 @@ import { torqueDialect } from '../scheduler/pbs/torque.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { slurmDialect } from '../scheduler/slurm/driver.ts'
 
-export type BatchKind = Exclude<
-  DriverKind,
-  'embedded' | 'kubernetes' | 'federation' | 'none' | 'fake'
->
+type BatchKind = Exclude<DriverKind, 'embedded' | 'kubernetes' | 'federation' | 'none' | 'fake'>
 
 export interface FoundScheduler {
   readonly kind: BatchKind

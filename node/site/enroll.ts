@@ -55,7 +55,7 @@ const busyMs = 90_000
 const retryMs = 5_000
 const keysInGenesis = ['log', 'statement', 'witness', 'network'] as const
 
-export interface InitOptions extends Pick<InitialConfig, 'site' | 'cores' | 'memoryBytes' | 'set'> {
+interface InitOptions extends Pick<InitialConfig, 'site' | 'cores' | 'memoryBytes' | 'set'> {
   readonly directory: string
   /** Name of the federation to found; omitted for a site that will join one. */
   readonly found?: string
@@ -71,7 +71,7 @@ export interface InitOptions extends Pick<InitialConfig, 'site' | 'cores' | 'mem
 /** A machine without IPv6 uses only the IPv4 address. */
 const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
 
-export interface Initialized {
+interface Initialized {
   readonly directory: string
   readonly configPath: string
   readonly site: SiteName

@@ -22,7 +22,7 @@ import { createFile } from '../system/files.ts'
  * - network: the libp2p identity; signs nothing in the ledger.
  */
 export const keyUses = ['root', 'statement', 'log', 'witness', 'network'] as const
-export type KeyUse = (typeof keyUses)[number]
+type KeyUse = (typeof keyUses)[number]
 export type Keys<Use extends KeyUse = KeyUse> = Readonly<Record<Use, KeyPair>>
 
 /** The keys that the daemon uses: all except the root key. */

@@ -12,7 +12,7 @@ import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'
 import { isWithin } from '../staging/confined.ts'
 import { Problem } from '../system/failure.ts'
 
-export interface IsolationAdvice {
+interface IsolationAdvice {
   readonly notes: readonly string[]
   /** The content of /etc/sudoers.d/gridnode, if the site needs it. */
   readonly sudoers?: string

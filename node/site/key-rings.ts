@@ -29,7 +29,7 @@ export interface Ring {
   readonly note: string | undefined
 }
 
-export type RingUse = 'statement' | 'log' | 'witness'
+type RingUse = 'statement' | 'log' | 'witness'
 
 /**
  * Returns all rings in order, excluding the keys of the first epoch, which are directly in keys/.

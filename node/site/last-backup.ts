@@ -6,7 +6,7 @@ import { replaceFile } from '../system/files.ts'
 
 export const lastBackupName = 'last-backup'
 
-export interface LastBackup {
+interface LastBackup {
   readonly atEpochMs: number
   readonly target: string
 }

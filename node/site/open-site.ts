@@ -61,7 +61,7 @@ export interface HeldSite {
   release(): void
 }
 
-export interface DaemonOptions {
+interface DaemonOptions {
   readonly directory: string
   readonly config: Config
   readonly log: FailoverLog

@@ -38,13 +38,13 @@ export type RootKeySource =
   | { readonly text: string }
   | { readonly pair: KeyPair }
 
-export interface RepairOptions {
+interface RepairOptions {
   readonly directory: string
   /** The default is `keys/root.key` in the data directory. */
   readonly rootKey?: RootKeySource | undefined
 }
 
-export interface RecoverOptions extends RepairOptions {
+interface RecoverOptions extends RepairOptions {
   /** An exported ledger of this site or a peer, for use when the database is lost. */
   readonly from?: string
 }
@@ -229,7 +229,7 @@ function ringProblem(what: string, refusal: LedgerRefusal): Problem {
   )
 }
 
-export interface Rotated {
+interface Rotated {
   readonly site: SiteName
   readonly epoch: number
   readonly keys: string

@@ -51,7 +51,7 @@ import {
 } from './open-site.ts'
 import { recover, rootKeyOf, type Recovered, type RootKeySource } from './repair.ts'
 
-export interface RestoreOptions {
+interface RestoreOptions {
   readonly directory: string
   readonly backup: string
   /** The default is `keys/root.key` in the data directory. */

@@ -9,7 +9,7 @@ import type { CollectPart } from './result-parts.ts'
 import type { SmallFiles } from './small-files-thread.ts'
 import { openTreeBuilder, type TreeBuilder } from './tree-builder.ts'
 
-export interface CollectParts extends Collection, Omit<CollectPart, 'walk' | 'isOver'> {
+interface CollectParts extends Collection, Omit<CollectPart, 'walk' | 'isOver'> {
   /** The task's directory. */
   readonly directory: FileHandle
 }

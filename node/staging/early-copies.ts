@@ -25,7 +25,7 @@ export interface EarlyCopies {
   remove(): Promise<void>
 }
 
-export interface TakenCopy {
+interface TakenCopy {
   readonly handle: FileHandle
   /** The indexes of the chunks that the file contains. */
   readonly written: ReadonlySet<number>

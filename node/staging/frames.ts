@@ -10,7 +10,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { hash, list, literal, record, shaped, text } from '../../protocol/base/shape.ts'
 import { StagingError } from './staging-error.ts'
 
-export interface ChunkRequest {
+interface ChunkRequest {
   /** The scope's name, which is the same at both sites. It determines which chunks may be sent. */
   readonly scope: string
   readonly hashes: readonly Hash[]
@@ -43,7 +43,7 @@ export function decodeRequest(header: string): ChunkRequest {
   throw new StagingError('REQUEST_REFUSED', 'the request lists a chunk twice')
 }
 
-export type FrameContent = number | 'absent' | 'refused'
+type FrameContent = number | 'absent' | 'refused'
 
 export function encodeFrameHead(hash: Hash, content: FrameContent): Buffer {
   const head = Buffer.allocUnsafe(frameHeadBytes)

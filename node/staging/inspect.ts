@@ -19,7 +19,7 @@ export type InspectedPath =
   | { readonly kind: 'file'; readonly bytes: Uint8Array; readonly sizeBytes: number }
   | { readonly kind: 'directory'; readonly entries: readonly InspectedEntry[] }
 
-export interface InspectedEntry {
+interface InspectedEntry {
   readonly name: string
   readonly kind: 'file' | 'directory' | 'other'
   readonly sizeBytes: number

@@ -26,7 +26,7 @@ export interface PlaceChunks {
   readonly files: readonly PlacedChunk[]
 }
 
-export interface PlacedChunk {
+interface PlacedChunk {
   /** Relative to the task's directory. */
   readonly path: string
   readonly mode: number

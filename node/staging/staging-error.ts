@@ -3,7 +3,7 @@
 import { formatBytes } from '../../protocol/base/units.ts'
 import { codeOf, Failure } from '../system/failure.ts'
 
-export type StagingCode =
+type StagingCode =
   /** The spool's quota or disk is full. */
   | 'SPOOL_FULL'
   /** A required chunk is missing, or was corrupt and has been removed; fetch the tree again. */

@@ -77,7 +77,7 @@ export async function retainTree(store: ChunkStore, treeHash: Hash, owner: strin
 
 type ChunkSource = Pick<ChunkStore, 'read'>
 
-export interface LoadedTree {
+interface LoadedTree {
   readonly manifest: Manifest
   /** The chunks of the tree that belong to none of its files. */
   readonly packing: readonly Hash[]

@@ -28,7 +28,7 @@ import { reopenForReading } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 import type { Problem } from './walk.ts'
 
-export interface BuildOptions {
+interface BuildOptions {
   readonly store: ChunkStore
   /**
    * Size limit for new and changed files. The standard streams have a separate limit of this size.

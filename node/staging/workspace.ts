@@ -52,7 +52,7 @@ import type { PlaceSmall } from './small-files.ts'
 import { StagingError, writeError } from './staging-error.ts'
 import { storePacked } from './stored-tree.ts'
 
-export interface Peeked {
+interface Peeked {
   readonly bytes: Uint8Array
   /** The offset for the next peek. */
   readonly offset: number
@@ -118,7 +118,7 @@ export interface Workspace {
   close(): Promise<void>
 }
 
-export interface WorkspaceOptions {
+interface WorkspaceOptions {
   /** Created if it does not exist. */
   readonly spool: string
   readonly store: ChunkStore

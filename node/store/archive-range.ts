@@ -6,7 +6,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 type Row = readonly [key: string, record: unknown]
 
 /** Both bounds are exclusive. */
-export interface KeyRange {
+interface KeyRange {
   readonly after: string
   readonly before: string
 }

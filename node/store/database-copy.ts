@@ -24,7 +24,7 @@ export interface CopyPorts {
   remove(path: string): Promise<void>
 }
 
-export interface CopyOptions {
+interface CopyOptions {
   readonly source: string
   readonly target: string
   readonly signal?: AbortSignal | undefined

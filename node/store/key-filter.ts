@@ -8,9 +8,9 @@
 // miss advances the scan that fills it by one page, so a process that rarely reads scans little.
 
 /** Returns the next stored keys in order, beginning after `after`. An empty page is the end. */
-export type ReadKeys = (after: string, limit: number) => Promise<readonly string[]>
+type ReadKeys = (after: string, limit: number) => Promise<readonly string[]>
 
-export interface KeyFilter {
+interface KeyFilter {
   /** Returns false only if the key is certainly absent. */
   mayHave(key: string): boolean
   /** Reports that a read found nothing. Resolves when the scan pauses or ends. */

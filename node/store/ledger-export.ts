@@ -36,7 +36,7 @@ export interface Exported {
   readonly files: number
 }
 
-export interface ExportOptions {
+interface ExportOptions {
   /**
    * The head to export and its signed checkpoint. The default is the newest head, signed with the
    * log key.

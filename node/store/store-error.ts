@@ -2,7 +2,7 @@
 
 import { codeOf, Failure } from '../system/failure.ts'
 
-export type StoreCode =
+type StoreCode =
   /** Another process has the database open. */
   | 'LOCKED'
   /** A record or an entire commit differs from what was written. */

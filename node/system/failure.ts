@@ -10,7 +10,7 @@ export class Failure<Code extends string = string> extends Error {
   }
 }
 
-export type ProblemCode =
+type ProblemCode =
   | 'config' // the configuration file is invalid
   | 'key' // a key file is missing, insecure or invalid
   | 'locked' // another process is using this data directory

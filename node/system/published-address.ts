@@ -5,7 +5,7 @@ import { BlockList, isIP, isIPv4 } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { isPeerAddress } from '../../protocol/rules/jobs/peers.ts'
 
-export interface NodeAddresses {
+interface NodeAddresses {
   readonly hostName: string
   readonly addresses: readonly string[]
 }

@@ -41,14 +41,14 @@ import { remoteViewer } from './remote-keys.ts'
 import type { NewLogin } from './remote-logins.ts'
 import type { Users } from './users.ts'
 
-export interface KeyRequestParts {
+interface KeyRequestParts {
   readonly loop: Loop
   readonly users: Pick<Users, 'checkProven' | 'bind' | 'send'>
   readonly logins: Pick<Logins, 'remote'>
   readonly gateway: Pick<GatewayInfo, 'address' | 'isEnabled'>
 }
 
-export interface KeyRequester {
+interface KeyRequester {
   /** Whether the request arrived on the admin socket, or from an administrator's browser. */
   readonly isAdmin: boolean
   /** The key with which a remote caller authenticated. It must have signed the request. */

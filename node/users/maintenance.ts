@@ -10,7 +10,7 @@ import type { Users } from './users.ts'
 
 const intervalMs = 60_000
 
-export interface UserMaintenance {
+interface UserMaintenance {
   /** Starts a round immediately, for example after a reload. */
   run(): void
   stop(): void

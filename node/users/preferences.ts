@@ -9,7 +9,7 @@ import { replaceFile } from '../system/files.ts'
 
 const preferencesMax = 32
 
-export type Preferences = Readonly<Record<string, string>>
+type Preferences = Readonly<Record<string, string>>
 
 const pathOf = (directory: string, user: string): string =>
   join(directory, preferencesDirectory, `${user}.json`)

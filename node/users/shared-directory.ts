@@ -24,7 +24,7 @@ import { readLoginProof, removeStrayFiles } from './login-proof.ts'
 import type { RemoteLogins } from './remote-logins.ts'
 import { updateSiteFile } from './site-file.ts'
 
-export interface SharedDirectoryParts {
+interface SharedDirectoryParts {
   readonly path: string
   readonly tables: Tables
   readonly logins: Pick<RemoteLogins, 'add'>

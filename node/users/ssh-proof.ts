@@ -8,7 +8,7 @@ import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { messageOf } from '../system/failure.ts'
 
-export const sshNamespace = 'gridnode'
+const sshNamespace = 'gridnode'
 const timeoutMs = 10_000
 
 /** Verifies that one of `keys` signed `text`. */

@@ -20,12 +20,12 @@ import { replaceFile } from '../system/files.ts'
 const ownMax = 100
 const ownBytesMax = 2 * 1024 * 1024
 
-export interface NamedTemplate extends Template {
+interface NamedTemplate extends Template {
   readonly name: string
 }
 
 /** A change to a user's own templates. */
-export interface TemplateChange {
+interface TemplateChange {
   /** The current name. Without a new `name`, the template is deleted. */
   readonly was?: string | undefined
   readonly name?: string | undefined
@@ -81,7 +81,7 @@ export function changeTemplates(
   return ok(undefined)
 }
 
-export function applyTemplateChange(
+function applyTemplateChange(
   all: readonly NamedTemplate[],
   { was, name, template }: TemplateChange,
 ): readonly NamedTemplate[] {

@@ -59,7 +59,7 @@ type KeyEvent = EventFields<
   'keyProven' | 'keyRemoved' | 'tokenAdded' | 'tokenBudgetChanged' | 'keysVouched'
 >
 
-export interface UsersParts {
+interface UsersParts {
   /** Reflects the current config. */
   self(): Pick<Self, 'site' | 'people' | 'jobsOpenMax'>
   readonly chunks: Pick<ChunkStore, 'usage'>

@@ -20,7 +20,7 @@ export interface ChunkTarget<Content> {
   putBundle(contents: readonly Content[]): Promise<void>
 }
 
-export interface ChunkUpload<Hash, Content> {
+interface ChunkUpload<Hash, Content> {
   readonly target: ChunkTarget<Content>
   sizeOf(hash: Hash): number
   /**

@@ -11,7 +11,7 @@ import { http } from '../system/http.ts'
 
 const connectMs = 10_000
 
-export interface WebRoute {
+interface WebRoute {
   readonly proxy?: URL | undefined
   /** Aborts the attempt; it has no effect on an established connection. */
   readonly signal?: AbortSignal | undefined

@@ -43,7 +43,7 @@ export class UpgradeRefused extends Failure<'upgrade_refused'> {
   }
 }
 
-export interface WebSocketRequest {
+interface WebSocketRequest {
   /** An http: or https: URL. It supplies only the path, the query and the Host header. */
   readonly url: URL | string
   readonly headers?: Readonly<Record<string, string>>

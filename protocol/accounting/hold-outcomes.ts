@@ -117,7 +117,7 @@ export function unpaidOutcomes(history: History): HoldOutcome[] {
 /**
  * Returns the deadline for the home's response to the final usage; unlimited until there is one.
  */
-export function deadlineOf({ final, terms }: HoldHistory): number {
+function deadlineOf({ final, terms }: HoldHistory): number {
   return final ? final.said.at + terms.accept_s * 1_000 : Number.MAX_SAFE_INTEGER
 }
 

@@ -12,7 +12,7 @@ import { csvText, type Cell, type CsvForm } from './csv.ts'
 import { dueDateOfCharge } from './debt-age.ts'
 import type { Invoice } from './invoice.ts'
 
-export interface Party {
+interface Party {
   readonly site: SiteName
   readonly address: readonly string[]
 }

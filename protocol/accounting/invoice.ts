@@ -23,7 +23,7 @@ import type {
 } from './history.ts'
 
 /** An invoice with more accepted amounts has one line for each day, direction and payer instead. */
-export const invoiceLinesMax = 100_000
+const invoiceLinesMax = 100_000
 
 /** `fromEpochMs` is inclusive and `untilEpochMs` is exclusive. */
 export interface Period {
@@ -86,17 +86,17 @@ export interface Invoice {
   readonly open: readonly PairSums[]
 }
 
-export interface TooManyLines {
+interface TooManyLines {
   readonly reason: 'too_many_lines'
   readonly max: number
 }
 
-export interface InvoiceWriter {
+interface InvoiceWriter {
   take(event: HistoryEvent): void
   result(history: History): Outcome<Invoice, TooManyLines>
 }
 
-export interface InvoiceOptions {
+interface InvoiceOptions {
   /** Collects `runs`, which cannot be summed, so that too many of them are an error. */
   readonly withRuns?: boolean
   readonly linesMax?: number

@@ -19,7 +19,7 @@ export interface Debt {
 }
 
 /** A debt cycle: each site owes the next at least `amount`, and the last owes the first. */
-export interface DebtCycle {
+interface DebtCycle {
   /** Starts with the name that sorts first. */
   readonly sites: readonly SiteName[]
   readonly amount: Microcredits

@@ -4,7 +4,7 @@ import { decimalCredits } from '../base/units.ts'
 import { csvText, type Cell, type CsvForm } from './csv.ts'
 
 /** A report as the local API returns it. Amounts are decimal strings of microcredits. */
-export interface SentReport {
+interface SentReport {
   readonly by: readonly string[]
   readonly rows: readonly {
     readonly of: readonly string[]

@@ -9,12 +9,12 @@ import { isSameProject, projectKey } from '../rules/jobs/users/project-name.ts'
 
 /** The columns by which a report can be grouped, in output order. */
 export const reportColumns = ['month', 'home', 'site', 'user', 'project', 'queue'] as const
-export type ReportColumn = (typeof reportColumns)[number]
+type ReportColumn = (typeof reportColumns)[number]
 /** The groupings that can be requested. Grouping by job adds the job's own columns. */
 export const reportGroups = [...reportColumns, 'job'] as const
 const ofJob = ['job', 'name', 'project', 'site'] as const
 const withJob = ['month', 'home', 'user', 'queue', ...ofJob] as const
-export type SplitColumn = ReportColumn | (typeof ofJob)[number]
+type SplitColumn = ReportColumn | (typeof ofJob)[number]
 
 export interface ReportSums extends UsageDetails {
   readonly tasks: number
@@ -62,7 +62,7 @@ export interface ReportQuery {
   readonly known?: { readonly from: string; readonly until: string } | undefined
 }
 
-export interface ReportRow extends ReportSums {
+interface ReportRow extends ReportSums {
   /** The values of the requested columns, in column order. */
   readonly of: readonly string[]
   /** Run times, if known, in a report by job. */
@@ -78,7 +78,7 @@ export interface Report {
 /** Maximum number of rows. Fewer columns or a shorter period yield fewer rows. */
 export const reportRowsMax = 10_000
 
-export interface TooManyRows {
+interface TooManyRows {
   readonly reason: 'too_many_rows'
   readonly max: number
 }

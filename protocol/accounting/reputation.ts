@@ -16,7 +16,7 @@ import { countsAs, type HoldOutcome } from './hold-outcomes.ts'
 /** Maximum number of entries returned with a score, newest first. The rest are only counted. */
 export const reputationEntriesMax = 1_000
 
-export interface ReputationTerms {
+interface ReputationTerms {
   readonly observer: SiteName
   readonly subject: SiteName
   /** The reference time for ages. Later outcomes have age 0. */
@@ -25,7 +25,7 @@ export interface ReputationTerms {
   readonly credit: (site: SiteName) => Microcredits
 }
 
-export interface CounterpartyWeights {
+interface CounterpartyWeights {
   readonly site: SiteName
   /** Undefined for the observer itself, whose own experience is capped only per credit hold. */
   readonly credit: Microcredits | undefined
@@ -36,7 +36,7 @@ export interface CounterpartyWeights {
 }
 
 /** An outcome with its age-adjusted weight. */
-export interface WeighedOutcome extends HoldOutcome {
+interface WeighedOutcome extends HoldOutcome {
   readonly weight: Microcredits
 }
 
@@ -62,7 +62,7 @@ export interface Reputation {
   readonly challenged: boolean
 }
 
-export interface Score {
+interface Score {
   /**
    * Adds an outcome, ignoring those of other sites. Each credit hold must come from only one log.
    */

@@ -15,13 +15,13 @@ import type { Usage } from '../rules/ledger/statement.ts'
 import type { InvoiceRun } from './invoice.ts'
 import { element, render, type MarkupElement } from './markup.ts'
 
-export const usageRecordNamespace = 'http://schema.ogf.org/urf/2013/04/urf'
+const usageRecordNamespace = 'http://schema.ogf.org/urf/2013/04/urf'
 const computeRecordNamespace = 'http://eu-emi.eu/namespaces/2012/11/computerecord'
 
 export type RecordFormat = 'ur' | 'apel'
 
 /** A final usage. Its statement id identifies the record, so recipients can detect duplicates. */
-export interface UsageFacts {
+interface UsageFacts {
   readonly host: string
   readonly home: string
   readonly usage: string

@@ -13,7 +13,7 @@ import type { Network } from '../../net/interface.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 
-export interface SiteLogParts {
+interface SiteLogParts {
   readonly self: { readonly site: SiteName }
   readonly liveLog: Pick<LiveLog, 'file'>
   readonly network: Pick<Network, 'fetch'>

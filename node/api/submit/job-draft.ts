@@ -176,7 +176,7 @@ function inputText({ path, name, source }: InputOption): string {
   return [url, ...Object.entries({ ...others, ...range }).map((pair) => pair.join('='))].join(',')
 }
 
-export interface ParsedScript {
+interface ParsedScript {
   readonly directives: Directives
   /** The site's defaults, overridden by the directives and then by the submitter's options. */
   readonly merged: JobOptions
@@ -195,7 +195,7 @@ export function withSelection(
   return ok({ merged: stays ? { ...options, place: 'home' } : options, selection })
 }
 
-export interface ScriptNote {
+interface ScriptNote {
   readonly code: 'ignored_directive' | 'script_warning' | 'node_selection'
   readonly line: number
   readonly text: string

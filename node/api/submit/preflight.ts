@@ -33,7 +33,7 @@ import type { Services } from '../services.ts'
 
 type Site = Pick<Services, 'self' | 'tables' | 'mailDomains'>
 
-export interface PreflightRequest {
+interface PreflightRequest {
   readonly job: JobDocument
   readonly wishes: NoticeConstraints
   /** Whether an option sets the job's budget. */

@@ -28,7 +28,7 @@ import type { Users } from '../../users/users.ts'
 import { whyInputsExceedShare } from '../../views/site/spool-share.ts'
 import type { Uploads } from '../uploads.ts'
 
-export interface SubmissionParts {
+interface SubmissionParts {
   readonly directory: string
   readonly self: Self
   readonly loop: Loop

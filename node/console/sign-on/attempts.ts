@@ -10,7 +10,7 @@ import type { Checks } from './oidc.ts'
 
 export const attemptMs = 10 * 60_000
 
-export interface Attempts {
+interface Attempts {
   issue(nowMs: number): { readonly attempt: string; readonly checks: Checks }
   /** Returns undefined if the attempt is invalid or has expired. */
   verify(attempt: string, nowMs: number): Checks | undefined

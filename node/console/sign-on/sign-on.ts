@@ -38,7 +38,7 @@ const namesMax = 10_000
 /** Repeated sign-ons must not displace other entries of the bounded audit log. */
 const auditIntervalMs = 12 * 3_600_000
 
-export interface SignOnParts {
+interface SignOnParts {
   readonly directory: string
   /** The value of `console.url` at startup. */
   readonly url: string

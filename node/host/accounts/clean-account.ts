@@ -19,7 +19,7 @@ import { Problem } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { forgetLogin, hostLogin } from '../host-logins.ts'
 
-export interface Cleanup {
+interface Cleanup {
   readonly driver: Driver
   readonly logger: Logger
   readonly account: LocalAccount

@@ -9,7 +9,7 @@ import type {
 import type { HistoryRecord } from '../../../protocol/machine/model/account-records.ts'
 import type { Store } from '../../store/level.ts'
 
-export type HistoryKind = 'assignment' | 'job' | 'stray'
+type HistoryKind = 'assignment' | 'job' | 'stray'
 export type HistoryStore = Pick<Store, 'range' | 'commit'>
 
 const table = 'accountHistory'

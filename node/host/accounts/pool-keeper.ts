@@ -28,7 +28,7 @@ import { cleanAccount } from './clean-account.ts'
 import { whyNotExclusive } from './exclusive.ts'
 import { addRecords, assignmentsOf, pruneHistory, recordsOf, type HistoryStore } from './history.ts'
 
-export interface PoolKeeperParts {
+interface PoolKeeperParts {
   readonly site: string
   readonly loop: Pick<Loop, 'tables' | 'push'>
   readonly driver: Driver
@@ -37,7 +37,7 @@ export interface PoolKeeperParts {
   config(): AccountsConfig
 }
 
-export interface PoolFault {
+interface PoolFault {
   readonly text: string
   readonly todo: string
 }

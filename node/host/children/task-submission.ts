@@ -18,7 +18,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { Failure } from '../../system/failure.ts'
 
-export interface TaskSubmissionParts {
+interface TaskSubmissionParts {
   readonly site: SiteName
   readonly tables: Tables
   readonly networkKey: KeyPair

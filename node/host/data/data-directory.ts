@@ -26,7 +26,7 @@ import type { LocalAccount, Submission } from '../../scheduler/driver.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 
 /** A path in the directory of one task, or of all tasks. */
-export interface InputPath {
+interface InputPath {
   readonly path: string
   readonly task?: number | undefined
 }

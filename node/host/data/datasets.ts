@@ -7,7 +7,7 @@ import { DataError } from '../../data/interface.ts'
 import { isWithin } from '../../staging/confined.ts'
 import { ignoring } from '../../system/failure.ts'
 
-export interface DatasetAccess {
+interface DatasetAccess {
   readonly datasets: DataConfig['datasets']
   /** The local site. */
   readonly site: string

@@ -40,7 +40,7 @@ export interface HostData {
   close(): Promise<void>
 }
 
-export interface HostDataParts extends Pick<HostData, 'client' | 'tickets' | 'counters'> {
+interface HostDataParts extends Pick<HostData, 'client' | 'tickets' | 'counters'> {
   /** The daemon's data directory. */
   readonly directory: string
   readonly current: CurrentConfig

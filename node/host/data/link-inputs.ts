@@ -18,7 +18,7 @@ import { imageLabel, stageImage } from './stage-image.ts'
 import { stageRoots } from './stage-roots.ts'
 import { SourcesFailed, type SourceFailure, type Staging } from './staging.ts'
 
-export interface LinkRequest {
+interface LinkRequest {
   readonly linked: readonly LinkedInput[]
   readonly image: Image | undefined
   /** The tree that contains a local image, and the archives of layers. */

@@ -7,7 +7,7 @@
 import { awaitChild } from '../../scheduler/processes/await-child.ts'
 import { execCommand } from './step.ts'
 
-export interface LauncherSpec {
+interface LauncherSpec {
   readonly name: string
   /** Name of the software that the host lacks, for error messages. */
   readonly missing: string

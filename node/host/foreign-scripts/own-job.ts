@@ -14,7 +14,7 @@ import { slurmCommands } from './own-job-slurm.ts'
 /** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
 export const endMarkers = ['cancelled', 'requeued'] as const
 
-export interface OwnJob {
+interface OwnJob {
   readonly document: JobDocument
   readonly job: string
   readonly task: number

@@ -16,7 +16,7 @@ import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
 import { srunProgram } from './srun.ts'
 
-export interface TaskFacts {
+interface TaskFacts {
   readonly document: JobDocument
   /** 12 hexadecimal digits. */
   readonly job: string

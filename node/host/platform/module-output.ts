@@ -9,7 +9,7 @@ import {
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
 
-export interface TreeModule extends ModuleEntry {
+interface TreeModule extends ModuleEntry {
   readonly file: string
 }
 

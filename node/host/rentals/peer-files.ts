@@ -17,7 +17,7 @@ import type { Logger } from '../../system/logger.ts'
 import { ownAddresses, parseAddresses, publishedAddress } from '../../system/published-address.ts'
 import { peersName } from './rental-submission.ts'
 
-export interface PeerFileParts {
+interface PeerFileParts {
   readonly loop: Loop
   readonly driver: Pick<Driver, 'kind'>
   readonly workspace: Workspace

@@ -48,7 +48,7 @@ export interface VerifiedRequest extends SessionRequest {
   readonly exec: Exec
 }
 
-export interface SessionRefusal {
+interface SessionRefusal {
   /** A later request may succeed after `not_running` and `busy`. */
   readonly reason: 'not_running' | 'busy' | 'conflict'
   readonly detail: string
@@ -60,10 +60,7 @@ export interface SessionProcess extends Omit<Piped, 'kill' | 'terminate'> {
   close(): void
 }
 
-export type SessionHandlers = Pick<
-  Parameters<typeof spawnPiped>[1],
-  'onOutput' | 'onError' | 'onExit'
->
+type SessionHandlers = Pick<Parameters<typeof spawnPiped>[1], 'onOutput' | 'onError' | 'onExit'>
 
 export interface Sessions {
   verify(request: SessionRequest): Outcome<VerifiedRequest, SessionRefusal>

@@ -11,7 +11,7 @@ export interface TerminalSize {
   readonly columns: number
 }
 
-export interface TaskTerminal {
+interface TaskTerminal {
   /** Returns the command that runs `command` in the terminal. */
   wrap(command: readonly string[]): readonly string[]
   /** Receives the output of that command, and removes the terminal's device name from it. */

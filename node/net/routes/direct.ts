@@ -13,7 +13,7 @@ import type { DirectRoute } from './race.ts'
 
 export const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
 
-export interface DirectOptions {
+interface DirectOptions {
   readonly bounds: NetBounds
   readonly proxy: string | undefined
   /** Aborts the attempt; it has no effect on an open connection. */

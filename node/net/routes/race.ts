@@ -38,7 +38,7 @@ export interface Attempt {
   readonly onContact: () => void
 }
 
-export interface Race<T> {
+interface Race<T> {
   readonly routes: readonly Route[]
   /** Polled, because a relay may become available while other attempts are pending. */
   readonly relays?: (() => readonly Route[]) | undefined

@@ -24,7 +24,7 @@ import { parseRelayResponse, relayMessageBytesMax, type RelayRequest } from './r
 import { relayOf } from './stream-connection.ts'
 import type { Tickets } from './tickets.ts'
 
-export interface RelayClientOptions {
+interface RelayClientOptions {
   readonly site: SiteName
   readonly protocol: string
   /** The relays that this site uses; undefined for all. */

@@ -25,7 +25,7 @@ import { openRelay, type Relay } from './relay.ts'
 import { isTunneled, relayAddress, relayOf, tunnelAddress } from './stream-connection.ts'
 import { openTickets } from './tickets.ts'
 
-export interface RoutingParts {
+interface RoutingParts {
   readonly options: NetworkOptions
   readonly libp2p: Node
   readonly protocols: Protocols

@@ -5,13 +5,13 @@ import type { Duplex } from 'node:stream'
 import { clock, type Timer } from '../../system/clock.ts'
 
 /** The account of one connection in one direction. */
-export interface Meter {
+interface Meter {
   /** Counts bytes that were copied, and returns how long to pause. */
   charge(bytes: number, nowMs: number): number
   close(): void
 }
 
-export interface SpliceEnd {
+interface SpliceEnd {
   readonly stream: Duplex
   /** Charged with the bytes that are read from `stream`. */
   readonly meter?: Meter

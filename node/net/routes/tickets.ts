@@ -8,7 +8,7 @@ import { entropy } from '../../system/entropy.ts'
 import { failure } from '../failure.ts'
 import { relayTicketBytes } from './preamble.ts'
 
-export interface IssuedTicket {
+interface IssuedTicket {
   /** In hexadecimal. */
   readonly ticket: string
   /** The connection that presented it. Rejects if it expired or was canceled. */

@@ -84,7 +84,7 @@ export function openChannelListener(bounds: NetBounds): ChannelListener {
   }
 }
 
-export interface TcpEndpoint {
+interface TcpEndpoint {
   readonly host: string
   readonly port: number
 }

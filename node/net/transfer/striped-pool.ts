@@ -9,7 +9,7 @@ import type { NetBounds } from '../limits.ts'
 import type { Known } from '../members.ts'
 import type { StripedSession } from './striped-receive.ts'
 
-export interface HeldSession {
+interface HeldSession {
   readonly session: StripedSession
   release(): void
 }

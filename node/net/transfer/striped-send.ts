@@ -31,7 +31,7 @@ import {
   type Credit,
 } from './striped-frames.ts'
 
-export interface StripedServeOptions extends Omit<ServeOptions, 'open'> {
+interface StripedServeOptions extends Omit<ServeOptions, 'open'> {
   /** `connections` returns the number of open channels. */
   open(header: string, signal: AbortSignal, connections: () => number): AsyncIterable<Uint8Array>
 }

@@ -18,7 +18,7 @@ import {
   type StartRecord,
 } from '../processes/task-records.ts'
 
-export type InspectedState =
+type InspectedState =
   | { readonly kind: 'absent' }
   | {
       readonly kind: 'running'

@@ -18,13 +18,13 @@ import { proportionalBytes, readSessions, sinceLastChild } from '../processes/pr
 import { groupOf, type Launcher } from './launch.ts'
 import type { Task } from './queue.ts'
 
-export interface SampledTask {
+interface SampledTask {
   /** Session ID, which is the supervisor's process ID. */
   readonly session: number
   readonly memoryBytesMax: number
 }
 
-export interface Sampled {
+interface Sampled {
   readonly bytes: number
   readonly exceeded: boolean
 }
@@ -67,7 +67,7 @@ export function sampleRunning(
  * More than `processesMax` processes are treated as exceeding the memory limit, because they
  * exhaust the machine before their pages do.
  */
-export function sampleMemory<Key>(
+function sampleMemory<Key>(
   tasks: ReadonlyMap<Key, SampledTask>,
   processesMax = Infinity,
 ): Map<Key, Sampled> {

@@ -5,7 +5,7 @@
 
 import { blocks, field } from './output.ts'
 
-export interface GpuComplex {
+interface GpuComplex {
   readonly name: string
   /** Whether a request is counted per job instead of per slot. */
   readonly isPerJob: boolean

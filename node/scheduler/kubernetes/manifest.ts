@@ -43,7 +43,7 @@ const recordSeconds = 20
 /** Removes the Jobs of a daemon that never returns. */
 const retainSeconds = 7 * 86_400
 
-export interface ManifestParams {
+interface ManifestParams {
   readonly graceSeconds: number
   readonly capacity: Pick<Capacity, 'coresTotal' | 'memoryBytesTotal' | 'gpusTotal'>
 }

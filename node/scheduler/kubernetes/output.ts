@@ -72,7 +72,7 @@ const overdueMs = 300_000
 /** Time after its container has exited for which a pod may lack its final phase. */
 const settleMs = 60_000
 
-export const podGone =
+const podGone =
   'Kubernetes removed the pod: it was evicted, preempted or deleted, or its node failed'
 
 /** Returns undefined if the text is not the output of `rowsOption`. */

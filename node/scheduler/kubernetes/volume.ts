@@ -13,7 +13,7 @@ import type { BatchShell } from '../batch/dialect.ts'
 import { requireSuccess } from '../batch/shell.ts'
 import type { Submission } from '../driver.ts'
 
-export interface PodUser {
+interface PodUser {
   readonly uid: number
   readonly gid: number
 }

@@ -208,7 +208,7 @@ export function parseAccounting(text: string): BatchRow[] {
   return rows
 }
 
-export interface LsfHost {
+interface LsfHost {
   readonly name: string
   readonly usable: boolean
   readonly cores: number
@@ -253,7 +253,7 @@ export function parseShared(text: string): Map<string, number> {
   return found
 }
 
-export interface LsfQueue {
+interface LsfQueue {
   readonly name: string
   /** LSF selects among the default queues for a job that specifies no queue. */
   readonly isDefault: boolean

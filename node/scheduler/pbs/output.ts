@@ -78,7 +78,7 @@ export function resourceAt(attributes: Attributes, list: string, name: string): 
   return typeof value === 'object' ? value.get(name) : undefined
 }
 
-export interface PbsId {
+interface PbsId {
   readonly number: string
   /** Array index. Undefined for a non-array job and for the array itself. */
   readonly index: number | undefined

@@ -8,7 +8,7 @@ import { existsSync, lstatSync, readdirSync, readlinkSync, statSync } from 'node
 import { join, normalize } from 'node:path'
 import type { TaskImage } from '../driver.ts'
 
-export interface ImageTask {
+interface ImageTask {
   readonly image: TaskImage
   readonly directory: string
   readonly seenAt?: string | undefined

@@ -41,7 +41,7 @@ export interface MemoryGroups {
   removeExcept(names: ReadonlySet<string>): void
 }
 
-export const ownGroupName = 'gridnode-node'
+const ownGroupName = 'gridnode-node'
 
 interface Version {
   readonly limit: string

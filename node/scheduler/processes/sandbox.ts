@@ -59,7 +59,7 @@ export interface SandboxOptions {
   readonly changeRoot?: readonly string[]
 }
 
-export interface Sandboxed {
+interface Sandboxed {
   readonly directory: string
   readonly seenAt?: string | undefined
   readonly account?: LocalAccount | undefined
@@ -116,7 +116,7 @@ const entriesMax = 1_024
 /** Subdirectory of the task directory that is mounted as /tmp. */
 export const temporaryName = join('.gridnode', 'tmp')
 
-export interface OpenedSandbox {
+interface OpenedSandbox {
   readonly sandbox?: SandboxOptions
   /** With `auto`: the reason why bubblewrap does not work although it is installed. */
   readonly error?: string

@@ -82,7 +82,7 @@ function programOf(pid: number): string {
 }
 
 /** Kills the processes that tasks leave behind in the sessions of running supervisors. */
-export interface Sweeper {
+interface Sweeper {
   /** Returns a mark for `sweep`, which examines only processes started after it. */
   mark(): number
   /** Kills the processes in the session of `leader`, except the leader. Returns the next mark. */

@@ -11,7 +11,7 @@
 import { commandOf, sendSignal } from './process-table.ts'
 import { membersOf, type Member } from './task-processes.ts'
 
-export interface TerminationPlan {
+interface TerminationPlan {
   /** Processes to send SIGTERM to. */ readonly terminate: readonly number[]
   /** Processes to stop, because they wait for processes that were signaled. */
   readonly stop: readonly number[]
@@ -77,7 +77,7 @@ export function planTermination(members: readonly Member[]): TerminationPlan {
  *
  * @returns whether anything changed, in which case the next call should follow soon
  */
-export type TerminationStep = (supervisor: number, base: string, nowMs: number) => boolean
+type TerminationStep = (supervisor: number, base: string, nowMs: number) => boolean
 
 export function openTermination(): TerminationStep {
   /** Command line of each process at the time that it was signaled. */

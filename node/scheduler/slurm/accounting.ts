@@ -48,7 +48,7 @@ const accountingFields = 'JobID,State,ExitCode,Submit,Start,End,TotalCPU,MaxRSS,
  * sacct shows the latest job for an ID. Arrays are queried by their array ID, because tasks that
  * were cancelled while pending as a group cannot be found by their own IDs.
  */
-export function accountingArguments(jobs: readonly Pick<MissingJob, 'jobId'>[]): string[] {
+function accountingArguments(jobs: readonly Pick<MissingJob, 'jobId'>[]): string[] {
   return [
     '--allusers',
     '--duplicates',

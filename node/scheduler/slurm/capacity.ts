@@ -30,7 +30,7 @@ export const nodeFields = [
   .map((field) => `${field}:|`)
   .join(',')
 
-export interface NodesSeen {
+interface NodesSeen {
   readonly coresTotal: number
   readonly coresFree: number
   readonly memoryBytesTotal: number

@@ -11,7 +11,7 @@ import { chunksOf, type Chunk, type ControlAction, type Resources } from '../dri
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
 
-export interface SubmitOptions {
+interface SubmitOptions {
   readonly partition?: string | undefined
   readonly extraArguments: readonly string[]
 }

@@ -3,7 +3,7 @@
 import { formatDuration } from '../../../protocol/base/units.ts'
 import type { DriverFinding, PreemptionTerms } from '../driver.ts'
 
-export interface PreemptionSettings {
+interface PreemptionSettings {
   /** Output of `scontrol show config`. */
   readonly config: string
   /** Output of `scontrol --all -o show partition`. */

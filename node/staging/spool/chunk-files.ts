@@ -25,7 +25,7 @@ export interface SmallChunkWorker {
   read(request: ReadChunk): Promise<Uint8Array | undefined>
 }
 
-export type FileContents =
+type FileContents =
   | { readonly kind: 'valid'; readonly bytes: Buffer }
   | { readonly kind: 'corrupt'; readonly ino: number }
   | { readonly kind: 'absent' }

@@ -8,13 +8,13 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 
 /** The state of a file when its hash was verified. */
-export interface ChunkFile {
+interface ChunkFile {
   readonly ino: number
   readonly mtimeMs: number
   readonly ctimeMs: number
 }
 
-export interface CheckedChunks {
+interface CheckedChunks {
   add(hash: Hash, file: ChunkFile): void
   has(hash: Hash, file: ChunkFile): boolean
 }

@@ -17,7 +17,7 @@ import { newestFirst } from './lists/job-order.ts'
 
 export const jobKinds = ['open', 'failed', 'done', 'cancelled'] as const
 export type JobKind = (typeof jobKinds)[number]
-export type JobsByKind = Readonly<Record<JobKind, readonly Job[]>>
+type JobsByKind = Readonly<Record<JobKind, readonly Job[]>>
 
 type Order = (a: Job, b: Job) => number
 

@@ -28,7 +28,7 @@ import { overviewFor } from './overview.ts'
 
 const pieceBytesMax = 256 * 1024
 
-export interface JobListQuery extends Omit<JobSelection, 'filter'> {
+interface JobListQuery extends Omit<JobSelection, 'filter'> {
   readonly kind: JobKind | undefined
   readonly filter?: JobFilter
 }

@@ -84,7 +84,7 @@ async function cachedTail(
 }
 
 /** Returns the last non-blank lines, without colors and overwritten progress bars. */
-export function lastLinesOf(text: string): string[] {
+function lastLinesOf(text: string): string[] {
   return text
     .replace(/\u001b\[[0-9;]*[mK]/g, '')
     .split('\n')

@@ -8,7 +8,7 @@ import { allot, rankBids, type RankedBid } from '../../../protocol/rules/market/
 
 const policies: readonly Policy[] = ['balanced', 'cheapest', 'soonest']
 
-export interface OtherPolicy {
+interface OtherPolicy {
   readonly policy: string
   readonly sites: readonly { readonly site: string; readonly tasks: number }[]
 }

@@ -23,12 +23,12 @@ import { openCachedLists, type CachedLists } from './cached-lists.ts'
 import { openJobOrder, type JobOrder } from './lists/job-order.ts'
 import { delayOf } from './task-row.ts'
 
-export type TaskState = HomeTask['state']
+type TaskState = HomeTask['state']
 export type TaskCounts = Readonly<Record<TaskState, number>>
 
 /** The states of a task that is at a host. */
 export const activeStates = ['queued', 'held', 'running', 'suspended', 'returning'] as const
-export type ActiveState = (typeof activeStates)[number]
+type ActiveState = (typeof activeStates)[number]
 export type Place = 'home' | 'away'
 
 export interface JobCounts {

@@ -30,7 +30,7 @@ function digestOf(file: ManifestFile): string {
   return sha256Hex(file.chunks.join(','))
 }
 
-export interface TreeParts {
+interface TreeParts {
   readonly tables: Tables
   readonly chunks: ChunkStore
 }

@@ -11,7 +11,7 @@ import type { Viewer } from '../../http/caller.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 /** On a socket, `user` is unverified, so access depends on `key`. Both are '' without a key. */
-export type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
+type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
 
 /** An `unrestricted` reader sees all jobs in full, and owns none. */
 export type Reader = UserReader | 'unrestricted'

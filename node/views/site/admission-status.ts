@@ -6,7 +6,7 @@ import { whyAutoDrained } from '../../../protocol/machine/host/refusals.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
-export interface NoWork {
+interface NoWork {
   readonly sinceEpochMs: number
   readonly reason: string
   /** The end of the downtime that the administrator has announced. */

@@ -5,7 +5,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { get, sorted } from '../../loop/tables.ts'
 
-export interface ClockOffset {
+interface ClockOffset {
   readonly site: SiteName
   /** Positive if the local clock is ahead. */
   readonly aheadMs: number

@@ -16,7 +16,7 @@ import { entryTime } from './trade.ts'
 
 const [minuteMs, dayMs] = [60_000, 86_400_000] as const
 /** Interval between points by number of days, so that no series has more than 360 points. */
-export const marketStepsMs = { 2: 10 * minuteMs, 14: 60 * minuteMs, 90: 360 * minuteMs } as const
+const marketStepsMs = { 2: 10 * minuteMs, 14: 60 * minuteMs, 90: 360 * minuteMs } as const
 export const marketDays = ['2', '14', '90'] as const
 /** Maximum number of series that remain distinguishable in a chart. */
 export const marketSitesMax = 6

@@ -9,7 +9,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStoreUsage } from '../../staging/chunk-store.ts'
 import { overviewOf } from '../jobs/overview.ts'
 
-export interface ResultShare {
+interface ResultShare {
   readonly resultBytes: number
   readonly resultBytesMax: number
 }

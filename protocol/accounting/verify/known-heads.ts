@@ -11,7 +11,7 @@ import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
 import { openTreeFiles } from './tree-files.ts'
 
-export interface KnownHead {
+interface KnownHead {
   readonly origin: string
   readonly size: number
   readonly root: Uint8Array
@@ -19,12 +19,12 @@ export interface KnownHead {
   readonly by: { readonly log: LogSummary; readonly index: number } | undefined
 }
 
-export interface AuditedLog {
+interface AuditedLog {
   readonly files: LogFiles
   readonly summary: LogSummary
 }
 
-export interface HeadsReport {
+interface HeadsReport {
   readonly findings: readonly Finding[]
   readonly notes: readonly string[]
   /** The number of heads that were compared. */

@@ -12,7 +12,7 @@ export interface LogHead {
   readonly note: OpenNote
 }
 
-export type HeadResult =
+type HeadResult =
   | { readonly kind: 'head'; readonly head: LogHead }
   /** The input is a ledger, but its head is invalid. */
   | { readonly kind: 'broken'; readonly detail: string }

@@ -22,7 +22,7 @@ import { bundlesOf } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
 import { openTreeFiles } from './tree-files.ts'
 
-export type LogStart =
+type LogStart =
   /** Nothing was pruned, or there is no snapshot to start from. */
   | { readonly kind: 'first'; readonly index: 0; readonly bundle: 0 }
   | {
@@ -39,7 +39,7 @@ export type LogStart =
       readonly faults: readonly StartError[]
     }
 
-export interface OpenTile {
+interface OpenTile {
   readonly index: number
   readonly hashes: readonly Uint8Array[]
 }

@@ -7,13 +7,13 @@ import type { TreeNode } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import type { LogFiles } from './log-files.ts'
 
-export interface TileError {
+interface TileError {
   /** The entry whose hash differs; undefined above the lowest level. */
   readonly index: number | undefined
   readonly detail: string
 }
 
-export interface TileCheck {
+interface TileCheck {
   /** Adds a tree node. Nodes must be added in the order in which they are completed. */
   node(node: TreeNode): void
   /** Compares the full tiles; with `end`, also the partial ones. */

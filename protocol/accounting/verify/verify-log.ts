@@ -45,7 +45,7 @@ export interface Spill {
   close(): void
 }
 
-export interface LogOptions {
+interface LogOptions {
   readonly signatures: SignaturesAhead
   /** The maximum number of bundles that may await signature verification. */
   readonly bundlesAhead: number

@@ -42,7 +42,7 @@ export interface ReportedFinding extends Finding {
   readonly path: string
 }
 
-export interface OpenHold extends HoldRecord {
+interface OpenHold extends HoldRecord {
   /** The site in whose log the credit hold is open. */
   readonly seenBy: SiteName
   /** The time from the credit hold's request to the latest timestamp in any ledger. */

@@ -8,7 +8,7 @@ import type { LedgerRefusal } from '../ledger/refusal.ts'
 import { everybody, type Statement } from '../ledger/statement.ts'
 import { directionKey, pairKey } from '../ledger/tables.ts'
 
-export interface Causes {
+interface Causes {
   /** Returns the index of the entry that caused this refusal, or undefined if there is none. */
   causeOf(statement: Statement | undefined, refusal: LedgerRefusal): number | undefined
   /**

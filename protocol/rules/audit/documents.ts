@@ -44,7 +44,7 @@ const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 /** Maximum size of one line. A meter document has a report for each task of a tranche. */
 export const documentBytesMax = 16 * 1024 * 1024
 
-export const privateDocumentShape = union('kind', {
+const privateDocumentShape = union('kind', {
   job: record({ note: text({ bytesMax: jobNoteBytesMax }) }),
   bid: record({ note: text({ bytesMax: bidNoteBytesMax }) }),
   tranche: trancheDocumentShape,

@@ -71,7 +71,7 @@ export interface Finding {
 }
 
 /** A head of another log, as recorded by a `heads` statement in this log. */
-export interface RecordedHead {
+interface RecordedHead {
   readonly index: number
   readonly origin: string
   readonly size: number
@@ -80,7 +80,7 @@ export interface RecordedHead {
 }
 
 /** Position of a public statement, by any site, in this log. */
-export interface PublicNumber {
+interface PublicNumber {
   readonly site: SiteName
   readonly e: number
   readonly n: number
@@ -122,7 +122,7 @@ export interface LogSummary {
   readonly saidUntilEpochMs: number
 }
 
-export const recordedHeadsMax = 4_096
+const recordedHeadsMax = 4_096
 
 /** A parsed leaf that awaits replay: its statement, or the parse error. */
 export type ReadLeaf = ParsedStatement | LedgerRefusal

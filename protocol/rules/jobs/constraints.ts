@@ -61,7 +61,7 @@ export const walltimeNoticeKinds: readonly WalltimeNoticeKind[] = [
   'walltime-90',
   'walltime-100',
 ]
-export type WalltimeNoticeKind = `walltime-${number}`
+type WalltimeNoticeKind = `walltime-${number}`
 /** `ending`: a rental ends in 10 minutes. Not included in `all`. */
 export type NoticeKind = (typeof noticeKinds)[number] | WalltimeNoticeKind | 'ending'
 export const everyNoticeKind: readonly NoticeKind[] = [

@@ -28,7 +28,7 @@ export interface Parent {
   task(number: number): 'open' | 'done' | 'over'
 }
 
-export interface KnownJobs {
+interface KnownJobs {
   readonly nowMs: number
   /** Returns undefined if the job is unknown or was purged. */
   parent(job: string): Parent | undefined

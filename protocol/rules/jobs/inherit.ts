@@ -37,7 +37,7 @@ export interface JoinedFile {
 }
 
 /** Merges files in the order in which their tasks finished. */
-export interface Inheritance {
+interface Inheritance {
   add(taskFiles: TaskFiles): void
   /** Applies the changes to `sent`. Returns a refusal, such as too_many, if the tree is invalid. */
   over(sent: Manifest, joined?: readonly JoinedFile[]): Outcome<Inherited, StageRefusal>

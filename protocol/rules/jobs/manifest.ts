@@ -41,12 +41,12 @@ export interface Manifest {
 }
 
 /** Lists the chunks that contain a manifest's canonical text. */
-export interface TreeRoot {
+interface TreeRoot {
   readonly chunks: readonly Hash[]
   readonly sizeBytes: number
 }
 
-export type PathError =
+type PathError =
   | 'empty'
   | 'too_long'
   | 'absolute'

@@ -44,7 +44,7 @@ export const chunkShape = record({
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
   gpus: integer({ min: 0, max: 1_024 }),
 })
-export type JobChunk = Shaped<typeof chunkShape>
+type JobChunk = Shaped<typeof chunkShape>
 
 export const licenseShape = record({
   name: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._@:-]{1,64}$/ }),

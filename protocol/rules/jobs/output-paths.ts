@@ -28,7 +28,7 @@ export interface StreamPaths {
   readonly error: string | undefined
 }
 
-export interface TaskLocation {
+interface TaskLocation {
   readonly task: number
   /** The site where the task ran. */
   readonly site: string

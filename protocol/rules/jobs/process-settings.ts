@@ -27,7 +27,7 @@ export interface ResourceLimit {
   readonly isQuiet: boolean
 }
 
-export interface ProcessSettings {
+interface ProcessSettings {
   /** Three octal digits. */
   readonly umask: string | undefined
   /** Standard error is written to standard output, so that they interleave. */

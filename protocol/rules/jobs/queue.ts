@@ -48,7 +48,7 @@ export interface QueueRules extends Zone {
   readonly urgentSeconds: number
 }
 
-export interface QueueRequest {
+interface QueueRequest {
   readonly queue?: string
   readonly user: string
   readonly project?: string
@@ -185,7 +185,7 @@ export function queueHeadroom(
   return { tasks: 0, why, wait: { reason: left <= 0 ? 'queue_limit' : 'queue_user_limit' } }
 }
 
-export interface Ranking {
+interface Ranking {
   readonly user: string
   readonly submittedEpochMs: number
   /** The priority that the owner set, or 1,024. */

@@ -50,7 +50,7 @@ export const jobQueries = [
   'exec',
 ] as const
 /** Actions on the user's keys at the home [NAME-3] rather than on a job. */
-export const userActions = ['account', 'claim'] as const
+const userActions = ['account', 'claim'] as const
 
 /** Signal names, without the SIG prefix. */
 export const signalNames = [

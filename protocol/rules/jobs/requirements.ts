@@ -25,7 +25,7 @@ export type Attribute =
   | Readonly<Record<string, number | string>>
 export type Attributes = Readonly<Record<string, Attribute>>
 
-export interface AttributeKind {
+interface AttributeKind {
   /** `texts` is a map of strings, as in software["gcc"]; `integers` is a map of numbers. */
   readonly kind: 'integer' | 'text' | 'texts' | 'integers' | 'list'
   readonly help: string
@@ -124,14 +124,14 @@ const textsPrefixes = Object.entries(requirementAttributes)
   .filter(([name, attribute]) => attribute.kind === 'texts' && name !== 'datasets')
   .map(([name]) => ({ name, prefix: `${name}_` }))
 
-export interface RequirementRefusal {
+interface RequirementRefusal {
   readonly reason: 'too_long' | 'syntax' | 'forbidden' | 'type'
   /** Zero-based character offset in the expression. */
   readonly position: number
   readonly detail: string
 }
 
-export interface RequirementUnknown {
+interface RequirementUnknown {
   /** `missing`: the site does not publish a required value; `undefined`: evaluation failed. */
   readonly reason: 'missing' | 'undefined'
   readonly detail: string

@@ -15,7 +15,7 @@ export const rootsDirectory = '.gridnode-roots'
 const archivesDirectory = `${dataDirectory}/layers`
 export const directoriesMax = 64
 export const layersMax = 128
-export const rootLinksMax = 64
+const rootLinksMax = 64
 /** All mounts are in one argument of a program, which the kernel limits to 128 KiB. */
 const pathsBytesMax = 16_384
 

@@ -110,7 +110,7 @@ export interface FrameRefusal {
 }
 
 /** Identifies the place of a signed frame. */
-export interface FramePosition {
+interface FramePosition {
   /** The SHA-256 of the session's request, in hexadecimal. */
   readonly session: string
   /** The total length of the signed frames before this one. */

@@ -10,7 +10,7 @@ import type { JobDocument } from './job.ts'
 /** One nonce in 2^17 succeeds, so this many attempts fail for only one job in millions. */
 const triesMax = 2 ** 21
 /** The search time is proportional to the size of the document: about a second at this limit. */
-export const shortIdBytesMax = 16 * 1024
+const shortIdBytesMax = 16 * 1024
 const countDigits = 8
 
 /** @returns undefined if the document is too large or no nonce was found */

@@ -2,7 +2,7 @@
 // and may change. The codes are stored and appear in JSON output, so they never change.
 
 /** A resource that a task requests and no site has. */
-export type ResourceReason =
+type ResourceReason =
   | 'cores'
   | 'memory'
   | 'gpus'

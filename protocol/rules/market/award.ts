@@ -92,7 +92,7 @@ export function withoutLongQueues(bids: readonly RankedBid[]): RankedBid[] {
   })
 }
 
-export interface Allotment {
+interface Allotment {
   readonly host: SiteName
   readonly tasks: number
 }

@@ -36,7 +36,7 @@ export const trancheDocumentShape = record({
   /** The inputs of its tasks. Default: the job's inputs. */
   inputs: optional(inputTreeShape),
 })
-export type TrancheDocument = Shaped<typeof trancheDocumentShape>
+type TrancheDocument = Shaped<typeof trancheDocumentShape>
 
 export function trancheCommitment(document: TrancheDocument): Hash {
   return sha256Hex('gridnode/v1/tranche\n', encode(unshape(document)))

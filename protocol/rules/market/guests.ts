@@ -12,7 +12,7 @@ export interface GuestRules extends Zone {
 }
 
 /** The current or next interval of guest hours; unbounded if it has no end. */
-export interface GuestSpan {
+interface GuestSpan {
   readonly fromEpochMs: number
   readonly untilEpochMs?: number
 }

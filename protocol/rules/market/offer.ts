@@ -342,7 +342,7 @@ export function pricesOf(offer: ClusterOffer): PriceList {
       }
 }
 
-export interface CurrentPrice {
+interface CurrentPrice {
   readonly row: PriceRow
   readonly rates: Rates
   /** The factor that applies to the rates. */

@@ -11,8 +11,8 @@ import type { Ceilings } from '../jobs/constraints.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import { coresAndGpus, type PricedTask, type PriceRow } from './prices.ts'
 
-export type Category = keyof Ceilings
-export type BidPrices = { readonly [category in Category]-?: Microcredits }
+type Category = keyof Ceilings
+type BidPrices = { readonly [category in Category]-?: Microcredits }
 
 const unitTexts: Readonly<Record<Category, string>> = {
   task: 'per task',

@@ -6,7 +6,7 @@ import type { Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import type { Candidate } from './announce.ts'
 
-export interface Demand {
+interface Demand {
   readonly job: Pick<JobDocument, 'cores' | 'memory_mib' | 'gpus' | 'walltime_seconds'>
   /** Number of tasks that could start now. */
   readonly tasks: number

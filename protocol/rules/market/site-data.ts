@@ -24,7 +24,7 @@ export const offeredDataShape = openRecord({
   /** [IMAGE-6] 1 if the nodes pull images themselves, so that only public ones can be used. */
   pulls_images: optional(integer({ min: 0, max: 1 })),
 })
-export type OfferedData = Shaped<typeof offeredDataShape>
+type OfferedData = Shaped<typeof offeredDataShape>
 
 /** The configured origins and data sets. */
 export interface DataRules {

@@ -4,10 +4,7 @@ import { batchShell } from '../../batch/shell.ts'
 import type { RunResult } from '../../processes/exec.ts'
 import { kubernetesDialect, type KubernetesConfig } from '../driver.ts'
 
-export type KubectlSettings = Pick<
-  KubernetesConfig,
-  'binDirectory' | 'confPath' | 'context' | 'namespace'
->
+type KubectlSettings = Pick<KubernetesConfig, 'binDirectory' | 'confPath' | 'context' | 'namespace'>
 
 /** @throws SchedulerFailure `missing`, `timeout`, `aborted` */
 export type Kubectl = (...args: readonly string[]) => Promise<RunResult>

@@ -10,7 +10,7 @@ export interface Ordered {
   readonly submittedEpochMs: number
 }
 
-export interface JobScope {
+interface JobScope {
   readonly user: string | undefined
   readonly state: 'open' | 'ended' | 'all'
 }

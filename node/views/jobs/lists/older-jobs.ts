@@ -14,7 +14,7 @@ import { archivedRange } from '../../../store/archive-range.ts'
 import { archivedOwnersOf, keysSpokenFor } from '../archived-jobs.ts'
 import { matchesSearch, type JobKind, type JobSelection } from '../cached-lists.ts'
 
-export interface OlderJobs {
+interface OlderJobs {
   /** Newest first. */
   readonly jobs: readonly Job[]
   readonly counts: Readonly<Record<FinishedKind, number>>

@@ -15,7 +15,7 @@ export interface SerializedRow extends Ordered {
   readonly text: string
 }
 
-export interface SharedListing {
+interface SharedListing {
   /** Newest first. `end` is the offset in `bytes` at which the next row starts. */
   readonly rows: readonly (Omit<SerializedRow, 'text'> & { readonly end: number })[]
   readonly bytes: Buffer

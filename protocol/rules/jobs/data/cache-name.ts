@@ -5,7 +5,7 @@ import { sha256Hex } from '../../../base/crypto.ts'
 import type { Source } from './data-list.ts'
 import { selectingSecret } from './source-variant.ts'
 
-export interface CacheScope {
+interface CacheScope {
   /** The public key of the job's owner. */
   readonly ownerKey: string
   /** The nonce of the job. */

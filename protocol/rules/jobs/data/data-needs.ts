@@ -24,7 +24,7 @@ export const dataNeedsShape = record({
   /** The cache space that one task requires. */
   cache_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
-export type DataNeeds = Shaped<typeof dataNeedsShape>
+type DataNeeds = Shaped<typeof dataNeedsShape>
 
 export interface SiteData {
   readonly from: readonly string[]
@@ -61,7 +61,7 @@ export function trancheTasksMax(data: JobData | undefined): number {
 }
 
 /** Only the host can check the addresses of a name [DATA-7], so scheme and port decide here. */
-export function allowsOrigin(from: readonly string[], origin: string): boolean {
+function allowsOrigin(from: readonly string[], origin: string): boolean {
   const isDefaultHttps = /^https:\/\/(\[[^\]]+\]|[^:]+)$/.test(origin)
   return from.includes(origin) || (isDefaultHttps && from.includes(publicOrigins))
 }

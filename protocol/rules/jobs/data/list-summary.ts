@@ -25,7 +25,7 @@ export interface ListedData {
   readonly origins: readonly string[]
 }
 
-export interface ListRefusal {
+interface ListRefusal {
   readonly reason: 'bad_list' | 'too_many' | 'reserved_name' | 'same_name'
   readonly detail: string
 }

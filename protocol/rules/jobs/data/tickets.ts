@@ -21,7 +21,7 @@ import { plainUrl, secretName } from './data-list.ts'
 
 export const ticketsPerRequestMax = 512
 /** The limit of a request and of a response. The network allows 1 MiB. */
-export const ticketMessageBytesMax = 1_000_000
+const ticketMessageBytesMax = 1_000_000
 /** The `secret` of a source that a parent job uploaded with a secret [PLACE-4]. */
 export const inheritedSecretName = 'inherited'
 

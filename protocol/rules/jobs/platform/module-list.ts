@@ -37,7 +37,7 @@ export interface ModuleEntry {
   readonly loads?: readonly string[]
 }
 
-export interface MissingModule {
+interface MissingModule {
   readonly name: string
   /** Present if the site has the module, but only after these are loaded. */
   readonly parents?: readonly string[]

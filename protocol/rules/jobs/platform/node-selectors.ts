@@ -10,7 +10,7 @@ export interface NodeSelector {
   readonly value: string
 }
 
-export type SelectorKind = keyof typeof kinds
+type SelectorKind = keyof typeof kinds
 
 const hostList = /^\w[\w.,[\]-]*$/
 const name = /^[A-Za-z]\w[\w.-]*$/

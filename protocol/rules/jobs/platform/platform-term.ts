@@ -22,7 +22,7 @@ export interface SelectionOption extends NodeSelector {
 }
 
 /** What the files that are sent with a job need from another site. */
-export interface PlatformOption {
+interface PlatformOption {
   readonly arch?: string
   /** The lowest version of glibc, such as `2.28`. */
   readonly libc?: string

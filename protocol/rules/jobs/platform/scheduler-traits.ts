@@ -20,7 +20,7 @@ export const schedulerKinds = [
 ] as const
 export type SchedulerKind = (typeof schedulerKinds)[number]
 
-export interface SchedulerTraits {
+interface SchedulerTraits {
   /** The name in messages. */
   readonly title: string
   /**

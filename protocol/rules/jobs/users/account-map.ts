@@ -24,7 +24,7 @@ export interface MapRule {
   readonly account: string
 }
 
-export interface ExportRule {
+interface ExportRule {
   readonly user: string
   readonly project: string
   /** A name, `*` or `none`. */
@@ -68,7 +68,7 @@ export const userPattern = /^(\*|[A-Za-z0-9._-]{1,64})$/
 /** Some clusters append the charged resource to a project name: `physics@gpu`. */
 export const projectPattern = /^[A-Za-z0-9._@-]{1,63}$/
 
-export interface BadRule {
+interface BadRule {
   readonly reason: 'bad_rule'
   readonly detail: string
 }

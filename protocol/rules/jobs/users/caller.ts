@@ -3,13 +3,13 @@
 
 import { fromHex, sign, toHex, verify, type KeyPair } from '../../../base/crypto.ts'
 
-export interface SignedCaller {
+interface SignedCaller {
   /** The name that the caller claims. Only the site's table of keys confirms it. */
   readonly user: string
   readonly key: string
 }
 
-export interface CallerRequest {
+interface CallerRequest {
   /** Such as `GET /v1/jobs?state=all`. */
   readonly target: string
   readonly nowMs: number

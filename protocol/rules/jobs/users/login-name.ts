@@ -1,7 +1,7 @@
 // Derives user names from logins that include a domain, such as `ada@uni.example` (SSSD) and
 // `UNI\ada` (Winbind). User names are sent to other sites, whose released versions accept neither.
 
-export interface DomainLogin {
+interface DomainLogin {
   readonly domain: string
   /** The name without its domain: `ada`. */
   readonly short: string

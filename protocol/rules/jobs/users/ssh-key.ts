@@ -3,7 +3,7 @@
 import { fromBase64 } from '../../../base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 
-export interface SshKey {
+interface SshKey {
   /** The type and the Base64 data. */
   readonly key: string
   readonly comment: string

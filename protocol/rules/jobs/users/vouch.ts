@@ -49,7 +49,7 @@ export function readVouch(note: string): Outcome<Vouch, string> {
   return readSignedNote(note, { ...format, shape: vouchShape }, ({ from }) => from)
 }
 
-export interface VouchChain {
+interface VouchChain {
   /** The job's key. */
   readonly from: string
   /** The requester's key. */

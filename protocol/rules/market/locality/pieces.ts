@@ -125,7 +125,7 @@ export function producedPieces({
     }))
 }
 
-export function sizeOfPieces(pieces: readonly Pick<Piece, 'bytes'>[]): number {
+function sizeOfPieces(pieces: readonly Pick<Piece, 'bytes'>[]): number {
   return pieces.reduce((sum, piece) => Math.min(bytesMax, sum + piece.bytes), 0)
 }
 
