@@ -24,7 +24,6 @@ import {
   type DialectInput,
   type DirectiveError,
   type IgnoredDirective,
-  type NodeSize,
   type OverridableError,
   type Reading,
   type Setting,
@@ -75,18 +74,11 @@ export interface DirectivesRefusal {
   readonly understood?: Directives
 }
 
-export interface ReadOptions {
+/** The arguments of a submission command require `dialect`. */
+export interface ReadOptions extends Omit<DialectInput, 'script'> {
   readonly dialect?: Dialect | undefined
-  /** Arguments of the dialect's submission command; requires `dialect`. */
-  readonly args?: readonly string[]
-  /** Arguments from environment variables. They override the script, and `args` overrides them. */
-  readonly variables?: readonly string[]
-  /** Default arguments, which the script overrides, as in Grid Engine and LSF. */
-  readonly defaults?: readonly string[]
   /** Gridnode options given outside the script. */
   readonly overrides?: JobOptions
-  /** The size of an entire node, for scripts that request one. */
-  readonly node?: NodeSize | undefined
 }
 
 /** [SCRIPT-3] Parses a script, together with the arguments of its submission command, if any. */
@@ -98,16 +90,9 @@ export function readDirectives(
   const dialect = dialectOf(script, readOptions.dialect)
   const whole = scriptError(original, dialect)
   if (whole) return refuse({ reason: 'bad_script', faults: [whole] })
-  const { args, variables, defaults, node } = readOptions
-  const input = {
-    script,
-    ...(args && { args }),
-    ...(variables && { variables }),
-    ...(defaults && { defaults }),
-    ...(node && { node }),
-  }
+  const input = { ...readOptions, script }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
-  ignoreForeignDirectives(reading, script, dialect)
+  if (dialect) ignoreForeignDirectives(reading, script, familyOf[dialect])
   return finishReading(reading, {
     grid: readGrid(script),
     dialect,
@@ -279,20 +264,10 @@ export function dialectOf(script: string, requested: Dialect | undefined): Diale
   }
 }
 
-function ignoreForeignDirectives(
-  reading: Reading,
-  script: string,
-  dialect: Dialect | undefined,
-): void {
-  const own = dialect === undefined ? undefined : familyOf[dialect]
+function ignoreForeignDirectives(reading: Reading, script: string, own: Family): void {
+  const why = `the script is parsed for #${own} directives; use --dialect to select another scheduler's`
   for (const { line, family } of directiveLines(script)) {
-    if (family === own) continue
-    const why =
-      own === undefined
-        ? 'no dialect was selected'
-        : `the script is parsed for #${own} directives; use --dialect to select another ` +
-          "scheduler's"
-    reading.ignored.push({ line, option: `#${family}`, why })
+    if (family !== own) reading.ignored.push({ line, option: `#${family}`, why })
   }
 }
 

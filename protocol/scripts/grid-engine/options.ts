@@ -4,12 +4,12 @@ import { ok } from '../../base/outcome.ts'
 import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
 import { readHoldJid } from '../options/dependency-syntax.ts'
 import { badValue, readName, readProject, readQueue } from '../options/job-options.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
+import { takeMail, takeMailUser } from '../options/mail-events.ts'
 import {
-  addError,
   applyOption,
   applyValue,
   entry,
+  expected,
   ignore,
   note,
   noteQueues,
@@ -51,6 +51,7 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
 
 export function treatGridEngineOption(reading: Reading, option: ParsedOption): void {
   const { name, value } = option
+  const { switches } = reading
   switch (name) {
     case 'a':
       return applyValue(reading, option, readGridEngineBegin(value))
@@ -62,22 +63,18 @@ export function treatGridEngineOption(reading: Reading, option: ParsedOption): v
     case 'cwd':
       return applyOption(reading, option, { workDirectory: '.' })
     case 'wd':
-      return applyValue(
-        reading,
-        option,
-        readPath(value, (workDirectory) => ({ workDirectory })),
-      )
+      return applyValue(reading, option, readPath('workDirectory', value))
     case 'e':
       return applyValue(
         reading,
         option,
-        readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })),
+        readPath('stderrPath', pathOf(value), { appendStderr: true }),
       )
     case 'o':
       return applyValue(
         reading,
         option,
-        readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })),
+        readPath('stdoutPath', pathOf(value), { appendStdout: true }),
       )
     case 'h':
       return applyOption(reading, option, { hold: true })
@@ -96,16 +93,7 @@ export function treatGridEngineOption(reading: Reading, option: ParsedOption): v
     case 'j':
       return yesNo(reading, option, (joinStreams) => applyOption(reading, option, { joinStreams }))
     case 'm':
-      return takeMail(
-        reading,
-        option,
-        mailOptions({
-          start: value.includes('b'),
-          end: value.includes('e'),
-          fail: value.includes('a'),
-          none: value.includes('n'),
-        }),
-      )
+      return takeMail(reading, option, /a/)
     case 'M':
       return takeMailUser(reading, option)
     case 'N':
@@ -126,8 +114,23 @@ export function treatGridEngineOption(reading: Reading, option: ParsedOption): v
       return applyValue(reading, option, readVariables(value))
     case 'V':
       return applyOption(reading, option, { wholeEnvironment: true })
+    case 'terse':
+      switches.parsable = true
+      return
+    case 'verify':
+      switches.testOnly = true
+      return
+    case 'b':
+      return yesNo(reading, option, (isCommand) => (switches.command = isCommand))
+    case 'sync':
+      return yesNo(reading, option, (wait) => (switches.wait = wait))
+    case 'now':
+      return yesNo(reading, option, (now) => {
+        if (now) unsupported(reading, option, 'no site can guarantee an immediate start')
+      })
+    case 'nostdin':
+      return
   }
-  if (takeSwitch(reading, option)) return
   const why = entry(ignoredOptions, name)
   if (why !== undefined) ignore(reading, option, why)
   else unsupported(reading, option, entry(unsupportedOptions, name) ?? notSupported)
@@ -142,40 +145,10 @@ function takeStartBy(reading: Reading, option: ParsedOption): void {
   applyValue(reading, option, read.ok ? ok({ ...read.value, late: 'finish' }) : read)
 }
 
-function takeSwitch(reading: Reading, option: ParsedOption): boolean {
-  const set = (switches: Partial<Reading['switches']>): boolean => {
-    reading.switches = { ...reading.switches, ...switches }
-    return true
-  }
-  switch (option.name) {
-    case 'terse':
-      return set({ parsable: true })
-    case 'verify':
-      return set({ testOnly: true })
-    case 'b':
-      yesNo(reading, option, (isCommand) => set({ command: isCommand }))
-      return true
-    case 'sync':
-      yesNo(reading, option, (wait) => set({ wait }))
-      return true
-    case 'now':
-      yesNo(reading, option, (now) => {
-        if (now) unsupported(reading, option, 'no site can guarantee an immediate start')
-      })
-      return true
-    case 'clear':
-    case 'hard':
-    case 'soft':
-    case 'nostdin':
-      return true
-  }
-  return false
-}
-
 function yesNo(reading: Reading, option: ParsedOption, apply: (yes: boolean) => void): void {
   if (/^(y|yes)$/i.test(option.value)) apply(true)
   else if (/^(n|no)$/i.test(option.value)) apply(false)
-  else addError(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
+  else expected(reading, option, 'y or n')
 }
 
 /** Returns the first path of a comma-separated list of `[host]:path` values. */
@@ -233,5 +206,5 @@ function takeShell(reading: Reading, option: ParsedOption): void {
   if (/^\/\S*$/.test(shell)) applyOption(reading, option, { shell })
   else if (/^[A-Za-z0-9._-]+$/.test(shell))
     applyOption(reading, option, { shell: `/usr/bin/env ${shell}` })
-  else addError(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
+  else expected(reading, option, 'an absolute path')
 }

@@ -4,13 +4,14 @@
 
 import { ok } from '../../base/outcome.ts'
 import { takeCpuResource } from '../options/cpu-options.ts'
-import { badValue, coresMax, integerIn, readArray } from '../options/job-options.ts'
+import { badValue, coresMax, integerIn, readArray, type Read } from '../options/job-options.ts'
 import {
   addError,
   applyOption,
   applyValue,
   entry,
   exclusiveNode,
+  expected,
   ignore,
   lastWins,
   note,
@@ -175,12 +176,7 @@ function splitOne(reading: Reading, option: ParsedOption): ParsedOption[] {
     const match = /^([A-Za-z_][A-Za-z0-9_.-]*)\s*(?:(=)(?!=)\s*([^]*))?$/.exec(part.trim())
     const written = `${option.written} ${match?.[1] ?? part.slice(0, 60)}`
     if (!match) {
-      addError(
-        reading,
-        option,
-        'bad_value',
-        `expected name=value such as h_rt=1:0:0, got '${part}'`,
-      )
+      expected(reading, option, 'name=value such as h_rt=1:0:0', part)
       return []
     }
     // A resource without a value is a boolean set to true.
@@ -208,8 +204,7 @@ function takeResource(
   }
   if (gpuNames.test(name)) {
     const gpus = /^true$/i.test(value) ? 1 : integerIn(value, { min: 0, max: 1_024 })
-    if (gpus === undefined)
-      addError(reading, option, 'bad_value', `expected a number, got '${value}'`)
+    if (gpus === undefined) expected(reading, option, 'a number')
     else applyOption(reading, option, gpus === 0 ? {} : { gpus: gpus * slots })
     return undefined
   }
@@ -252,8 +247,7 @@ function takeSlots(reading: Reading, option: ParsedOption | undefined): number {
   const [environment = '', range = ''] = option.value.split(' ')
   const least = leastOf(range)
   if (least === undefined) {
-    const form = 'a number of slots such as 4 or 4-8'
-    addError(reading, option, 'bad_value', `expected ${form}, got '${range}'`)
+    expected(reading, option, 'a number of slots such as 4 or 4-8', range)
     return 1
   }
   applyOption(reading, option, { cores: least })
@@ -285,19 +279,14 @@ function takeTasks(reading: Reading, given: readonly ParsedOption[]): void {
   const limitOption = given.findLast(({ name }) => name === 'tc')
   const atOnce = limitOption ? integerIn(limitOption.value, { min: 0, max: 100_000 }) : 0
   if (atOnce === undefined) {
-    addError(reading, limitOption!, 'bad_value', `expected a number, got '${limitOption!.value}'`)
+    expected(reading, limitOption!, 'a number')
   } else if (option && !/^0(-|$)/.test(option.value)) {
     applyValue(reading, option, readTasks(option.value, atOnce))
-    if (limitOption) applyValue(reading, limitOption, ok({}))
+    if (limitOption) applyOption(reading, limitOption, {})
   } else if (limitOption && !option) {
     addError(reading, limitOption, 'bad_value', 'requires -t')
   } else if (option) {
-    addError(
-      reading,
-      option,
-      'bad_value',
-      `expected task numbers of at least 1, got '${option.value}'`,
-    )
+    expected(reading, option, 'task numbers of at least 1')
   }
 }
 
@@ -305,7 +294,7 @@ function takeTasks(reading: Reading, given: readonly ParsedOption[]): void {
  * Parses one task range. Like qsub, reverses 10-1, and accepts a list that forms a range, such as
  * 1,3,5.
  */
-function readTasks(text: string, atOnce: number): ReturnType<typeof readTaskRange> {
+function readTasks(text: string, atOnce: number): Read {
   const list = text.replace(/,$/, '').split(',').map(ascending).join(',')
   if (!list.includes(',')) return readTaskRange(list, atOnce)
   const read = readArray(list)

@@ -5,6 +5,7 @@
 
 import {
   addError,
+  entry,
   ignore,
   lastWins,
   newReading,
@@ -35,7 +36,7 @@ export const gridEngineArgCounts: Readonly<Record<string, number>> = Object.from
 
 export function readGridEngine(input: DialectInput): Reading {
   const reading = newReading(input)
-  const command = input.args === undefined ? [] : commandOptions(reading, input.args)
+  const command = commandOptions(reading, input.args ?? [])
   const prefix = command.findLast(({ name }) => name === 'C')?.value ?? '#$'
   const script = scriptOptions(reading, input.script ?? '', prefix)
   const { given: defaults } = readWords(reading, input.defaults ?? [], { line: 0, prefix: '' })
@@ -90,7 +91,7 @@ function readWords(
     }
     const name = word.slice(1)
     const written = writtenAs(prefix, line, word)
-    const count = Object.hasOwn(gridEngineArgCounts, name) ? gridEngineArgCounts[name] : undefined
+    const count = entry(gridEngineArgCounts, name)
     if (count === undefined) {
       const known = Object.keys(gridEngineArgCounts).map((one) => `-${one}`)
       unknownOption(reading, { line, written }, word, known)
@@ -112,16 +113,11 @@ function readWords(
   return { given, rest: [] }
 }
 
-interface At {
-  readonly line: number
-  readonly written: string
-}
-
 /** Parses `-binding [env|pe|set] strategy`. Returns the number of words consumed. */
 function takeBinding(
   given: ParsedOption[],
   next: readonly string[],
-  { line, written }: At,
+  { line, written }: Pick<ParsedOption, 'line' | 'written'>,
 ): number {
   const many = /^(env|pe|set)$/.test(next[0] ?? '') ? 2 : 1
   given.push({ name: 'binding', value: next.slice(0, many).join(' '), line, written })
@@ -160,9 +156,5 @@ function lineWords(text: string): string[] {
   const quote = text.search(/["']/)
   if (quote < 0) return text.split(/\s+/).filter((word) => word !== '')
   const begin = text.slice(0, quote).search(/\S*$/)
-  const words = text
-    .slice(0, begin)
-    .split(/\s+/)
-    .filter((word) => word !== '')
-  return [...words, text.slice(begin).trimEnd().replaceAll(/["']/g, '')]
+  return [...lineWords(text.slice(0, begin)), text.slice(begin).trimEnd().replaceAll(/["']/g, '')]
 }

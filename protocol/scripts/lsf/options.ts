@@ -6,10 +6,10 @@ import { readLsfDependency } from '../options/dependency-syntax.ts'
 import { badValue, integerIn, readArray, readName, readProject } from '../options/job-options.ts'
 import { takeMailUser, unsupportedMailEvent } from '../options/mail-events.ts'
 import {
-  addError,
   applyOption,
   applyValue,
   entry,
+  expected,
   ignore,
   note,
   noteQueues,
@@ -101,24 +101,20 @@ export function treatLsfOption(reading: Reading, option: ParsedOption): void {
     case 'b':
       return applyValue(reading, option, readLsfBegin(value))
     case 'cwd':
-      return applyValue(
-        reading,
-        option,
-        readPath(value, (workDirectory) => ({ workDirectory })),
-      )
+      return applyValue(reading, option, readPath('workDirectory', value))
     case 'e':
     case 'eo':
       return applyValue(
         reading,
         option,
-        readPath(value, (stderrPath) => ({ stderrPath, appendStderr: name === 'e' })),
+        readPath('stderrPath', value, { appendStderr: name === 'e' }),
       )
     case 'o':
     case 'oo':
       return applyValue(
         reading,
         option,
-        readPath(value, (stdoutPath) => ({ stdoutPath, appendStdout: name === 'o' })),
+        readPath('stdoutPath', value, { appendStdout: name === 'o' }),
       )
     case 'env':
       return takeEnvironment(reading, option)
@@ -135,7 +131,7 @@ export function treatLsfOption(reading: Reading, option: ParsedOption): void {
     case 'u':
       return takeMailUser(reading, option)
     case 'K':
-      reading.switches = { ...reading.switches, wait: true }
+      reading.switches.wait = true
       return
     case 'outdir':
       return ignore(reading, option, "choose the output directory when you run 'gridnode fetch'")
@@ -213,14 +209,14 @@ function takeEnvironment(reading: Reading, option: ParsedOption): void {
   const named = parts.filter((part) => part !== 'all' && part !== 'none' && !part.startsWith('~'))
   const read = readVariables(named.join(','))
   if (!read.ok) return applyValue(reading, option, read)
-  applyValue(reading, option, ok({ ...read.value, ...(isWhole && { wholeEnvironment: true }) }))
+  applyOption(reading, option, { ...read.value, ...(isWhole && { wholeEnvironment: true }) })
 }
 
 /** Higher values run first, and all of them before jobs without a priority. */
 function takePriority(reading: Reading, option: ParsedOption): void {
   const value = integerIn(option.value, { min: 1, max: 2 ** 31 })
   if (value === undefined) {
-    addError(reading, option, 'bad_value', `expected a positive integer, got '${option.value}'`)
+    expected(reading, option, 'a positive integer')
   } else {
     applyOption(reading, option, { priority: Math.min(2_047, 1_024 + value) })
   }

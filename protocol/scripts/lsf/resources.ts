@@ -7,11 +7,12 @@
 import { divUp } from '../../base/units.ts'
 import { takeCpuResource } from '../options/cpu-options.ts'
 import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
-import { fillNodes, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
+import { countOf, fillNodes, layoutError, layoutOptions, sumsOf } from '../options/node-layout.ts'
 import {
   addError,
   addOverridableError,
   exclusiveNode,
+  expected,
   ignore,
   note,
   recordSetting,
@@ -78,28 +79,16 @@ function shareOf({ host, task, job }: Amount, tasks: number, slots: number): num
 
 export function resolveLsf(reading: Reading, given: readonly ParsedOption[]): void {
   const before = reading.faults.length
-  const hosts = given.find(({ name }) => name === 'hl')
+  const named = (wanted: string) => given.find(({ name }) => name === wanted)
+  const hosts = named('hl')
   if (hosts) ignore(reading, hosts, 'the host enforces the memory limit')
-  const requestedSlots = slotsOf(
-    reading,
-    given.find(({ name }) => name === 'n'),
-  )
-  const nodes = nodesOf(
-    reading,
-    given.find(({ name }) => name === 'nnodes'),
-  )
-  const byNodes =
-    given.find(({ name }) => name === 'nnodes') ?? given.find(({ name }) => name === 'x')
+  const requestedSlots = slotsOf(reading, named('n'))
+  const nodes = countOf(reading, named('nnodes')) ?? 1
+  const byNodes = named('nnodes') ?? named('x')
   const whole = byNodes && exclusiveNode(reading, byNodes, { cores: requestedSlots !== undefined })
   const slots = whole ? whole.cores * nodes : requestedSlots
-  const limit = limitOf(
-    reading,
-    given.find(({ name }) => name === 'M'),
-  )
-  const gpus = gpusOf(
-    reading,
-    given.find(({ name }) => name === 'gpu'),
-  )
+  const limit = limitOf(reading, named('M'))
+  const gpus = gpusOf(reading, named('gpu'))
   const all = given.filter(({ name }) => name === 'R')
   const compound = all.find(({ value }) => /^\s*[0-9]*\s*\*?\s*\{/.test(value))
   const plain = all
@@ -119,8 +108,7 @@ export function resolveLsf(reading: Reading, given: readonly ParsedOption[]): vo
   const error = layoutError(chunks)
   if (error !== undefined) addError(reading, first, 'bad_value', error)
   if (reading.faults.length > before) return
-  const hostsOf = chunks.reduce((sum, { nodes: many }) => sum + many, 0)
-  const times = { host: hostsOf, task: slots ?? 1, job: 1 }
+  const times = { host: sumsOf(chunks).nodes, task: slots ?? 1, job: 1 }
   const licenses = plain.licences.map(({ name, count, of }) => ({
     name,
     count: Math.min(coresMax, count * times[of]),
@@ -190,24 +178,13 @@ function memoryOption(given: readonly ParsedOption[]): ParsedOption | undefined 
   )
 }
 
-/** Returns the value of -nnodes, which defaults to 1. */
-function nodesOf(reading: Reading, option: ParsedOption | undefined): number {
-  const nodes = option ? countIn(option.value, nodesMax) : 1
-  if (nodes === undefined) {
-    const form = `a number from 1 to ${nodesMax}`
-    addError(reading, option!, 'bad_value', `expected ${form}, got '${option!.value}'`)
-  }
-  return nodes ?? 1
-}
-
 /** Parses `4` or `4,8`, and uses the minimum. */
 function slotsOf(reading: Reading, option: ParsedOption | undefined): number | undefined {
   if (!option) return undefined
   const match = /^([0-9]+)(?:,([0-9]*))?$/.exec(option.value.replaceAll(' ', ''))
   const least = match && countIn(match[1]!, coresMax)
   if (least && (!match[2] || Number(match[2]) >= least)) return least
-  const form = 'a number of slots such as 4 or 4,8'
-  addError(reading, option, 'bad_value', `expected ${form}, got '${option.value}'`)
+  expected(reading, option, 'a number of slots such as 4 or 4,8')
   return undefined
 }
 
@@ -231,14 +208,14 @@ function gpusOf(reading: Reading, option: ParsedOption | undefined): Amount {
       const match = /^([0-9]+)(?:\/(host|task))?$/.exec(value.trim())
       const count = match && countIn(match[1]!, 1_024)
       if (count) gpus = { ...none, [match[2] ?? 'host']: count }
-      else addError(reading, option, 'bad_value', `expected num=2 or num=1/task, got '${part}'`)
+      else expected(reading, option, 'num=2 or num=1/task', part)
     } else if (name === 'gmodel') {
       reading.options.push({ gpuModel: value.split('-')[0]! })
       recordSource(reading, 'gpuModel', option)
     } else if (/^(gmem|glink|gtile|nvlink|mig|block)$/.test(name)) {
       rejectLocal(reading, { ...option, written: `${option.written} ${name}` })
     } else if (!/^(mode|mps|j_exclusive|aff|gvendor)$/.test(name)) {
-      addError(reading, option, 'bad_value', `expected num=2:mode=shared, got '${part}'`)
+      expected(reading, option, 'num=2:mode=shared', part)
     }
   }
   return gpus
@@ -272,7 +249,7 @@ function compoundChunks(reading: Reading, option: ParsedOption, others: Others):
     const match = /^\s*(?:([0-9]+)\s*\*)?\s*\{([^{}]*)\}\s*$/.exec(text)
     const slots = match && countIn(match[1] ?? '1', coresMax)
     if (!match || !slots) {
-      addError(reading, option, 'bad_value', `expected 1*{…}+8*{…}, got '${text.trim()}'`)
+      expected(reading, option, '1*{…}+8*{…}', text.trim())
       return []
     }
     const demands = readSections(reading, option, match[2]!, noDemands)
@@ -319,12 +296,7 @@ function readSections(
         ignore(reading, own, 'the host site selects the nodes')
         break
       default:
-        addError(
-          reading,
-          own,
-          'bad_value',
-          `expected select[], rusage[] or span[], got '${name}[]'`,
-        )
+        expected(reading, own, 'select[], rusage[] or span[]', `${name}[]`)
     }
   }
   return demands
@@ -397,12 +369,7 @@ function readUsage(
     } else {
       const count = integerIn(value, { min: 0, max: coresMax })
       if (!match || count === undefined) {
-        addError(
-          reading,
-          option,
-          'bad_value',
-          `expected mem=4000 or a license count, got '${part}'`,
-        )
+        expected(reading, option, 'mem=4000 or a license count', part)
       } else if (gpuNames.test(name)) {
         demands = { ...demands, gpus: larger(demands.gpus, of ?? 'host', count) }
       } else if (/^ngpus_(shared|prohibited)$/.test(name)) {
@@ -435,7 +402,7 @@ function readSpan(reading: Reading, option: ParsedOption, text: string, current:
       demands = { ...demands, ptile: count }
     } else if (match && match[1] === 'block' && count >= 1) {
       ignore(reading, option, 'a host may have several blocks')
-    } else addError(reading, option, 'bad_value', `expected hosts=1 or ptile=N, got '${part}'`)
+    } else expected(reading, option, 'hosts=1 or ptile=N', part)
   }
   return demands
 }
@@ -450,7 +417,7 @@ function readAffinity(
   const match = /^\s*(core|thread|socket|numa)\s*(?:\(\s*([0-9]+)[^)]*\))?/.exec(text)
   const count = match && countIn(match[2] ?? '1', 1_024)
   if (!match || !count) {
-    addError(reading, option, 'bad_value', `expected core(4), got '${text}'`)
+    expected(reading, option, 'core(4)', text)
     return current
   }
   if (/^(socket|numa)$/.test(match[1]!)) {

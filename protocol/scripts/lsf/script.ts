@@ -44,8 +44,8 @@ const ofNodes = /^(n|nnodes|R|M|gpu|x|hl)$/
 
 export function readLsf(input: DialectInput): Reading {
   const reading = newReading(input)
-  const command = input.args === undefined ? [] : commandOptions(reading, input.args)
-  const script = input.script === undefined ? [] : scriptOptions(reading, input.script)
+  const command = commandOptions(reading, input.args ?? [])
+  const script = scriptOptions(reading, input.script ?? '')
   const isList = (name: string): boolean => /^(R|f|a)$/.test(name)
   // bsub uses an option from the script only if it is not on the command line.
   const onCommandLine = new Set(command.filter(({ name }) => !isList(name)).map(subjectOf))

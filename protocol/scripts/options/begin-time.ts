@@ -1,11 +1,9 @@
 // Parses a job's begin time in each scheduler's format: either relative to submission, or a partial
 // local time. `nextTime` completes a partial time from the submitter's clock.
 
-import { ok, type Outcome } from '../../base/outcome.ts'
+import { ok } from '../../base/outcome.ts'
 import { formatDuration } from '../../base/units.ts'
-import { badValue, type BadValue, type BeginOption, type JobOptions } from './job-options.ts'
-
-type Read = Outcome<JobOptions, BadValue>
+import { badValue, secondsMax, type BeginOption, type Read } from './job-options.ts'
 
 export interface LocalTime {
   readonly year: number
@@ -24,7 +22,6 @@ const unitSeconds: readonly (readonly [name: string, seconds: number])[] = [
   ['days', 86_400],
   ['weeks', 604_800],
 ]
-const secondsMax = 366 * 86_400
 
 /**
  * Parses Slurm's forms: now+1hour, 16:00, noon, tomorrow, 2030-01-20T12:34:00, 01/20/30-12:34,
@@ -71,15 +68,7 @@ interface Dated {
 function dated(text: string, form: string, { date, clock }: Dated): Read {
   const time = clockOf(clock ?? '00:00:00')
   const [year, month, day] = date.map((part) => (part === undefined ? undefined : Number(part)))
-  if (!time) return badValue(form, text)
-  const begin: BeginOption = {
-    kind: 'at',
-    ...(year !== undefined && { year }),
-    ...(month !== undefined && { month }),
-    ...(day !== undefined && { day }),
-    ...time,
-  }
-  return checked(begin, text, form)
+  return time ? checked({ year, month, day }, time, text, form) : badValue(form, text)
 }
 
 type Clock = Pick<LocalTime, 'hour' | 'minute' | 'second'>
@@ -118,19 +107,8 @@ export function readPosixBegin(text: string): Read {
       : century === undefined
         ? (years > 68 ? 1_900 : 2_000) + years
         : century * 100 + years
-  return checked(
-    {
-      kind: 'at',
-      ...(year !== undefined && { year }),
-      ...(month !== undefined && { month }),
-      ...(day !== undefined && { day }),
-      hour,
-      minute,
-      second: Number(match[2] ?? '0'),
-    },
-    text,
-    form,
-  )
+  const second = Number(match[2] ?? '0')
+  return checked({ year, month, day }, { hour, minute, second }, text, form)
 }
 
 /** Parses the Grid Engine form [[CC]YY]MMDDhhmm[.SS]. */
@@ -144,22 +122,19 @@ export function readLsfBegin(text: string): Read {
   const form = '[[month:]day:]hour:minute such as 20:30 or 6:12:20:30'
   if (!/^[0-9]{1,4}(:[0-9]{1,2}){1,4}$/.test(text.trim())) return badValue(form, text)
   const [minute = 0, hour = 0, day, month, year] = text.trim().split(':').map(Number).toReversed()
-  return checked(
-    {
-      kind: 'at',
-      ...(year !== undefined && { year }),
-      ...(month !== undefined && { month }),
-      ...(day !== undefined && { day }),
-      hour,
-      minute,
-      second: 0,
-    },
-    text,
-    form,
-  )
+  return checked({ year, month, day }, { hour, minute, second: 0 }, text, form)
 }
 
-function checked(begin: BeginOption & { kind: 'at' }, text: string, form: string): Read {
+type PartialDate = Readonly<Record<'year' | 'month' | 'day', number | undefined>>
+
+function checked(date: PartialDate, clock: Clock, text: string, form: string): Read {
+  const begin = {
+    kind: 'at' as const,
+    ...(date.year !== undefined && { year: date.year }),
+    ...(date.month !== undefined && { month: date.month }),
+    ...(date.day !== undefined && { day: date.day }),
+    ...clock,
+  }
   const { year = 2_000, month = 1, day = 1, hour, minute, second } = begin
   const isValid =
     year >= 1_970 &&

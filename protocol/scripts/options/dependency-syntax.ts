@@ -2,16 +2,9 @@
 // them: by decimal or hexadecimal id, or by name if the dialect allows it. ../dependencies.ts
 // resolves them.
 
-import { ok, type Outcome } from '../../base/outcome.ts'
-import {
-  badValue,
-  integerIn,
-  type BadValue,
-  type DependencyOption,
-  type JobOptions,
-} from './job-options.ts'
+import { ok } from '../../base/outcome.ts'
+import { badValue, integerIn, type DependencyOption, type Read } from './job-options.ts'
 
-type Read = Outcome<JobOptions, BadValue>
 type Kind = DependencyOption['kind']
 
 export const dependenciesMax = 256

@@ -207,15 +207,6 @@ export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobO
 /** [SCRIPT-5] Explains why a request for an entire node cannot be translated. */
 export const wholeNodeUnknown = 'node sizes vary, and no local daemon is running to report them'
 
-interface Bad {
-  readonly ok: false
-  readonly refusal: BadValue
-}
-
-function bad(expected: string, text: string): Bad {
-  return refuse({ reason: 'bad_value', detail: `expected ${expected}, got '${abbreviate(text)}'` })
-}
-
 export function readName(text: string): Read {
   const pattern = new RegExp(`^[^\\u0000-\\u001f\\u007f]{1,${nameBytesMax}}$`)
   if (pattern.test(text) && !exceedsBytes(text, nameBytesMax)) return ok({ name: text })
@@ -224,12 +215,12 @@ export function readName(text: string): Read {
 
 export function readCount(text: string, max: number, build: (count: number) => JobOptions): Read {
   const count = integerIn(text, { min: 1, max })
-  return count === undefined ? bad(`a number from 1 to ${max}`, text) : ok(build(count))
+  return count === undefined ? badValue(`a number from 1 to ${max}`, text) : ok(build(count))
 }
 
 export function readFlag(text: string, build: (isSet: boolean) => JobOptions): Read {
   if (text === 'true' || text === 'false') return ok(build(text === 'true'))
-  return bad('no value, true or false', text)
+  return badValue('no value, true or false', text)
 }
 
 export function readQueue(text: string): Read {
@@ -251,7 +242,10 @@ export function readSeconds(text: string, build: (seconds: number) => JobOptions
     ? Number(clock[1]) * 3_600 + Number(clock[2]) * 60 + Number(clock[3])
     : parseDurationSeconds(text.replace(unitWord, (word) => word[0]!))
   if (seconds !== undefined && seconds >= 1 && seconds <= secondsMax) return ok(build(seconds))
-  return bad('a duration with a unit, such as 90s, 15m, 1h30m or 2d, or H:M:S, up to 366d', text)
+  return badValue(
+    'a duration with a unit, such as 90s, 15m, 1h30m or 2d, or H:M:S, up to 366d',
+    text,
+  )
 }
 
 /**
@@ -262,30 +256,28 @@ export function readArray(text: string): Read {
   const match = /^(\[)?([0-9,:-]+)(\])?(?:%([0-9]*))?(\])?$/.exec(text)
   const form =
     'task numbers such as 0-15, 1-9:2 or 1,5,7-9, optionally with %4 to run at most 4 concurrently'
-  if (!match) return bad(form, text)
+  if (!match) return badValue(form, text)
   const [, open, list = '', closeInner, limit, closeOuter] = match
   const closed = (closeInner === undefined ? 0 : 1) + (closeOuter === undefined ? 0 : 1)
-  if (closed !== (open === undefined ? 0 : 1)) return bad(form, text)
+  if (closed !== (open === undefined ? 0 : 1)) return badValue(form, text)
   const parts: (readonly [number, number])[] = []
   let size = 0
   for (const part of list.split(',')) {
     const found = readArrayPart(part)
-    if (!found) return bad(form, text)
+    if (!found) return badValue(form, text)
     // Duplicate tasks are counted each time, which bounds the parsing work.
     size += found === 'too_many' ? limits.tasksPerJob + 1 : rangesSize(found)
-    if (found === 'too_many' || size > limits.tasksPerJob) return tooMany(text)
+    if (found === 'too_many' || size > limits.tasksPerJob) {
+      return badValue(`at most ${limits.tasksPerJob} tasks`, text)
+    }
     for (const range of found) parts.push(range)
   }
   const tasks = addRanges(parts, [])
   const atOnce = Number(limit ?? '')
   if (atOnce > limits.tasksPerJob) {
-    return bad(`a number of at most ${limits.tasksPerJob} after %`, text)
+    return badValue(`a number of at most ${limits.tasksPerJob} after %`, text)
   }
   return ok({ array: { tasks, atOnce } })
-}
-
-function tooMany(text: string): Bad {
-  return bad(`at most ${limits.tasksPerJob} tasks`, text)
 }
 
 export function dataOption<T>(
@@ -294,12 +286,13 @@ export function dataOption<T>(
   build: (value: T) => JobOptions,
 ): Read {
   const read = parse(text)
-  return read.ok ? ok(build(read.value)) : bad(read.refusal, data.withoutQuery(text))
+  return read.ok ? ok(build(read.value)) : badValue(read.refusal, data.withoutQuery(text))
 }
 
 export function readEnvironment(text: string): Read {
   const match = /^([A-Za-z_][A-Za-z0-9_]{0,255})(?:=([^]*))?$/.exec(text)
-  if (!match) return bad('NAME or NAME=VALUE, where NAME contains only letters, digits and _', text)
+  if (!match)
+    return badValue('NAME or NAME=VALUE, where NAME contains only letters, digits and _', text)
   const [, name = '', value] = match
   return ok({ environment: [value === undefined ? { name } : { name, value }] })
 }
@@ -310,7 +303,7 @@ export function readWord<const T extends string>(
   build: (word: T) => JobOptions,
 ): Read {
   const word = words.find((one) => one === text)
-  return word === undefined ? bad(`one of ${words.join(', ')}`, text) : ok(build(word))
+  return word === undefined ? badValue(`one of ${words.join(', ')}`, text) : ok(build(word))
 }
 
 /** Parses a plain decimal integer. Returns undefined if it is invalid or out of bounds. */
@@ -329,6 +322,6 @@ export function badValue(
   text: string,
   unless?: keyof JobOptions,
 ): Outcome<never, BadValue> {
-  const { refusal } = bad(expected, text)
-  return refuse({ ...refusal, ...(unless !== undefined && { unless }) })
+  const detail = `expected ${expected}, got '${abbreviate(text)}'`
+  return refuse({ reason: 'bad_value', detail, ...(unless !== undefined && { unless }) })
 }

@@ -10,7 +10,7 @@ export const unsupportedMailEvent =
 export const noAddress = 'it is not an email address; the site has one on file for each user'
 
 /** Converts mail events to options. Returns undefined if no supported event is selected. */
-export function mailOptions(
+function mailOptions(
   events: Readonly<Record<'start' | 'end' | 'fail' | 'none', boolean>>,
 ): JobOptions | undefined {
   const notify = (['start', 'end', 'fail'] as const).filter((kind) => events[kind])
@@ -43,11 +43,15 @@ export function mailUser(text: string): JobOptions | undefined {
   return mailAddresses.test(notifyTo) ? { notifyTo } : undefined
 }
 
-export function takeMail(
-  reading: Reading,
-  option: ParsedOption,
-  options: JobOptions | undefined,
-): void {
+/** Applies `qsub -m`. The letters that select a failure depend on the scheduler. */
+export function takeMail(reading: Reading, option: ParsedOption, failLetters: RegExp): void {
+  const { value } = option
+  const options = mailOptions({
+    start: value.includes('b'),
+    end: value.includes('e'),
+    fail: failLetters.test(value),
+    none: value.includes('n'),
+  })
   if (options) applyOption(reading, option, options)
   else ignore(reading, option, unsupportedMailEvent)
 }

@@ -3,10 +3,20 @@
 // GPUs for a single node, or chunks for several.
 
 import { coresMax, memoryMibMax, type ChunkOption, type JobOptions } from './job-options.ts'
+import { expected, type ParsedOption, type Reading } from './parser-state.ts'
+import { countIn } from './quantities.ts'
 
 const chunksMax = 16
 export const nodesMax = 65_536
 export const gpusPerNodeMax = 1_024
+
+/** Parses a number of nodes, processes or cores. Returns undefined if it is absent or invalid. */
+export function countOf(reading: Reading, option: ParsedOption | undefined): number | undefined {
+  if (!option) return undefined
+  const count = countIn(option.value, nodesMax)
+  if (count === undefined) expected(reading, option, `a number from 1 to ${nodesMax}`)
+  return count
+}
 
 /** Distributes `tasks` over `nodes` as evenly as possible, with the larger shares first. */
 export function distribute(tasks: number, nodes: number): { nodes: number; tasks: number }[] {

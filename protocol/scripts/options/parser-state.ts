@@ -117,7 +117,7 @@ export interface Reading {
   readonly open: OverridableError[]
   readonly selection: SelectionOption[]
   readonly ignored: IgnoredDirective[]
-  switches: SubmitSwitches
+  readonly switches: { -readonly [Name in keyof SubmitSwitches]: SubmitSwitches[Name] }
   /** The rest of the command line: a script and its arguments, or a command. */
   operands: readonly string[]
 }
@@ -128,9 +128,10 @@ export interface DialectInput {
   readonly script?: string
   /** Arguments from environment variables. They override the script, and `args` overrides them. */
   readonly variables?: readonly string[]
-  /** Arguments that both the script and the command line override. */
+  /** Default arguments, which the script overrides, as in Grid Engine and LSF. */
   readonly defaults?: readonly string[]
-  readonly node?: NodeSize
+  /** The size of an entire node, for scripts that request one. */
+  readonly node?: NodeSize | undefined
 }
 
 export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
@@ -193,6 +194,16 @@ export function refuseValue(
 ): void {
   if (unless === undefined) addError(reading, option, 'bad_value', detail)
   else addOverridableError(reading, option, { reason: 'bad_value', detail, unless: [unless] })
+}
+
+/** Reports that the option's value, or the part `text` of it, is not of the expected form. */
+export function expected(
+  reading: Reading,
+  option: ParsedOption,
+  form: string,
+  text = option.value,
+): void {
+  addError(reading, option, 'bad_value', `expected ${form}, got '${text}'`)
 }
 
 export function ignore(reading: Reading, option: ParsedOption, why: string): void {
@@ -386,9 +397,7 @@ export function formatDirectiveError(error: DirectiveError): string {
   return `${error.line === 0 ? '' : `line ${error.line}: `}${option}${error.detail}`
 }
 
-const nothing: Readonly<Record<string, string>> = {}
-
 /** Looks up an own property of a table, ignoring inherited ones. */
 export function entry<T>(table: Readonly<Record<string, T>>, key: string): T | undefined {
-  return Object.hasOwn(table ?? nothing, key) ? table[key] : undefined
+  return Object.hasOwn(table, key) ? table[key] : undefined
 }

@@ -7,6 +7,7 @@
 // never substituted into the script text [SCRIPT-6]. If the user enters none, the default applies.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { integerIn } from './job-options.ts'
 import { directiveNames, type OptionName } from './option-table.ts'
 import { splitWords } from './script-lines.ts'
 
@@ -63,7 +64,7 @@ export function readPromptLine(text: string): Outcome<PromptLine, string> {
 export function checkPromptValue({ range, choices }: PromptLine, text: string): string | undefined {
   if (range) {
     const [from, to] = range
-    const isIn = /^[0-9]{1,15}$/.test(text) && Number(text) >= from && Number(text) <= to
+    const isIn = integerIn(text, { min: from, max: to }) !== undefined
     return isIn ? undefined : `expected an integer from ${from} to ${to}, got '${text}'`
   }
   return !choices || choices.includes(text)

@@ -15,9 +15,8 @@ import {
   type BadValue,
   type EnvironmentOption,
   type JobOptions,
+  type Read,
 } from './job-options.ts'
-
-type Read = Outcome<JobOptions, BadValue>
 
 export function walltime(seconds: number, text: string): Read {
   if (seconds === 0) return unlimited(text)
@@ -91,9 +90,7 @@ export function readGridEngineTime(text: string): Read {
   if (!/^(0|[1-9][0-9]{0,8}|[0-9]{0,9}:[0-9]{0,9}:[0-9]{0,9})$/.test(text)) {
     return badValue('seconds or H:M:S such as 24:00:00', text)
   }
-  const fields = text.split(':').map(Number)
-  let seconds = 0
-  for (const field of fields) seconds = seconds * 60 + field
+  const seconds = text.split(':').reduce((sum, field) => sum * 60 + Number(field), 0)
   return walltime(seconds, text)
 }
 
@@ -217,9 +214,12 @@ export function readFirstQueue(text: string): Read {
   return readQueue(text.trim().split(/[\s,]/)[0]!)
 }
 
-export function readPath(text: string, build: (path: string) => JobOptions): Read {
+type PathKey = 'workDirectory' | 'stdoutPath' | 'stderrPath' | 'image'
+
+/** @param others the options that the directive also sets */
+export function readPath(key: PathKey, text: string, others?: JobOptions): Read {
   if (text !== '' && text.length <= limits.pathBytes && !/[\u0000-\u001f]/.test(text)) {
-    return ok(build(text))
+    return ok({ [key]: text, ...others })
   }
   return badValue(`a path of at most ${limits.pathBytes} characters`, text)
 }

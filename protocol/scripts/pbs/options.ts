@@ -11,12 +11,12 @@ import {
   readProject,
   readQueue,
 } from '../options/job-options.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
+import { takeMail, takeMailUser } from '../options/mail-events.ts'
 import {
-  addError,
   applyOption,
   applyValue,
   entry,
+  expected,
   ignore,
   rejectLocal,
   unsupported,
@@ -60,19 +60,11 @@ export function treatPbsOption(reading: Reading, option: ParsedOption, flavor: P
       return applyValue(reading, option, readProject(value))
     case 'd':
     case 'w':
-      return applyValue(
-        reading,
-        option,
-        readPath(value, (workDirectory) => ({ workDirectory })),
-      )
+      return applyValue(reading, option, readPath('workDirectory', value))
     case 'e':
-      return applyValue(
-        reading,
-        option,
-        readPath(pathOf(value), (stderrPath) => ({ stderrPath })),
-      )
+      return applyValue(reading, option, readPath('stderrPath', pathOf(value)))
     case 'F':
-      reading.switches = { ...reading.switches, scriptArguments: value }
+      reading.switches.scriptArguments = value
       return
     case 'h':
       return applyOption(reading, option, { hold: true })
@@ -83,26 +75,13 @@ export function treatPbsOption(reading: Reading, option: ParsedOption, flavor: P
         ? takeRange(reading, option)
         : unsupported(reading, option, 'Torque does not support this array syntax; use -t')
     case 'm':
-      return takeMail(
-        reading,
-        option,
-        mailOptions({
-          start: value.includes('b'),
-          end: value.includes('e'),
-          fail: /[af]/.test(value),
-          none: value.includes('n'),
-        }),
-      )
+      return takeMail(reading, option, /[af]/)
     case 'M':
       return takeMailUser(reading, option)
     case 'N':
       return takeName(reading, option)
     case 'o':
-      return applyValue(
-        reading,
-        option,
-        readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })),
-      )
+      return applyValue(reading, option, readPath('stdoutPath', pathOf(value)))
     case 'p':
       return applyValue(reading, option, readPriority(value.trim()))
     case 'P':
@@ -124,7 +103,7 @@ export function treatPbsOption(reading: Reading, option: ParsedOption, flavor: P
     case 'W':
       return takeAttributes(reading, option)
     case 'z':
-      reading.switches = { ...reading.switches, quiet: true }
+      reading.switches.quiet = true
       return
     case 'C':
       if (option.line === 0) return
@@ -143,7 +122,7 @@ function pathOf(text: string): string {
 function takeJoin(reading: Reading, option: ParsedOption): void {
   if (option.value === 'n') applyOption(reading, option, { joinStreams: false })
   else if (/^(oe|eo)$/.test(option.value)) applyOption(reading, option, { joinStreams: true })
-  else addError(reading, option, 'bad_value', `expected oe, eo or n, got '${option.value}'`)
+  else expected(reading, option, 'oe, eo or n')
 }
 
 /** Parses PBS Pro's `X-Y[:Z][%max]`, which must span more than one task. */
@@ -152,12 +131,7 @@ function takeRange(reading: Reading, option: ParsedOption): void {
   const atOnce = limit === undefined ? 0 : integerIn(limit, { min: 1, max: 100_000 })
   const match = /^([0-9]+)-([0-9]+)/.exec(run)
   if (!match || Number(match[1]) >= Number(match[2]) || atOnce === undefined) {
-    return addError(
-      reading,
-      option,
-      'bad_value',
-      `expected a range such as 1-100:2, got '${option.value}'`,
-    )
+    return expected(reading, option, 'a range such as 1-100:2')
   }
   applyValue(reading, option, readTaskRange(run, atOnce))
 }
@@ -186,7 +160,7 @@ function takeQueue(reading: Reading, option: ParsedOption): void {
 function takeRerun(reading: Reading, option: ParsedOption): void {
   if (option.value === 'y' || option.value === 'n')
     applyOption(reading, option, { rerun: option.value === 'y' })
-  else addError(reading, option, 'bad_value', `expected y or n, got '${option.value}'`)
+  else expected(reading, option, 'y or n')
 }
 
 /** Parses `path[@host],…`, preferring the entry without a host. */
@@ -194,7 +168,7 @@ function takeShell(reading: Reading, option: ParsedOption): void {
   const parts = option.value.split(',')
   const shell = parts.find((part) => !part.includes('@')) ?? parts[0]!.split('@')[0]!
   if (/^\/[^\s]*$/.test(shell)) applyOption(reading, option, { shell })
-  else addError(reading, option, 'bad_value', `expected an absolute path, got '${option.value}'`)
+  else expected(reading, option, 'an absolute path')
 }
 
 const ignoredAttributes: Readonly<Record<string, string>> = {
@@ -215,7 +189,7 @@ function takeAttributes(reading: Reading, option: ParsedOption): void {
   for (const part of parts) {
     const match = /^\s*([A-Za-z_]+)\s*=\s*([^]*)$/.exec(part)
     if (!match) {
-      addError(reading, option, 'bad_value', `expected name=value, got '${part}'`)
+      expected(reading, option, 'name=value', part)
       continue
     }
     const [, name = '', value = ''] = match
@@ -233,18 +207,16 @@ function takeAttribute(reading: Reading, option: ParsedOption, name: string): vo
       return applyValue(reading, option, readPbsDependency(value))
     case 'umask': {
       const [, digits] = /^0?([0-7]{1,3})$/.exec(value) ?? []
-      if (digits === undefined)
-        return addError(reading, option, 'bad_value', `expected an octal mask, got '${value}'`)
+      if (digits === undefined) return expected(reading, option, 'an octal mask')
       const environment = [{ name: umaskVariable, value: digits.padStart(3, '0') }]
       return applyOption(reading, option, { environment })
     }
     case 'block':
-      if (/^true$/i.test(value)) reading.switches = { ...reading.switches, wait: true }
+      if (/^true$/i.test(value)) reading.switches.wait = true
       return
     case 'max_run_subjobs': {
       const atOnce = integerIn(value, { min: 1, max: 100_000 })
-      if (atOnce === undefined)
-        return addError(reading, option, 'bad_value', `expected a positive integer, got '${value}'`)
+      if (atOnce === undefined) return expected(reading, option, 'a positive integer')
       const array = reading.options.findLast((one) => one.array)?.array
       return array
         ? applyOption(reading, option, { array: { ...array, atOnce } })

@@ -4,14 +4,22 @@
 
 import { divUp } from '../../base/units.ts'
 import { takeCpuResource } from '../options/cpu-options.ts'
-import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
-import { fillNodes, layoutError, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
+import type { ChunkOption, JobOptions } from '../options/job-options.ts'
+import {
+  countOf,
+  fillNodes,
+  layoutError,
+  layoutOptions,
+  nodesMax,
+  sumsOf,
+} from '../options/node-layout.ts'
 import {
   addError,
   applyOption,
   applyValue,
   entry,
   exclusiveNode,
+  expected,
   firstWins,
   ignore,
   lastWins,
@@ -61,7 +69,7 @@ function splitOne(reading: Reading, item: ParsedOption): ParsedOption[] {
       const name = match[1]!.toLowerCase()
       found.push({ name, value, line: item.line, written: `${item.written} ${name}` })
     } else {
-      addError(reading, item, 'bad_value', `expected name=value such as mem=4gb, got '${part}'`)
+      expected(reading, item, 'name=value such as mem=4gb', part)
     }
   }
   return found
@@ -183,8 +191,8 @@ function applyNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOp
   const { cores, ...rest } = options
   const hasCores =
     reading.written.cores !== undefined || [...nodes.keys()].some((name) => !/^p?v?mem$/.test(name))
-  reading.options.push(hasCores ? options : rest)
   const shown: JobOptions = hasCores ? options : rest
+  reading.options.push(shown)
   const from = (...names: readonly string[]): ParsedOption | undefined =>
     names.flatMap((name) => nodes.get(name) ?? [])[0]
   const sources: readonly (readonly [keyof JobOptions, ParsedOption | undefined])[] = [
@@ -269,12 +277,7 @@ function selectChunks(reading: Reading, item: ParsedOption): ChunkOption[] {
     const parts = text.split(':')
     const nodes = /^[0-9]+$/.test(parts[0]!) ? countIn(parts.shift()!, nodesMax) : 1
     if (nodes === undefined || text === '') {
-      addError(
-        reading,
-        item,
-        'bad_value',
-        `expected chunks such as 2:ncpus=4:mem=8gb, got '${text}'`,
-      )
+      expected(reading, item, 'chunks such as 2:ncpus=4:mem=8gb', text)
       return []
     }
     const names = parts.map((part) => part.split('=')[0]!.toLowerCase())
@@ -322,23 +325,17 @@ function chunkPart(reading: Reading, item: ParsedOption, part: string): Partial<
   if (match && takeCpuResource(reading, own, part)) return {}
   if (match && gpuKind.test(name)) takeGpuKind(reading, own, value)
   else if (match) selectInChunk(reading, own, { kind: 'chunk', value: part })
-  else addError(reading, item, 'bad_value', `expected name=value in the chunk, got '${part}'`)
+  else expected(reading, item, 'name=value in the chunk', part)
   return {}
 }
 
 function setThreads(reading: Reading, value: string): void {
-  const environment: EnvironmentOption[] = ['NCPUS', 'OMP_NUM_THREADS'].map((name) => ({
-    name,
-    value,
-  }))
+  const environment = ['NCPUS', 'OMP_NUM_THREADS'].map((name) => ({ name, value }))
   reading.options.push({ environment })
 }
 
 function numberOf(reading: Reading, item: ParsedOption, value: string): number {
-  const count = countIn(value, nodesMax)
-  if (count !== undefined) return count
-  addError(reading, item, 'bad_value', `expected a number from 1 to ${nodesMax}, got '${value}'`)
-  return 1
+  return countOf(reading, { ...item, value }) ?? 1
 }
 
 function mibOf(reading: Reading, item: ParsedOption, value: string): number {
@@ -368,7 +365,7 @@ function placed(reading: Reading, resources: Resources, chunks: ChunkOption[]): 
       } else if (word.startsWith('group=')) {
         ignore(reading, item, 'the host selects the nodes')
       } else if (!/^(free|v?scatter|shared?)$/.test(word)) {
-        addError(reading, item, 'bad_value', `expected free, pack or scatter, got '${word}'`)
+        expected(reading, item, 'free, pack or scatter', word)
       }
     }
   const laid = pack && chunks.length > 0 ? [{ ...sumsOf(chunks), nodes: 1 }] : chunks

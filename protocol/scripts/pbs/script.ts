@@ -166,7 +166,7 @@ function commandOptions(
     given,
   })
   reading.operands = rest
-  if (command) reading.switches = { ...reading.switches, command: true }
+  if (command) reading.switches.command = true
   return given
 }
 

@@ -7,10 +7,17 @@
 
 import { divUp } from '../../base/units.ts'
 import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
-import { distributeWithGpus, layoutError, layoutOptions, nodesMax } from '../options/node-layout.ts'
+import {
+  countOf,
+  distributeWithGpus,
+  layoutError,
+  layoutOptions,
+  nodesMax,
+} from '../options/node-layout.ts'
 import {
   addError,
   describeLine,
+  expected,
   ignore,
   note,
   recordSetting,
@@ -189,14 +196,7 @@ function perCore(given: OptionsByName, options: JobOptions): JobOptions {
 }
 
 function count({ reading, given }: Counts, name: string): number | undefined {
-  const item = given.get(name)
-  if (!item) return undefined
-  const value = countIn(item.value, nodesMax)
-  if (value === undefined) {
-    const form = `a number from 1 to ${nodesMax}`
-    addError(reading, item, 'bad_value', `expected ${form}, got '${item.value}'`)
-  }
-  return value
+  return countOf(reading, given.get(name))
 }
 
 /** Parses N, N-M or N-, where a k suffix multiplies by 1024. */
@@ -207,8 +207,7 @@ function nodesOf(counts: Counts): number | undefined {
   const least = match ? Number(match[1]) * (match[2] === '' ? 1 : 1_024) : 0
   const max = match?.[3] ? Number(match[3]) * (match[4] === '' ? 1 : 1_024) : least
   if (least >= 1 && least <= nodesMax && (max >= least || match![3] === '')) return least
-  const detail = `expected a number of nodes such as 4 or 2-4, got '${item.value}'`
-  addError(counts.reading, item, 'bad_value', detail)
+  expected(counts.reading, item, 'a number of nodes such as 4 or 2-4')
   return undefined
 }
 
@@ -219,8 +218,7 @@ function nodesByGpus(
 ): number | undefined {
   if (!total || !perNode) return undefined
   if (total % perNode === 0) return total / perNode
-  const detail = `expected a multiple of the ${perNode} GPUs per node, got '${total}'`
-  addError(reading, given.get('gpus')!, 'bad_value', detail)
+  expected(reading, given.get('gpus')!, `a multiple of the ${perNode} GPUs per node`, String(total))
   return undefined
 }
 
@@ -237,8 +235,7 @@ function extraInfo(counts: Counts): number {
   for (const part of parts) {
     const value = part === '*' ? 1 : countIn(part.split('-')[0]!, 1_024)
     if (value === undefined || parts.length > 3) {
-      const detail = `expected sockets:cores:threads such as 2:10, got '${item.value}'`
-      addError(counts.reading, item, 'bad_value', detail)
+      expected(counts.reading, item, 'sockets:cores:threads such as 2:10')
       return 1
     }
     product *= value
@@ -296,8 +293,7 @@ function gpuList(
   for (const part of parts) {
     const read = gpuPart(part)
     if (!read) {
-      const detail = `expected a number such as 2, got '${item.value}'`
-      addError(reading, item, 'bad_value', detail)
+      expected(reading, item, 'a number such as 2')
       return undefined
     }
     if (read.model !== '') models.add(read.model)
@@ -352,9 +348,8 @@ function tasksOf(
   if (!gpus.perTask || !gpus.total) return { tasks: least, gpus }
   const tasks = isOpen ? Math.max(1, Math.floor(gpus.total / gpus.perTask)) : least
   if (tasks * gpus.perTask !== gpus.total) {
-    const each = `${tasks} x ${gpus.perTask}`
-    const detail = `expected the total GPUs of all tasks (${each}), got '${gpus.total}'`
-    addError(counts.reading, counts.given.get('gpus')!, 'bad_value', detail)
+    const form = `the total GPUs of all tasks (${tasks} x ${gpus.perTask})`
+    expected(counts.reading, counts.given.get('gpus')!, form, String(gpus.total))
   }
   return { tasks, gpus }
 }

@@ -15,6 +15,7 @@ import {
   readProject,
   type BadValue,
   type JobOptions,
+  type Read,
 } from '../options/job-options.ts'
 import {
   mailUser,
@@ -116,7 +117,7 @@ const synonyms: Readonly<Record<string, string>> = {
 
 export const sbatchOptionNames: readonly string[] = [...longOptions.keys()]
 
-interface SbatchOption {
+export interface SbatchOption {
   readonly name: string
   readonly takes: Takes
 }
@@ -130,8 +131,8 @@ export function findLongOption(word: string): SbatchOption | 'unknown' | readonl
   if (longOptions.has(word)) return optionOf(word)
   const candidates = sbatchOptionNames.filter((name) => name.startsWith(word))
   if (word === '' || candidates.length === 0) return 'unknown'
-  const [first, ...others] = new Set(candidates.map((name) => optionOf(name).name))
-  return others.length === 0 ? { ...optionOf(candidates[0]!), name: first! } : candidates
+  const meanings = new Set(candidates.map((name) => optionOf(name).name))
+  return meanings.size === 1 ? optionOf(candidates[0]!) : candidates
 }
 
 export function findShortOption(letter: string): SbatchOption | undefined {
@@ -140,7 +141,6 @@ export function findShortOption(letter: string): SbatchOption | undefined {
 }
 
 const placement = 'the host selects the nodes and CPUs'
-const command = 'it applies only to the submission command'
 const ignoredOptions: Readonly<Record<string, string>> = {
   'acctg-freq': 'the host sets the sampling interval',
   clusters: 'only sbatch interprets it as site names; use #GRID --sites instead',
@@ -179,7 +179,6 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   priority: 'only an operator may set it',
   profile: 'the host configures profiling',
   qos: 'each site sets its own priorities and limits',
-  quiet: command,
   reservation: 'reservations are cluster-specific; the job is queued normally',
   'spread-job': placement,
   switches: placement,
@@ -187,22 +186,17 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'threads-per-core': placement,
   'time-min': 'the walltime is set by --time',
   'use-min-nodes': placement,
-  verbose: command,
+  verbose: 'it applies only to the submission command',
   'wait-all-nodes': placement,
   wckey: 'it is a cluster-specific accounting label',
 }
 
-/** Valid values of ignored options, because sbatch still validates them. */
-const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
-  'mail-type': [
-    new RegExp(
-      '^((NONE|BEGIN|END|FAIL|REQUEUE|ALL|STAGE_OUT|TIME_LIMIT(_[589]0)?|ARRAY_TASKS|' +
-        'INVALID_DEPEND)(,+|$))+$',
-      'i',
-    ),
-    'NONE, ALL or a list of BEGIN, END, FAIL, REQUEUE, TIME_LIMIT',
-  ],
-}
+/** sbatch validates the events even if none of them is reported here. */
+const mailTypes = new RegExp(
+  '^((NONE|BEGIN|END|FAIL|REQUEUE|ALL|STAGE_OUT|TIME_LIMIT(_[589]0)?|ARRAY_TASKS|' +
+    'INVALID_DEPEND)(,+|$))+$',
+  'i',
+)
 
 const notSupported = 'not supported'
 const unsupportedOptions: Readonly<Record<string, string>> = {
@@ -240,17 +234,20 @@ const layoutOptions = new Set([
 
 const switchOptions = new Set(['parsable', 'quiet', 'test-only', 'wait', 'wrap'])
 
-const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadValue>>> = {
+const readers: Readonly<Record<string, (text: string) => Read>> = {
   // As in Slurm, Physics and physics are the same account.
   account: (text) => readProject(text.toLowerCase()),
   array: readArray,
   begin: readSlurmBegin,
-  chdir: (text) => readPath(text, (workDirectory) => ({ workDirectory })),
-  container: (text) => readPath(text, (bundle) => ({ image: `${bundle}/rootfs` })),
+  chdir: (text) => readPath('workDirectory', text),
+  container: (bundle) => {
+    const read = readPath('image', bundle)
+    return read.ok ? ok({ image: `${bundle}/rootfs` }) : read
+  },
   'container-image': (text) => dataOption(text, readPyxisImage, (image) => ({ image })),
   deadline: (text) => readAs('deadline', readSlurmBegin(text)),
   dependency: readSlurmDependency,
-  error: (text) => readPath(noneIsNull(text), (stderrPath) => ({ stderrPath })),
+  error: (text) => readPath('stderrPath', noneIsNull(text)),
   export: readExport,
   hold: () => ok({ hold: true }),
   input: (text) =>
@@ -265,7 +262,7 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   licenses: readLicenses,
   'no-requeue': () => ok({ rerun: false }),
   'open-mode': readOpenMode,
-  output: (text) => readPath(noneIsNull(text), (stdoutPath) => ({ stdoutPath })),
+  output: (text) => readPath('stdoutPath', noneIsNull(text)),
   partition: readFirstQueue,
   propagate: readPropagate,
   requeue: () => ok({ rerun: true }),
@@ -273,7 +270,7 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   time: readSlurmTime,
 }
 
-function readPropagate(text: string): Outcome<JobOptions, BadValue> {
+function readPropagate(text: string): Read {
   const value = text.toUpperCase() || 'ALL'
   const known: readonly string[] = ['ALL', 'NONE', ...limitNames]
   return value.split(',').every((name) => known.includes(name))
@@ -282,7 +279,7 @@ function readPropagate(text: string): Outcome<JobOptions, BadValue> {
 }
 
 /** sbatch reads only the first letter. */
-function readOpenMode(text: string): Outcome<JobOptions, BadValue> {
+function readOpenMode(text: string): Read {
   if (!/^[at]/i.test(text)) return badValue('append or truncate', text)
   const appends = /^a/i.test(text)
   return ok({ appendStdout: appends, appendStderr: appends })
@@ -300,6 +297,7 @@ const mayBeEmpty = new Set([
   'constraint',
   'dependency',
   'error',
+  'exclude',
   'export',
   'input',
   'job-name',
@@ -313,7 +311,6 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   if (layoutOptions.has(name)) return ok({ kind: 'layout' })
   if (switchOptions.has(name)) return ok({ kind: 'switch' })
   if (text === '' && mayBeEmpty.has(name)) return ok({ kind: 'honoured', options: {} })
-  if (text === '' && name === 'exclude') return ok({ kind: 'honoured', options: {} })
   if (localOptions.test(name)) return ok({ kind: 'local' })
   const mail =
     name === 'mail-type'
@@ -327,8 +324,9 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
     const read = reader(text)
     return read.ok ? ok({ kind: 'honoured', options: read.value }) : read
   }
-  const advice = entry(adviceForms, name)
-  if (advice && !advice[0].test(text)) return badValue(advice[1], text)
+  if (name === 'mail-type' && !mailTypes.test(text)) {
+    return badValue('NONE, ALL or a list of BEGIN, END, FAIL, REQUEUE, TIME_LIMIT', text)
+  }
   const ignored = entry(ignoredOptions, name)
   if (ignored !== undefined) return ok({ kind: 'ignored', why: ignored })
   if (name === 'tmp') {
@@ -345,7 +343,7 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
  * script (B) or to the processes that srun started. A variable instructs the task's preface to send
  * it.
  */
-function readSignal(text: string): Outcome<JobOptions, BadValue> {
+function readSignal(text: string): Read {
   const form = /^(?:([BR]{1,2}):)?(?:SIG)?([A-Z]{3,4}[12]?|[1-9][0-9]?)(?:@([0-9]{1,5}))?$/i
   const match = form.exec(text)
   const name = match?.[2]!.toUpperCase() ?? ''
@@ -358,7 +356,7 @@ function readSignal(text: string): Outcome<JobOptions, BadValue> {
 }
 
 /** Parses ALL (the entire environment), NONE, or names with optional values. */
-function readExport(text: string): Outcome<JobOptions, BadValue> {
+function readExport(text: string): Read {
   if (/^(none|nil)$/i.test(text)) return ok({})
   const parts = text.split(',')
   const named = parts.filter((part) => !/^(all|none|nil)$/i.test(part)).join(',')

@@ -36,7 +36,13 @@ import {
 import { slurmMib } from '../options/quantities.ts'
 import { firstCommandLine, sbatchWords } from '../options/script-lines.ts'
 import { applyLayout, sbatchLayout } from './layout.ts'
-import { findLongOption, findShortOption, sbatchOptionNames, treatSbatchOption } from './options.ts'
+import {
+  findLongOption,
+  findShortOption,
+  sbatchOptionNames,
+  treatSbatchOption,
+  type SbatchOption,
+} from './options.ts'
 
 const prefix = '#SBATCH'
 
@@ -152,9 +158,7 @@ function restOf(words: readonly OptionWord[], from: number): string[] {
   return words.slice(from).map(({ text }) => text)
 }
 
-interface Found {
-  readonly name: string
-  readonly takes: '=' | ' ' | '?'
+interface Found extends SbatchOption {
   readonly written: string
   readonly line: number
   readonly value: string | undefined
@@ -244,11 +248,11 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
     case 'layout':
       return true
     case 'ignored':
-      // sbatch itself applies -M, so it must not report it as ignored.
-      if (item.name === 'clusters') overridden(reading, item, treatment.why)
-      else ignore(reading, item, treatment.why)
-      if (item.name === 'quiet') reading.switches = { ...reading.switches, quiet: true }
-      if (item.name === 'clusters') reading.switches = { ...reading.switches, clusters: item.value }
+      if (item.name === 'clusters') {
+        // sbatch itself applies -M, so it must not report it as ignored.
+        overridden(reading, item, treatment.why)
+        reading.switches.clusters = item.value
+      } else ignore(reading, item, treatment.why)
       return false
     case 'refused': {
       const { why, unless } = treatment
@@ -325,37 +329,18 @@ function isLonger(reading: Reading, { walltimeSeconds }: JobOptions): boolean {
 }
 
 function takeSwitch(reading: Reading, item: ParsedOption): void {
-  if (item.line > 0) {
-    const refused = item.name === 'wrap' || item.name === 'test-only'
-    if (refused) {
-      const instead =
-        item.name === 'wrap' ? 'gridnode submit -- COMMAND' : 'gridnode submit --dry-run'
-      unsupported(reading, item, `it is valid only on the command line; use ${instead}`)
-    } else {
-      ignore(
-        reading,
-        item,
-        'it applies only to the submission command; use gridnode submit --wait or --quiet',
-      )
-    }
-    return
-  }
-  const { switches } = reading
-  switch (item.name) {
-    case 'wrap':
-      reading.switches = { ...switches, wrap: item.value }
-      break
-    case 'test-only':
-      reading.switches = { ...switches, testOnly: true }
-      break
-    case 'wait':
-      reading.switches = { ...switches, wait: true }
-      break
-    case 'parsable':
-      reading.switches = { ...switches, parsable: true }
-      break
-    default:
-      reading.switches = { ...switches, quiet: true }
+  const { name } = item
+  if (item.line === 0) {
+    if (name === 'wrap') reading.switches.wrap = item.value
+    else if (name === 'test-only') reading.switches.testOnly = true
+    else if (name === 'wait' || name === 'parsable' || name === 'quiet')
+      reading.switches[name] = true
+  } else if (name === 'wrap' || name === 'test-only') {
+    const instead = name === 'wrap' ? 'gridnode submit -- COMMAND' : 'gridnode submit --dry-run'
+    unsupported(reading, item, `it is valid only on the command line; use ${instead}`)
+  } else {
+    const why = 'it applies only to the submission command; use gridnode submit --wait or --quiet'
+    ignore(reading, item, why)
   }
 }
 

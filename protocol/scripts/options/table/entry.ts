@@ -6,9 +6,9 @@ import { formatCredits, formatDuration, parseDurationSeconds } from '../../../ba
 import type { Constraints } from '../../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import type { JobChange } from '../../../rules/jobs/request.ts'
-import type { BadValue, JobOptions } from '../job-options.ts'
+import type { BadValue, JobOptions, Read } from '../job-options.ts'
 
-type Parser = (text: string) => Outcome<JobOptions, BadValue>
+type Parser = (text: string) => Read
 type StoredJob = JobDocument & Constraints
 
 export interface OptionAlias {
