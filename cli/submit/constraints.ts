@@ -10,7 +10,6 @@ import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
 import { signRequest, type JobChange } from '../../protocol/rules/jobs/request.ts'
 import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
 import { futureEpochMs, timeConstraints, type PastTime } from '../../protocol/scripts/job-times.ts'
-import { beginText } from '../../protocol/scripts/options/begin-time.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
@@ -26,15 +25,6 @@ export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChang
   const times = unlessPast(timeConstraints(options, localClock(nowEpochMs)), nowEpochMs)
   const change = { ...times, ...timeless.value }
   return Object.keys(change).length === 0 ? undefined : change
-}
-
-/**
- * Returns the time constraints in a form that is stable across runs of a command, or '' if there
- * are none.
- */
-export function typedTimes({ deadline, startBy }: JobOptions): string {
-  if (!deadline && !startBy) return ''
-  return [deadline, startBy].map((time) => (time ? beginText(time) : 'any time')).join(', ')
 }
 
 export function futureTime(option: string, time: BeginOption, nowEpochMs: number): number {

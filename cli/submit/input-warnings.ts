@@ -13,16 +13,10 @@ const largeFileBytesMin = 16 * 2 ** 20
 
 export async function warnOfCopies(
   { terminal }: Context,
-  inputs: JobInputs,
-  manifest: Manifest,
+  { options: { array }, data }: JobInputs,
+  { files }: Manifest,
 ): Promise<void> {
-  for (const text of copyNotes(inputs, manifest)) {
-    await terminal.err.write(`${wrap(printable(text), terminal.err.columns() - 2).join('\n  ')}\n`)
-  }
-}
-
-function copyNotes({ options: { array }, data }: JobInputs, { files }: Manifest): string[] {
-  if (!array || rangesSize(array.tasks) < 2) return []
+  if (!array || rangesSize(array.tasks) < 2) return
   const ownerOf = ownerLookup(data?.list.entries ?? [])
   const shared = new Set(data?.list.read_only)
   const large = files.find(
@@ -32,9 +26,9 @@ function copyNotes({ options: { array }, data }: JobInputs, { files }: Manifest)
       ownerOf(path) === undefined &&
       selfOrAbove(path, shared) === undefined,
   )
-  if (!large) return []
-  return [
+  if (!large) return
+  const text =
     `note: each task gets its own copy of ${large.path} (${formatBytes(large.sizeBytes)}); if the ` +
-      'tasks only read it, use --in PATH,readonly',
-  ]
+    'tasks only read it, use --in PATH,readonly'
+  await terminal.err.write(`${wrap(printable(text), terminal.err.columns() - 2).join('\n  ')}\n`)
 }

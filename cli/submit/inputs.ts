@@ -8,7 +8,6 @@
 import {
   closeSync,
   existsSync,
-  lstatSync,
   openSync,
   readdirSync,
   readlinkSync,
@@ -45,7 +44,7 @@ import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
 import { readLink } from './links.ts'
-import { resolveLinks, withDirectoriesAbove } from './local-paths.ts'
+import { isLink, resolveLinks, withDirectoriesAbove } from './local-paths.ts'
 
 /** An input, and the directory to which its path is relative. */
 export interface PlacedInput extends InputOption {
@@ -89,23 +88,6 @@ export type Withholds = (real: string, source: string) => boolean
 
 /** Small files are cached in memory up to this total, so that they are read only once. */
 const cachedBytesMax = 32 * 1024 * 1024
-
-/** Reads and hashes all inputs, without uploading them. */
-export async function takeSnapshot(
-  inputs: readonly PlacedInput[],
-  line: LiveLine,
-  checkSize?: (sizeBytes: number) => Promise<void>,
-  withholds?: Withholds,
-): Promise<Snapshot> {
-  if (inputs.length === 0) {
-    const manifest = { files: [], directories: [] }
-    return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
-  }
-  const found = await findInputs(inputs, withholds)
-  await checkSize?.(totalBytes(found.files))
-  const chunks = new Map<Hash, ChunkLocation>()
-  return packSnapshot({ ...found, files: await hashInputs(found.files, chunks, line) }, chunks)
-}
 
 /** Lists the files of the inputs without reading them. */
 export async function findInputs(
@@ -200,12 +182,9 @@ export function sentPaths({ files, directories, links = [] }: Manifest): (path: 
 
 /** Returns the path of an input within the job's directory, or '' for the directory itself. */
 export function nameOf(input: PlacedInput): string {
-  if (input.name !== undefined) {
-    const name = normalize(input.name).replace(/\/+$/, '')
-    return name === '.' ? '' : name
-  }
-  const plain = normalize(input.path).replace(/\/+$/, '')
+  const plain = normalize(input.name ?? input.path).replace(/\/+$/, '')
   if (plain === '.') return ''
+  if (input.name !== undefined) return plain
   return isAbsolute(plain) || plain.startsWith('..') ? basename(plain) : plain
 }
 
@@ -224,8 +203,8 @@ async function findInput(input: PlacedInput, found: Found, withholds: Withholds)
   }
   if (!status.isDirectory()) return addFile(source, name, status, found)
   const root = await realpath(source)
-  const isWithheld = (path: string, isLink: boolean): boolean =>
-    withholds(isLink ? resolveLinks(path).real : root + path.slice(source.length), path)
+  const isWithheld = (path: string, isSymbolicLink: boolean): boolean =>
+    withholds(isSymbolicLink ? resolveLinks(path).real : root + path.slice(source.length), path)
   return findInDirectory(source, name, { root, isWithheld }, found)
 }
 
@@ -236,18 +215,14 @@ function statusOf(source: string, shown: string): Stats {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') {
-      const isLink = lstatSync(source, { throwIfNoEntry: false })?.isSymbolicLink() ?? false
-      const target = isLink ? readlinkSync(source) : ''
-      if (!isLink && source.includes('\uFFFD')) {
+      if (isLink(source)) {
+        throw failure('no_input', `${source} is a broken symbolic link to ${readlinkSync(source)}`)
+      }
+      if (source.includes('\uFFFD')) {
         const what = `the name of input ${source} is not valid UTF-8 (it may be Latin-1)`
         throw failure('bad_inputs', `${what}; rename it, for example with 'convmv'`)
       }
-      throw failure(
-        'no_input',
-        isLink
-          ? `${source} is a broken symbolic link to ${target}`
-          : `input ${shown}${shown === source ? '' : ` (${source})`} not found`,
-      )
+      throw failure('no_input', `input ${shown}${shown === source ? '' : ` (${source})`} not found`)
     }
     if (code === 'ELOOP') throw failure('no_input', `input ${source} is a symbolic link loop`)
     throw failure('no_input', `cannot read input ${shown}: ${(cause as Error).message}`)

@@ -11,14 +11,19 @@ export interface PassedLink {
 }
 
 /** As Linux limits the links in one path. */
-const linksFollowedMax = 40
+export const linksFollowedMax = 40
 
-export function statusOf(path: string): Stats | undefined {
+/** Returns undefined if the call throws, as it does for a missing or unreadable file. */
+export function attempt<T>(call: () => T): T | undefined {
   try {
-    return statSync(path, { throwIfNoEntry: false })
+    return call()
   } catch {
     return undefined
   }
+}
+
+export function statusOf(path: string): Stats | undefined {
+  return attempt(() => statSync(path, { throwIfNoEntry: false }))
 }
 
 /** Returns the paths and all their ancestors. */
@@ -46,12 +51,8 @@ export function resolveLinks(path: string): { real: string; links: readonly Pass
   return { real: resolve(follow(path)), links }
 }
 
-function isLink(path: string): boolean {
-  try {
-    return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ?? false
-  } catch {
-    return false
-  }
+export function isLink(path: string): boolean {
+  return attempt(() => lstatSync(path, { throwIfNoEntry: false }))?.isSymbolicLink() ?? false
 }
 
 export function isOwn(status: { readonly uid: number | bigint } | undefined): boolean {

@@ -3,19 +3,7 @@
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { DirectivesRefusal, NodeSize } from '../../protocol/scripts/directives.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure } from '../base/failure.ts'
-
-/**
- * Returns undefined if the daemon is unreachable or has no information on the scheduler's nodes.
- */
-async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {
-  try {
-    return (await context.client().call('GET /v1/info')).node
-  } catch (error) {
-    if (error instanceof CommandFailure) return undefined
-    throw error
-  }
-}
+import { daemonInfo } from './preflight.ts'
 
 /** [SCRIPT-5] Parses the options again with this site's node size if they request whole nodes. */
 export async function withNodeSize<T>(
@@ -23,6 +11,6 @@ export async function withNodeSize<T>(
   read: (node?: NodeSize) => Outcome<T, DirectivesRefusal>,
 ): Promise<Outcome<T, DirectivesRefusal>> {
   const found = read()
-  const node = !found.ok && found.refusal.wantsNode ? await nodeSizeHere(context) : undefined
+  const node = !found.ok && found.refusal.wantsNode ? (await daemonInfo(context))?.node : undefined
   return node ? read(node) : found
 }

@@ -15,7 +15,6 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { failure, hasCode, usageFailure } from '../base/failure.ts'
 import type { Keyboard, Sink } from '../base/terminal.ts'
-import { typedTimes } from './constraints.ts'
 import { noPlan, plansText, sizeText, type QuotedJob } from './quote-text.ts'
 
 export const choiceOptions: OptionTable = {
@@ -45,10 +44,14 @@ interface Numbered {
 const settleMs = 200
 const settleTries = 600
 
-/** Returns the job's times as specified, so that a plan is valid only for the same begin time. */
-export function quotedTimes(options: JobOptions): string {
-  const times = typedTimes(options)
-  return options.begin ? `${times}; from ${beginText(options.begin)}` : times
+/**
+ * Returns the job's times as specified, or '' if there are none. The form is stable across runs of a
+ * command, and a plan is valid only for the same begin time.
+ */
+export function quotedTimes({ deadline, startBy, begin }: JobOptions): string {
+  const limits = [deadline, startBy].map((time) => (time ? beginText(time) : 'any time'))
+  const times = deadline || startBy ? limits.join(', ') : ''
+  return begin ? `${times}; from ${beginText(begin)}` : times
 }
 
 export function requestQuote(

@@ -1,5 +1,6 @@
 // Requests a job's default budget and advisory notes from the daemon before the job is signed.
 
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { PreflightNote } from '../../protocol/api/quotes.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
@@ -7,7 +8,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { hasCode } from '../base/failure.ts'
+import { CommandFailure, hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 
 export interface Preflight {
@@ -59,6 +60,16 @@ export async function preflightIfRunning(
     return await preflight(context, document, options)
   } catch (error) {
     if (hasCode(error, 'unreachable')) return undefined
+    throw error
+  }
+}
+
+/** Returns undefined if the daemon does not respond, which `explain` and a dry run do not need. */
+export async function daemonInfo({ client }: Context): Promise<DaemonInfo | undefined> {
+  try {
+    return await client().call('GET /v1/info')
+  } catch (error) {
+    if (error instanceof CommandFailure) return undefined
     throw error
   }
 }

@@ -10,6 +10,7 @@ import {
   type ResourceLimit,
 } from '../../protocol/rules/jobs/process-settings.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { attempt } from './local-paths.ts'
 
 /** The rows of /proc/PID/limits. */
 const limitRows: Readonly<Record<LimitName, string>> = {
@@ -63,9 +64,5 @@ export function propagatedLimits(option: string | undefined): ResourceLimit[] {
 
 /** Returns '' on a system without /proc. */
 function limitsText(pid: number | 'self'): string {
-  try {
-    return readFileSync(`/proc/${pid}/limits`, 'utf8')
-  } catch {
-    return ''
-  }
+  return attempt(() => readFileSync(`/proc/${pid}/limits`, 'utf8')) ?? ''
 }

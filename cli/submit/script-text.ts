@@ -3,6 +3,8 @@
 // ASCII. The job then carries a wrapper script that restores the original bytes at the host and
 // runs them.
 
+import { fromUtf8 } from '../../protocol/base/encoding.ts'
+
 export interface ScriptText {
   /** If not `isUtf8`, each character is one byte. */
   readonly text: string
@@ -12,12 +14,8 @@ export interface ScriptText {
 /** Decodes a script. Returns undefined for a binary file, which is recognized by its NUL bytes. */
 export function scriptText(bytes: Uint8Array): ScriptText | undefined {
   if (bytes.includes(0)) return undefined
-  try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-    return { text, isUtf8: true }
-  } catch {
-    return { text: Buffer.from(bytes).toString('latin1'), isUtf8: false }
-  }
+  const text = fromUtf8(bytes)
+  return { text: text ?? Buffer.from(bytes).toString('latin1'), isUtf8: text !== undefined }
 }
 
 /** Converts text to one character per byte, for insertion into a script that is not UTF-8. */

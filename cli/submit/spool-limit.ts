@@ -2,20 +2,15 @@
 
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, failure } from '../base/failure.ts'
+import { failure } from '../base/failure.ts'
+import { daemonInfo } from './preflight.ts'
 
 /** Smaller inputs are read quickly, and the upload reports a full spool. */
 const uncheckedBytesMax = 64 * 2 ** 20
 
-export async function checkSpoolLimit({ client }: Context, sizeBytes: number): Promise<void> {
+export async function checkSpoolLimit(context: Context, sizeBytes: number): Promise<void> {
   if (sizeBytes <= uncheckedBytesMax) return
-  const info = await client()
-    .call('GET /v1/info')
-    .catch((error: unknown) => {
-      // A dry run needs no daemon.
-      if (error instanceof CommandFailure) return undefined
-      throw error
-    })
+  const info = await daemonInfo(context)
   if (info?.spoolBytesMax === undefined || sizeBytes <= info.spoolBytesMax) return
   throw failure(
     'bad_inputs',

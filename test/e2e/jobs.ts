@@ -3,12 +3,20 @@
 
 import { createHash } from 'node:crypto'
 import type { LiveLine } from '../../cli/base/progress.ts'
-import { takeSnapshot } from '../../cli/submit/inputs.ts'
+import {
+  findInputs,
+  hashInputs,
+  packSnapshot,
+  type ChunkLocation,
+  type PlacedInput,
+  type Snapshot,
+} from '../../cli/submit/inputs.ts'
 import { jobDocument } from '../../cli/submit/job-request.ts'
 import { uploadSnapshot } from '../../cli/submit/upload.ts'
 import type { JobDetail, ResultFile, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
+import type { Hash } from '../../protocol/base/ids.ts'
 import { parseRanges } from '../../protocol/base/ranges.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import { signJob, userSignerName } from '../../protocol/rules/jobs/job.ts'
@@ -48,6 +56,16 @@ export interface Work {
 
 const noLine: LiveLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
+/** Reads and hashes the inputs, without uploading them. */
+export async function takeSnapshot(inputs: readonly PlacedInput[]): Promise<Snapshot> {
+  const chunks = new Map<Hash, ChunkLocation>()
+  const found = await findInputs(inputs)
+  const manifest = { ...found, files: await hashInputs(found.files, chunks, noLine) }
+  return inputs.length === 0
+    ? { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks }
+    : packSnapshot(manifest, chunks)
+}
+
 export interface Prepared {
   readonly note: string
   readonly snapshot: { readonly treeHash: string; readonly sizeBytes: number }
@@ -58,7 +76,7 @@ export interface Prepared {
 export async function prepare(work: Work): Promise<Prepared> {
   const { user = tester } = work
   const inputs = (work.inputs ?? []).map((input) => ({ ...input, from: '/' }))
-  const snapshot = await takeSnapshot(inputs, noLine)
+  const snapshot = await takeSnapshot(inputs)
   const tasks = work.tasks === undefined ? undefined : parseRanges(work.tasks, { last: 999_999 })
   const document = jobDocument({
     options: {

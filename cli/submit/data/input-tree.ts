@@ -14,7 +14,6 @@ import {
   findInputs,
   hashInputs,
   packSnapshot,
-  takeSnapshot,
   totalBytes,
   type ChunkLocation,
   type Snapshot,
@@ -37,21 +36,21 @@ export async function readInputTree(
   { local, data }: JobInputs,
   line: LiveLine,
 ): Promise<InputTree> {
+  if (local.length === 0 && !data) {
+    const manifest = { files: [], directories: [] }
+    return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
+  }
   const { terminal } = context
   const rules = openPathRules(terminal.cwd, terminal)
   const withheld: string[] = []
   const withholds: Withholds = (real, source) =>
     rules.privacyOf(real) !== undefined && withheld.push(source) > 0
-  const check = async (sizeBytes: number): Promise<void> => {
-    if (withheld.length > 0) await terminal.err.write(`${printable(withheldText(withheld))}\n`)
-    await checkSpoolLimit(context, sizeBytes)
-  }
-  if (!data) return takeSnapshot(local, line, check, withholds)
   const found = await findInputs(local, withholds)
-  await check(totalBytes(found.files) + (data.localImage?.sizeBytes ?? 0))
+  if (withheld.length > 0) await terminal.err.write(`${printable(withheldText(withheld))}\n`)
+  await checkSpoolLimit(context, totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0))
   const chunks = new Map<Hash, ChunkLocation>()
   const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
-  return packWithData(data, { manifest, chunks }, line)
+  return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)
 }
 
 function withheldText(paths: readonly string[]): string {

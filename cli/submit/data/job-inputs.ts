@@ -2,16 +2,16 @@
 // resolves those options is loaded only for jobs that use them.
 
 import { resolve } from 'node:path'
-import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, failure } from '../../base/failure.ts'
+import { failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
 import { statusOf } from '../local-paths.ts'
+import { daemonInfo } from '../preflight.ts'
 import type { ResolvedData } from './data-summary.ts'
 import type { DataRequest } from './resolve-data.ts'
 
@@ -83,16 +83,10 @@ function withLiteralPath(input: InputOption, from: string): InputOption {
 }
 
 /** An older daemon would reject the job as malformed, and only after the upload. */
-async function requireDataSupport({ client }: Context): Promise<void> {
-  let info: DaemonInfo
-  try {
-    info = await client().call('GET /v1/info')
-  } catch (error) {
-    // `explain` and a dry run need no daemon. Other commands fail at their next request.
-    if (error instanceof CommandFailure) return
-    throw error
-  }
-  if (info.acceptsData) return
+async function requireDataSupport(context: Context): Promise<void> {
+  const info = await daemonInfo(context)
+  // Without a daemon, a submission fails at its next request.
+  if (!info || info.acceptsData) return
   throw failure(
     'unsupported',
     `the daemon (version ${printable(info.version)}) does not support images, remote inputs or ` +

@@ -1,13 +1,12 @@
 // Computes the possible output lines of the programs with which scripts build paths, such as
 // `dirname`, `ls` and `sed -n`. The output of any other program is unknown.
 
-import { realpathSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
+import { realPathOf } from '../software/file-lookup.ts'
 import { filterOptions, hasOption, parseArguments, textAt, valuesOf } from './arguments.ts'
 import { numberRange } from './expand-braces.ts'
 import { joined } from './expand-word.ts'
 import {
-  attempt,
   entriesOf,
   fileBytesMax,
   isDirectory,
@@ -137,7 +136,7 @@ function isOpaque(value: string): boolean {
 function realPaths(shell: Shell, value: string): Values {
   const paths = absoluteForms(shell, value)
   if (paths.length === 0 || !spend(shell.scanner.lookup, 'file lookups')) return [unknown]
-  return paths.map((path) => attempt(() => realpathSync.native(path)) ?? path)
+  return paths.map(realPathOf)
 }
 
 function sequence(args: readonly Values[]): Values {

@@ -4,8 +4,9 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { unreachable } from '../../../protocol/base/assert.ts'
+import { attempt } from '../local-paths.ts'
 import { expandBraces } from './expand-braces.ts'
-import { attempt, isDirectory, markIncomplete, spend } from './file-lookup.ts'
+import { isDirectory, markIncomplete, spend } from './file-lookup.ts'
 import {
   bounded,
   itemsOf,

@@ -1,16 +1,17 @@
 // Gives a scan cached and bounded access to the file system, and records the first limit that the
 // scan reaches. A file that cannot be read is treated as missing.
 
-import { opendirSync, readFileSync, statSync, type Stats } from 'node:fs'
+import { opendirSync, readFileSync, type Stats } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { attempt, statusOf as currentStatus } from '../local-paths.ts'
 import { compilePattern, isFixed, matches, star } from './values.ts'
 
 export interface Lookup {
   readonly statuses: Map<string, Stats | undefined>
   readonly listings: Map<string, readonly string[]>
   readonly texts: Map<string, string | undefined>
-  readonly used: Record<Resource, number>
+  readonly used: Partial<Record<Resource, number>>
   incomplete: string | undefined
   mayFollow(path: string): boolean
 }
@@ -34,18 +35,8 @@ const entriesMax = 50_000
 const matchesMax = 10_000
 
 export function newLookup(mayFollow: (path: string) => boolean): Lookup {
-  const used = {
-    words: 0,
-    'file lookups': 0,
-    'directory entries': 0,
-    'pattern comparisons': 0,
-    'followed files': 0,
-    'bytes of text': 0,
-    paths: 0,
-    commands: 0,
-  }
   const caches = { statuses: new Map(), listings: new Map(), texts: new Map() }
-  return { ...caches, used, incomplete: undefined, mayFollow }
+  return { ...caches, used: {}, incomplete: undefined, mayFollow }
 }
 
 export function markIncomplete(lookup: Lookup, reason: string): void {
@@ -54,7 +45,7 @@ export function markIncomplete(lookup: Lookup, reason: string): void {
 
 /** Counts the use of a resource, and returns whether it is still within its limit. */
 export function spend(lookup: Lookup, resource: Resource, amount = 1): boolean {
-  lookup.used[resource] += amount
+  lookup.used[resource] = (lookup.used[resource] ?? 0) + amount
   if (lookup.used[resource] <= limits[resource]) return true
   markIncomplete(lookup, `more than ${limits[resource]} ${resource}`)
   return false
@@ -63,7 +54,7 @@ export function spend(lookup: Lookup, resource: Resource, amount = 1): boolean {
 export function statusOf(lookup: Lookup, path: string): Stats | undefined {
   if (lookup.statuses.has(path)) return lookup.statuses.get(path)
   if (!isFixed(path) || !spend(lookup, 'file lookups')) return undefined
-  const status = attempt(() => statSync(path, { throwIfNoEntry: false }))
+  const status = currentStatus(path)
   lookup.statuses.set(path, status)
   return status
 }
@@ -168,12 +159,4 @@ function childrenMatching(
       .filter((name) => (includesHidden || !name.startsWith('.')) && matches(pattern, name))
       .map((name) => join(directory, name))
   })
-}
-
-export function attempt<T>(call: () => T): T | undefined {
-  try {
-    return call()
-  } catch {
-    return undefined
-  }
 }

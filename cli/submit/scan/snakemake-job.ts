@@ -1,10 +1,10 @@
 // Reads the files that Snakemake declares for a step: the `properties` line of its job script, and
 // the files for which the step waits.
 
+import { attempt } from '../local-paths.ts'
 import { textAt } from './arguments.ts'
 import { linesOfFiles } from './command-output.ts'
 import { reportExamined } from './conditions.ts'
-import { attempt } from './file-lookup.ts'
 import { reportPaths } from './report-paths.ts'
 import type { Shell } from './shell-state.ts'
 import type { Values } from './values.ts'

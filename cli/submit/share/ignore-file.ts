@@ -12,6 +12,7 @@ import ignore from 'ignore'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { messageOf, usageFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { attempt } from '../local-paths.ts'
 import { mistakeIn } from './ignore-lint.ts'
 
 export const ignoreName = '.gridnodeignore'
@@ -96,12 +97,8 @@ function patternsIn(directory: string, name: string): readonly string[] {
 /** Returns the content of the file, or '' if it does not exist. */
 function textOf(file: string): string {
   const refused = (why: string): Error => usageFailure(printable(`${file} ${why}`))
-  try {
-    if (!lstatSync(file, { throwIfNoEntry: false })) return ''
-  } catch {
-    // The parent is not an accessible directory, so nothing in it is sent.
-    return ''
-  }
+  // If the parent is not an accessible directory, nothing in it is sent.
+  if (!attempt(() => lstatSync(file, { throwIfNoEntry: false }))) return ''
   let bytes: Buffer | undefined
   try {
     const status = statSync(file)

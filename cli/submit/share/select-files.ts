@@ -13,6 +13,7 @@ import { pathErrorOf, pathErrorTexts, reservedName } from '../../../protocol/rul
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { readLink, type FoundLink } from '../links.ts'
+import { attempt } from '../local-paths.ts'
 import { isMissingFile } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
 
@@ -129,8 +130,8 @@ function addSmallEntries(walk: Walk): void {
     const entries = Math.min(smallEntriesMax, examinedMax - examined)
     const own = { ...walk, found: emptySelection(), room: { bytes: smallBytesMax, entries } }
     addEntry(own, root, entry)
-    examined += entries - own.room.entries
     const count = entries - own.room.entries
+    examined += count
     return { entry, count, found: isFull(own) ? undefined : own.found }
   })
   const room = {
@@ -284,9 +285,5 @@ export function entriesOf(directory: string, countMax: number): Dirent[] {
 
 /** Like `entriesOf`, but returns none for a directory that the user cannot list. */
 export function readableEntries(directory: string, countMax: number): Dirent[] {
-  try {
-    return entriesOf(directory, countMax)
-  } catch {
-    return []
-  }
+  return attempt(() => entriesOf(directory, countMax)) ?? []
 }

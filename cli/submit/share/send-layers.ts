@@ -41,18 +41,11 @@ export async function sendLayers(
     const archive = sha256Hex(packed[at]?.chunks.join(',') ?? key)
     return { path, kind, archive, bytes: diskBytes }
   })
-  const archives = packed.flatMap((one, at): ManifestFile[] =>
-    one
-      ? [
-          {
-            path: archivePath(layers[at]!),
-            executable: 0,
-            sizeBytes: one.sizeBytes,
-            chunks: one.chunks,
-          },
-        ]
-      : [],
-  )
+  const archives = packed.flatMap((one, at): ManifestFile | [] => {
+    if (!one) return []
+    const { sizeBytes, chunks } = one
+    return { path: archivePath(layers[at]!), executable: 0, sizeBytes, chunks }
+  })
   const needs = joinedNeeds([
     ...planned.layers.map((layer, at) => packed[at] ?? binaryNeeds(layer.binaries)),
     binaryNeeds(planned.draft.software.programs),

@@ -1,8 +1,9 @@
 // Finds the source directories of the Python packages that are installed in editable mode.
 
-import { isAbsolute, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { attempt } from '../local-paths.ts'
 import { entriesOf, exists, textOf } from './file-lookup.ts'
 
 interface EditablePackages {
@@ -48,10 +49,6 @@ function quotedPaths(source: string): readonly string[] {
 function editableProject(metadata: string): readonly string[] {
   const text = textOf(join(metadata, 'direct_url.json'))
   const url = /"editable":\s*true/.test(text) && /"url":\s*"(file:[^"]*)"/.exec(text)?.[1]
-  try {
-    const path = url ? fileURLToPath(url) : ''
-    return isAbsolute(path) ? [resolve(path)] : []
-  } catch {
-    return []
-  }
+  const path = url && attempt(() => fileURLToPath(url))
+  return path ? [resolve(path)] : []
 }

@@ -4,6 +4,7 @@
 
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
 import { realPathOf } from './file-lookup.ts'
 
 export interface Elf {
@@ -174,16 +175,11 @@ function versionNames(file: ElfFile, start: number): readonly number[] {
 }
 
 function highestLibc(names: readonly string[]): string | undefined {
-  let highest: { readonly rank: number; readonly version: string } | undefined
-  for (const name of names) {
-    const version =
-      namedVersions.get(name) ?? /^GLIBC_(\d{1,3}\.\d{1,3})(?:\.\d+)?$/.exec(name)?.[1]
-    if (version === undefined) continue
-    const [major = 0, minor = 0] = version.split('.').map(Number)
-    const rank = major * 1000 + minor
-    if (!highest || rank > highest.rank) highest = { rank, version }
-  }
-  return highest?.version
+  const numbered = /^GLIBC_(\d{1,3}\.\d{1,3})(?:\.\d+)?$/
+  const versions = names.flatMap(
+    (name) => namedVersions.get(name) ?? numbered.exec(name)?.[1] ?? [],
+  )
+  return versions.toSorted(compareVersions).at(-1)
 }
 
 /** The reader returns '' for an unterminated string, and after it has read its limit. */

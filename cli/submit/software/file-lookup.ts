@@ -1,22 +1,12 @@
 // Reads the files that describe installed software. A file that is missing or unreadable counts as
 // empty, because most of the places that are searched do not exist.
 
-import {
-  closeSync,
-  lstatSync,
-  openSync,
-  readdirSync,
-  readlinkSync,
-  readSync,
-  realpathSync,
-} from 'node:fs'
+import { closeSync, openSync, readdirSync, readlinkSync, readSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { statusOf } from '../local-paths.ts'
+import { attempt, isLink, linksFollowedMax, statusOf } from '../local-paths.ts'
 
 const textBytesMax = 1024 * 1024
 const entriesMax = 10_000
-/** The limit of Linux. */
-const linksMax = 40
 
 export const exists = (path: string): boolean => statusOf(path) !== undefined
 
@@ -46,30 +36,22 @@ export function textOf(path: string, bytesMax = textBytesMax): string {
 /** Returns the sorted paths of the entries whose names match. */
 export function entriesOf(directory: string, names = /^/): readonly string[] {
   if (!isDirectory(directory)) return []
-  try {
-    return readdirSync(directory)
-      .filter((name) => names.test(name))
-      .toSorted()
-      .slice(0, entriesMax)
-      .map((name) => join(directory, name))
-  } catch {
-    return []
-  }
+  return (attempt(() => readdirSync(directory)) ?? [])
+    .filter((name) => names.test(name))
+    .toSorted()
+    .slice(0, entriesMax)
+    .map((name) => join(directory, name))
 }
 
 export function realPathOf(path: string): string {
-  try {
-    return realpathSync.native(path)
-  } catch {
-    return path
-  }
+  return attempt(() => realpathSync.native(path)) ?? path
 }
 
 /** Returns `path` and each target that its last component leads to through symbolic links. */
 export function linkChain(path: string): readonly string[] {
   const chain = [path]
   try {
-    for (let at = path; chain.length <= linksMax && lstatSync(at).isSymbolicLink();) {
+    for (let at = path; chain.length <= linksFollowedMax && isLink(at);) {
       const target = readlinkSync(at)
       const next = resolve(dirname(at), target)
       // `..` leaves the real directory, which differs if the directory is itself a link.

@@ -8,7 +8,6 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { WebSocket } from 'ws'
-import { takeSnapshot } from '../../../cli/submit/inputs.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { RemoteAccess } from '../../../node/http/caller.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
@@ -27,7 +26,7 @@ import { signLogin } from '../../../protocol/rules/jobs/users/login.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { ended, jobOf, openFederation, untilJob } from '../federation.ts'
-import { logOf, prepare } from '../jobs.ts'
+import { logOf, prepare, takeSnapshot } from '../jobs.ts'
 import type { Site } from '../site.ts'
 import { identityOf, openCallers, type Call, type Caller, type Identity } from './callers.ts'
 
@@ -121,9 +120,8 @@ t.before(async (ctx) => {
   }
   jobs.ended = submit(0)
   jobs.running = submit(1_700)
-  const line = { show: () => undefined, print: () => undefined, clear: () => undefined }
   const input = { path: `${secret}.in`, name: `${secret}.in`, from: cwd }
-  inputs.tree = (await takeSnapshot([input], line)).treeHash
+  inputs.tree = (await takeSnapshot([input])).treeHash
 
   const stranger = identityOf('ada', newKey('unknown'))
   const [expired, removed, loggedOut] = [

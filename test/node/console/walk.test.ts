@@ -8,7 +8,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { packSnapshot, takeSnapshot } from '../../../cli/submit/inputs.ts'
+import { packSnapshot } from '../../../cli/submit/inputs.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import {
@@ -18,7 +18,7 @@ import {
   openFederation,
   untilJob,
 } from '../../e2e/federation.ts'
-import { newUser } from '../../e2e/jobs.ts'
+import { newUser, takeSnapshot } from '../../e2e/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { isForEverybody } from './rig/accessibility.ts'
@@ -181,7 +181,7 @@ t('a user submits a job, watches it and saves its results with only the keyboard
   const result = Buffer.concat([bytes, Buffer.from('more')])
   assert.ok(readFileSync(await (await saving).path()).equals(result) && zip.stdout.equals(result))
   const inputs = [data, 'more.txt'].map((path) => ({ from: folder, path }))
-  const { manifest } = await takeSnapshot(inputs, { show() {}, print() {}, clear() {} })
+  const { manifest } = await takeSnapshot(inputs)
   // A browser cannot read file modes.
   const files = manifest.files.map(({ mode: _mode, ...file }) => file)
   const tree = packSnapshot({ files, directories: manifest.directories }, new Map()).treeHash
