@@ -1,6 +1,5 @@
 // Parses the options of LSF's bsub, except for slots, memory and resources (resources.ts).
 
-import { ok } from '../../base/outcome.ts'
 import { readAs, readLsfBegin } from '../options/begin-time.ts'
 import { readLsfDependency } from '../options/dependency-syntax.ts'
 import { badValue, integerIn, readArray, readName, readProject } from '../options/job-options.ts'
